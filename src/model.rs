@@ -317,6 +317,16 @@ impl Definition {
         Ok(self.references()?.into_iter().map(|it| it.name).collect())
     }
 
+    /// The collections that its properties refer to.
+    pub(crate) fn referred_collections(&self) -> Result<BTreeSet<CollectionName>> {
+        Ok(self
+            .references()?
+            .iter()
+            .flat_map(|it| it.targets())
+            .cloned()
+            .collect())
+    }
+
     /// The modules that compute vectors: the name of each vector, empty for the unnamed one, and its module.
     pub fn vectorizers(&self) -> Result<Vec<(String, String)>> {
         let value = self.value()?;

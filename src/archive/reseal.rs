@@ -20,6 +20,7 @@ use super::open::{name_its_folder, split_path};
 use super::tenants::hash_of;
 use super::trailer::Ending;
 use super::unfinished::UnfinishedArchive;
+use crate::archive::Trailer;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Cursor, Lane, Receipt};
@@ -195,6 +196,9 @@ fn ending(header: &Header, members: &Value) -> Result<Ending> {
         let count = counted(count, "object");
         format!("{count} could not be read when the archive was made")
     }));
+    let mut notes: Vec<String> = read(members, "notes")?;
+    notes.retain(|it| it != Trailer::EDITED);
+    notes.push(Trailer::EDITED.to_owned());
     Ok(Ending {
         finished: header.finished.unwrap_or(header.started),
         resumed: header.resumed,
@@ -204,7 +208,7 @@ fn ending(header: &Header, members: &Value) -> Result<Ending> {
         definition_at_end: definition
             .map(|value| Definition::parse(value.to_string()))
             .transpose()?,
-        notes: read(members, "notes")?,
+        notes,
         // The editor may or may not have added the missing objects.
         lost: read(members, "lost")?,
         doubts,

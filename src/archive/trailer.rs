@@ -203,6 +203,9 @@ impl Frame {
 }
 
 impl Trailer {
+    /// The note of an archive that has got new checksums after an edit. This text is part of the format.
+    pub(crate) const EDITED: &str = "edited and resealed";
+
     /// The table of contents for `frames`, whose batches have these `receipts`.
     pub(crate) fn new(
         receipts: &[&Receipt],

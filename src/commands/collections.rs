@@ -7,14 +7,13 @@ use serde_json::Value;
 
 use super::session::Session;
 use crate::archive::Archive;
-use crate::commands::live::lookup;
 use crate::commands::live::obligations::definition;
-use crate::commands::live::permissions;
+use crate::commands::live::{lookup, permissions};
 use crate::commands::receiver::bad_reference;
 use crate::commands::restore::drill::is_scratch;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::event::{Event, Plan};
-use crate::model::{CollectionName, Definition, PropertyType, Tenant, is_meant};
+use crate::model::{CollectionName, DataType, Definition, PropertyType, Tenant, is_meant};
 use crate::weaviate::{
     Client, Collection, Connection, Role, TenantStatus, creatable, definition_holds, with_name,
 };
@@ -265,16 +264,12 @@ async fn check_creatable(
             refuse_existing(session, client, name).await?;
         }
         let bad = bad_reference(session, client, definition, &together).await?;
-        if let Some(bad) = bad.filter(|bad| !bad.is_there) {
-            let (property, target) = (&bad.property, &bad.target);
-            let message = format!(
-                "property `{property}` of `{name}` refers to `{target}`, which is neither created with it nor on the server"
-            );
+        if let Some((target, message)) = bad {
             let hint =
                 format!("create `{target}` first, or create both from one file without --name");
             return Err(Error::new(Kind::Incompatible, message)
                 .with_kept("nothing was created")
-                .with_hint(bad.meant_type().unwrap_or(hint)));
+                .with_hint(DataType::meant_by(&target).unwrap_or(hint)));
         }
     }
     Ok(())

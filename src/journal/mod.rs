@@ -37,6 +37,7 @@ mod stamp;
 mod standbys;
 mod state;
 mod state_dir;
+mod unlinked;
 
 mod store;
 #[cfg(test)]

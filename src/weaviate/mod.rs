@@ -62,7 +62,7 @@ pub use references::{
     ReferenceSink, referring, split_references, with_name, with_names, with_properties,
     without_references,
 };
-pub(crate) use references::{Renaming, is_about_tenant};
+pub(crate) use references::{Renaming, is_inactive_tenant};
 pub(crate) use replicas::options::{Consistency, Replicas};
 pub(crate) use replicas::spread::Effect;
 pub(crate) use replicas::state::Evidence;

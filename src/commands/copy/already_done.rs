@@ -2,16 +2,13 @@
 
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::expiry::alive;
 use crate::commands::copy::request::vectors_left_out;
 use crate::commands::live::identity::{as_source, check_address};
-use crate::commands::receiver::changes_since;
+use crate::commands::receiver::{Expiry, is_done_already, repeated_outcome};
 use crate::commands::session::notes::began;
 use crate::commands::session::{Outcome, Session, earlier_outcome};
 use crate::count::counted;
-use crate::error::{Error, Kind, Result};
-use crate::event::Event;
-use crate::job::Verdict;
+use crate::error::{Error, Result};
 use crate::journal::State;
 use crate::model::Tenant;
 use crate::weaviate::Collection;
@@ -23,10 +20,10 @@ pub(super) async fn answer_again(
     state: &State,
 ) -> Result<Option<Outcome>> {
     let identity = &state.spec.identity;
-    let are_new = group
-        .iter()
-        .all(|it| !matches!(it.there, Collection::Found(_)));
-    if are_new || session.is_dry_run || identity.merge {
+    if session.is_dry_run
+        || identity.merge
+        || !is_done_already(session, &super::targets(group), state).await?
+    {
         return Ok(None);
     }
     let mut differing = 0;
@@ -39,7 +36,7 @@ pub(super) async fn answer_again(
                 "it kept the vectors of the old model",
             ));
         }
-        if request.switch_alias.is_some() && planned.aliased.as_ref() != Some(&request.name) {
+        if request.switch_alias.is_some() && !planned.target.is_aliased() {
             return Err(changed(planned, state, "the alias does not lead to it"));
         }
         if request.block_writes.is_some_and(|block| block.stays) {
@@ -51,17 +48,11 @@ pub(super) async fn answer_again(
             return Err(changed(planned, state, &what));
         }
     }
-    let rest = if state.exit_code == Some(Verdict::Different.exit_code()) {
-        ", but differences were found; pass --merge to write the objects again"
-    } else {
-        "; nothing to do"
-    };
-    let note = format!(
-        "job {} already copied `{}`{rest}",
-        state.job, identity.source
+    let (done, outcome) = (
+        format!("copied `{}`", identity.source),
+        earlier_outcome(session, state)?,
     );
-    session.reporter.event(&Event::Note(&note));
-    Ok(Some(earlier_outcome(session, state)?))
+    Ok(Some(repeated_outcome(session, state, &done, outcome)))
 }
 
 /// With `--leave-blocked`, success means that the source refuses writes. A restart of its server ends that.
@@ -80,24 +71,20 @@ false => Ok(()),
 }
 }
 
-/// The number of objects that differ. Refuses a target that is not as the job left it.
+/// The number of objects that differ.
 async fn count_differences(
     session: &Session,
     planned: &CollectionPlan,
     state: &State,
 ) -> Result<u64> {
     let request = &planned.request;
-    let Collection::Found(made) = &planned.there else {
+    let Collection::Found(made) = &planned.target.there else {
         return Err(changed(planned, state, "the target no longer exists"));
     };
     let ends = &planned.ends;
-    check_address(session, state, &ends.target)?;
+
     check_address(session, &as_source(state)?, &ends.source)?;
-    let target = (&*ends.target, &request.name);
-    if let Some(why) = changes_since(session, target, state, made.has_tenants()?).await? {
-        let what = format!("the target may have changed since: {why}");
-        return Err(changed(planned, state, &what));
-    }
+
     let is_active = |tenant: &&Tenant| !planned.seen.to_activate.contains(*tenant);
     let active = planned.seen.chosen.iter().filter(is_active);
     let active: Vec<Tenant> = active.cloned().collect();
@@ -106,10 +93,10 @@ async fn count_differences(
         request,
         planned.seen.live.clone(),
         (&ends.target, made),
-        (&active, planned.renames.clone()),
+        (&active, planned.target.renames.clone()),
     )?;
     let began = began(state)?;
-    let selection = alive(planned.selection.clone(), &ends.found.definition, began)?;
+    let selection = Expiry::alive(planned.selection.clone(), &ends.found.definition, began)?;
     // Objects of the target may have changed, too. That is expected once applications use it, and of computed vectors.
     let compares_all = request.verify && request.switch_alias.is_none() && !request.revectorize;
     let comparison = Comparison {
@@ -120,17 +107,6 @@ async fn count_differences(
 }
 
 fn changed(planned: &CollectionPlan, state: &State, why: &str) -> Error {
-    if let Err(in_use) = planned.check_not_in_use() {
-        return in_use;
-    }
-    let request = &planned.request;
-    Error::new(
-        Kind::Mismatch,
-        format!(
-            "job {} already copied `{}` to `{}`, but {why}",
-            state.job, request.collection, request.name
-        ),
-    )
-    .with_kept("nothing was changed")
-    .with_hint("name another target, or, if applications do not use this one yet, pass --merge to copy the objects again")
+    let in_use = planned.check_not_in_use().err();
+    in_use.unwrap_or_else(|| planned.target.changed(state, why))
 }

@@ -4,7 +4,7 @@
 //! not that of the version that was copied is read from both ends and compared. Times of different servers are never
 //! compared.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::receiver::{Content, ContentHasher};
+use crate::commands::receiver::{ContentHasher, Contents};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::{Conversion, Shape};
@@ -387,8 +387,6 @@ impl Comparison {
         Ok(written.iter().filter(is_altered).cloned().collect())
     }
 }
-
-pub(super) type Contents = HashMap<Key, Content>;
 
 /// A group of compared objects.
 #[derive(Default)]

@@ -10,14 +10,15 @@ use crate::commands::compare::verify::stage::{self, Verification};
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::{Definitions, Member};
-use crate::commands::copy::request::CATCH_UP;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::ReplicaCheck;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::receiver::{FoundConflicts, refuse_conflicts};
+use crate::commands::live::tenants::inactive::divide;
+use crate::commands::receiver::{FoundConflicts, TargetFacts, refuse_conflicts};
+use crate::commands::session::notes::CATCH_UP;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::Job;
@@ -42,21 +43,56 @@ impl Member<'_> {
 
     /// With `--on-conflict fail`: refuses if an existing object differs, before anything is written.
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
-        let copied = self.copied(facts)?.into_iter();
-        let active = copied.filter(|tenant| !self.seen.to_activate.contains(tenant));
-        let comparison = Comparison {
+        let (now, made, mut tenants) = (
+            self.definitions().await?,
+            facts.made()?,
+            self.copied(facts)?,
+        );
+        let existing = &made.active | &made.inactive;
+        tenants.retain(|it| {
+            !self.seen.to_activate.contains(it)
+                && existing.contains(&self.request.tenant_in_target(it))
+        });
+        let comparison = |tenants: &[Tenant]| {
+            let mut comparison = self.comparison(&now, tenants)?;
+            comparison.hidden.extend(self.target.unwritten(made)?);
             // Every object is compared, whatever its time.
-            began: 0,
-            ..self.comparison(&self.definitions().await?, &active.collect::<Vec<Tenant>>())?
+            comparison.began = 0;
+            Ok(comparison)
         };
-        let differing = comparison.count().await?.changed;
-        match differing {
+        match self.count_in_windows(&tenants, &comparison).await?.changed {
             0 => Ok(()),
             count => {
                 let (name, words) = (&self.target.name, self.target.rules.words);
-                Err(refuse_conflicts(name, words, count).with_kept("nothing was written"))
+                Err(refuse_conflicts(name, words, count, None).with_kept("nothing was written"))
             }
         }
+    }
+
+    /// Divides tenants of the source so that few of each window are borrowed in the target, and adds their names there.
+    fn windows(&self, tenants: &[Tenant]) -> Vec<(Vec<Tenant>, Vec<Tenant>)> {
+        let is_borrowed = |it: &Tenant| self.target.inactive.borrows(it);
+        let windows = divide(tenants.iter(), is_borrowed).into_iter();
+        windows
+            .map(|it| (it.clone(), Vec::from_iter(self.request.in_target(&it))))
+            .collect()
+    }
+
+    async fn count_in_windows(
+        &self,
+        tenants: &[Tenant],
+        comparison: &(dyn Fn(&[Tenant]) -> Result<Comparison> + Sync),
+    ) -> Result<Changes> {
+        let mut changes = Changes::default();
+        for (window, in_target) in self.windows(tenants) {
+            let comparison = comparison(&window)?;
+            changes.add(
+                self.target
+                    .with_active(&in_target, comparison.count())
+                    .await?,
+            );
+        }
+        Ok(changes)
     }
 
     /// Counts what differs between source and target.
@@ -132,12 +168,18 @@ impl Member<'_> {
             versions.clear()?;
         }
         let is_in_use = !self.owns_target(facts)?;
-        let comparison = || {
+        let mut tenants = tenants.to_vec();
+        tenants.retain(|it| {
+            !facts
+                .shared
+                .deleted_tenants
+                .contains(&self.request.tenant_in_target(it))
+        });
+        let comparison = |tenants: &[Tenant]| {
             let mut comparison = self.comparison(now, tenants)?;
-            let made = &facts.created()?.made.definition;
             comparison
                 .hidden
-                .extend(self.target.unwritten_references(made)?);
+                .extend(self.target.unwritten(facts.made()?)?);
             Ok::<_, Error>(Comparison {
                 rejected: self.rejected(facts)?,
                 copied: Some(versions.clone()),
@@ -158,7 +200,7 @@ impl Member<'_> {
         let mut copied_late = 0;
         loop {
             check.begin().await?;
-            let changes = comparison()?.count().await?;
+            let changes = self.count_in_windows(&tenants, &comparison).await?;
             let ControlFlow::Break(assurance) = check.end().await? else {
                 continue;
             };
@@ -172,7 +214,10 @@ impl Member<'_> {
                     ..changes
                 });
             }
-            copied_late = self.copy_missing(now, comparison()?).await?;
+            for (window, in_target) in self.windows(&tenants) {
+                let copy = Box::pin(self.copy_missing(now, comparison(&window)?));
+                copied_late += self.target.with_active(&in_target, copy).await?;
+            }
         }
     }
 
@@ -202,12 +247,10 @@ impl Member<'_> {
         let (presence, mut copied) = (&self.seen.presence, self.copied(facts)?);
         presence.include(&copied);
         presence.refresh().await?;
-        copied.retain(|tenant| !presence.is_deleted(tenant));
+        copied.retain(|it| !presence.is_deleted(it) && !facts.shared.deleted_tenants.contains(it));
         let has_tenants = self.source_definition.has_tenants()?;
         let tenants = has_tenants.then(|| copied.into_iter().collect());
-        let mut skipped = self
-            .target
-            .unwritten_references(&facts.created()?.made.definition)?;
+        let mut skipped = self.target.unwritten(facts.made()?)?;
         if self.request.skip_references {
             skipped.extend(self.source_definition.reference_names()?);
         }
@@ -226,12 +269,12 @@ impl Member<'_> {
                 left_out_properties: skipped,
                 ..self.selection.clone()
             },
-            renames: self.renames.clone(),
+            renames: self.target.renames.clone(),
             moved: self.request.moved.clone(),
             conversion: self.conversion.clone(),
             rejected: excused,
             merged: !self.owns_target(facts)?,
-            keeps: self.request.keeps_existing(),
+            keeps: self.target.rules.keeps_existing(),
             began: self.began,
             presence: Some(presence).filter(|it| has_tenants && it.may_activate),
             cut_over: facts

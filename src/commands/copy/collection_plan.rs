@@ -5,27 +5,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::commands::copy::CopyOptions;
-use crate::commands::copy::plan::alias;
 use crate::commands::copy::sync::record;
-use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::lookup::LiveCollection;
-use crate::commands::live::obligations::definition::active;
+use crate::commands::earlier::Earlier;
+use crate::commands::live::handle::Fields;
+use crate::commands::live::identity;
+use crate::commands::live::lookup::{self, LiveCollection};
 use crate::commands::live::permissions::{self, Step};
 use crate::commands::live::source::SourceState;
-use crate::commands::live::{identity, lookup};
 use crate::commands::receiver::{
-    BadReference, Caution, Existing, Wanted, Wording, bad_reference, check_lacks, check_modules,
-    has_aliases, locked_out_roles, to_server, warn_of_erased,
+    TargetPlan, Wanted, alias_in_use, check_cost, incompatible, to_server,
 };
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, Definition, Renames, Tenant};
+use crate::job;
+use crate::model::{Definition, Renames, Tenant};
 use crate::pipe::Selection;
-use crate::weaviate::{
-    Client, Collection, CollectionSource, Fitted, Role, with_names, with_tenants,
-    without_references,
-};
+use crate::weaviate::{Client, Collection, Role, with_names, with_tenants, without_references};
 
 /// Both servers and the definition of the source.
 #[derive(Clone)]
@@ -100,21 +96,12 @@ pub(in crate::commands) struct CollectionPlan {
     pub seen: SourceState,
     /// The selected part of the source.
     pub selection: Selection,
-    /// Maps the names of all sources of the group to those of their targets.
-    pub renames: Renames,
-    /// The definition with the user's changes.
-    pub wanted: Wanted,
-    /// The definition adapted to the target's server.
-    pub fitted: Fitted,
-    /// What has the name of the target.
-    pub there: Collection,
+    pub target: TargetPlan,
     /// True if an earlier sync has created and filled it.
     pub is_standby: bool,
-    /// The collection that the alias of `--switch-alias` leads to.
-    pub aliased: Option<CollectionName>,
+
     /// How long writes to all sources of the group will be refused, if they are blocked.
     pub blocked_for: Option<Duration>,
-    pub cautions: Vec<Caution>,
 }
 
 impl CollectionPlan {
@@ -130,15 +117,19 @@ impl CollectionPlan {
             .map(|it| (it.collection.clone(), it.name.clone()));
         let renames = Renames::of(names)?;
         let (mut known, mut group) = (known.into_iter(), Vec::new());
-        for (request, ends) in requests.iter().zip(ends) {
+        for (member, (request, ends)) in (0..).zip(requests.iter().zip(ends)) {
             let known = known.next().unwrap_or_default();
-            group.push(CollectionPlan::look(session, request, ends, known, renames.clone()).await?);
+            group.push(
+                CollectionPlan::look(session, member, request, ends, known, renames.clone())
+                    .await?,
+            );
         }
         Ok(group)
     }
 
     async fn look(
         session: &Session,
+        member: job::Member,
         request: &CopyOptions,
         ends: Ends,
         earlier: RecordedEnds,
@@ -173,26 +164,37 @@ impl CollectionPlan {
         if is_standby {
             record::check(session, request, [&ends.source, &ends.target])?;
         }
-        let (mut aliased, mut cautions) = (None, wanted.cautions.clone());
+        let mut target = TargetPlan {
+            client: ends.target.clone(),
+            version: ends.version.clone(),
+            name: request.name.clone(),
+            rules: request.rules(),
+            fitted: to_server(&wanted.definition, &ends.version)?,
+            compares_schema: true,
+            filled: BTreeSet::new(),
+            aliased: None,
+            cautions: wanted.cautions.clone(),
+            member,
+            renames,
+            wanted,
+            there,
+        };
         if !is_standby {
-            cautions.extend(request.rules().new_times(&wanted.definition)?);
+            target.filled = request.in_target(&seen.chosen);
+            target
+                .cautions
+                .extend(target.rules.new_times(&target.wanted.definition)?);
         }
-        if let Some(name) = &request.switch_alias {
-            aliased = alias::look_up(session, &ends.target, name).await?;
-        }
-        if let Some(old) = &aliased {
-            cautions.extend(locked_out_roles(session, &ends.target, old, &request.name).await?);
+        if let Some(alias) = &request.switch_alias {
+            target
+                .plan_switch(session, alias, &request.collection)
+                .await?;
         }
         Ok(CollectionPlan {
             request: request.clone(),
-            there,
-            is_standby,
             blocked_for: None,
-            cautions,
-            aliased,
-            fitted: to_server(&wanted.definition, &ends.version)?,
-            wanted,
-            renames,
+            is_standby,
+            target,
             seen,
             selection,
             ends,
@@ -201,25 +203,12 @@ impl CollectionPlan {
 
     /// Refuses a new copy into a target that applications already use.
     pub fn check_not_in_use(&self) -> Result<()> {
-        self.alias_of_target()
-            .map_or(Ok(()), |it| Err(alias::in_use(it, &self.request.name)))
-    }
-
-    /// The alias of `--switch-alias`, if it already leads to the target.
-    pub fn alias_of_target(&self) -> Option<&str> {
-        let leads_there = self.aliased.as_ref() == Some(&self.request.name);
-        self.request.switch_alias.as_deref().filter(|_| leads_there)
-    }
-
-    /// The ids and times in the active tenants that the job may write in the target, whose definition is `found`.
-    pub async fn target_keys(
-        &self,
-        session: &Session,
-        found: &Definition,
-    ) -> Result<CollectionSource> {
-        let (client, name) = (&self.ends.target, &self.request.name);
-        let tenants = self.active_in_target(session, found).await?;
-        Ok(Handle::new(session, client, name, found).source(Fields::Keys, tenants))
+        let alias = self
+            .request
+            .switch_alias
+            .as_ref()
+            .filter(|_| self.target.is_aliased());
+        alias.map_or(Ok(()), |it| Err(alias_in_use(it, &self.request.name)))
     }
 
     /// The active tenants that the job may write in the target.
@@ -228,11 +217,7 @@ impl CollectionPlan {
         session: &Session,
         found: &Definition,
     ) -> Result<Vec<Tenant>> {
-        let (client, name) = (&self.ends.target, &self.request.name);
-        let mut tenants = match found.has_tenants()? {
-            true => active(&session.at(client).tenants(name).await?),
-            false => vec![Tenant::NONE],
-        };
+        let mut tenants = self.target.handle(session, found).active_tenants().await?;
         if let Some(own) = self.request.added_tenant().filter(|_| self.request.merge) {
             tenants.retain(|tenant| *tenant == own);
         }
@@ -288,7 +273,7 @@ impl CollectionPlan {
 
     /// References stay within their tenant, so the server refuses them if the other collection lacks it.
     fn check_skipped_tenants(&self, group: &[CollectionPlan]) -> Result<()> {
-        let references = self.fitted.definition.references()?;
+        let references = self.target.fitted.definition.references()?;
         let is_referenced = |other: &&CollectionPlan| {
             references
                 .iter()
@@ -296,12 +281,16 @@ impl CollectionPlan {
         };
         let is_copied =
             |name: &&String| self.seen.chosen.binary_search(&Tenant::named(name)).is_ok();
-        for other in group.iter().filter(is_referenced) {
+        let created = group.iter().filter(|it| it.target.merged_into().is_none());
+        for other in created.filter(is_referenced) {
             if let Some(tenant) = other.seen.skipped.iter().find(is_copied) {
                 let (from, to) = (&self.request.collection, &other.request.collection);
-                return Err(Error::new(Kind::Incompatible, format!("`{from}` refers to `{to}`, whose inactive tenant `{tenant}` would be left out"))
-                    .with_kept("nothing was written")
-                    .with_hint("pass --activate-tenants instead of --skip-inactive, or select other tenants with --tenant"));
+                return Err(incompatible(
+                    format!(
+                        "`{from}` refers to `{to}`, whose inactive tenant `{tenant}` would be left out"
+                    ),
+                    "pass --activate-tenants instead of --skip-inactive, or select other tenants with --tenant",
+                ));
             }
         }
         Ok(())
@@ -314,7 +303,10 @@ impl CollectionPlan {
             Some(moved) => moved.to != Tenant::NONE,
             None => self.ends.found.definition.has_tenants()?,
         };
-        let (message, hint) = match (self.fitted.definition.has_tenants()?, objects_have_tenants) {
+        let (message, hint) = match (
+            self.target.fitted.definition.has_tenants()?,
+            objects_have_tenants,
+        ) {
             (true, false) => (
                 format!("`{name}` would have tenants, but the objects of `{source}` have none"),
                 "name their tenant with --tenant-for-all",
@@ -325,105 +317,57 @@ impl CollectionPlan {
             ),
             _ => return Ok(()),
         };
-        Err(Error::new(Kind::Incompatible, message)
-            .with_kept("nothing was written")
-            .with_hint(hint))
+        Err(incompatible(message, hint))
     }
 
-    async fn check_permissions(&self, session: &Session) -> Result<()> {
-        let (request, ends) = (&self.request, &self.ends);
-        let blocks = request.block_writes.is_some();
-        let at_source = [blocks.then_some(Step::BlockWrites)];
-        permissions::check(
-            session,
-            &ends.source,
-            request.collection.as_str(),
-            &at_source,
-        )
-        .await?;
-        let is_new = !matches!(self.there, Collection::Found(_));
-        let at_target = [
-            Some(Step::WriteObjects),
-            (is_new && self.fitted.definition.has_tenants()?).then_some(Step::CreateTenants),
-            (blocks || request.catch_up || request.sync.is_some()).then_some(Step::DeleteObjects),
-            request.switch_alias.as_ref().map(|_| match self.aliased {
-                Some(_) => Step::SwitchAlias,
-                None => Step::CreateAlias,
-            }),
-        ];
-        permissions::check(session, &ends.target, request.name.as_str(), &at_target).await
-    }
-
-    /// Refuses if the target's server or the keys do not allow this copy.
-    pub async fn check(&self, session: &Session, group: &[CollectionPlan]) -> Result<()> {
-        let request = &self.request;
-        let (target, definition) = (&self.ends.target, &self.fitted.definition);
-        let server = (&**target, self.ends.version.as_str());
-        let wishes = (request.rules(), !request.skip_vectors);
-        check_lacks(session, server, &self.fitted, wishes)?;
-        warn_of_erased(session, &self.there, wishes)?;
-        self.cautions.iter().for_each(|it| it.tell(session));
+    /// Refuses if the servers or the keys do not allow this copy, or if the user has not confirmed its cost.
+    pub async fn check(
+        &self,
+        session: &Session,
+        group: &[CollectionPlan],
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
+        let (request, Ends { source, target, .. }) = (&self.request, &self.ends);
+        self.check_estimate()?;
         self.warn_of_partial_move(session);
-        identity::warn_of_unfinished_writers(session, &self.ends.source, &request.collection)
-            .await?;
-        if !matches!(self.there, Collection::Found(_)) {
-            check_modules(session, target, definition, Wording::COPY).await?;
-        }
+        identity::warn_of_unfinished_writers(session, source, &request.collection).await?;
         self.check_tenancy()?;
-        if definition.has_tenants()? {
-            let added = Vec::from_iter(request.tenant_for_all.clone());
-            let tenants = request.moved_tenant().map_or(&request.tenants, |_| &added);
-            let name = &request.name;
-            lookup::check_sees_all_tenants(session, target, name, tenants).await?;
-        }
-        if request.switch_alias.is_some() && !has_aliases(&self.ends.version) {
-            let (address, version) = (target.address(), &self.ends.version);
-            let message = format!("{address} runs Weaviate {version}, which has no aliases");
-            return Err(Error::new(Kind::Incompatible, message)
-                .with_kept("nothing was written")
-                .with_hint("copy without --switch-alias"));
-        }
-        for (client, name) in [
-            (&self.ends.source, &request.collection),
-            (target, &request.name),
-        ] {
+        for (client, name) in [(source, &request.collection), (target, &request.name)] {
             session.at(client).check_reads_objects(name).await?;
         }
-        self.check_permissions(session).await?;
+        let block = request.block_writes.map(|_| Step::BlockWrites);
+        permissions::check(session, source, request.collection.as_str(), &[block]).await?;
+        let added = Vec::from_iter(request.tenant_for_all.clone());
+        let tenants = request.moved_tenant().map_or(&request.tenants, |_| &added);
+        let follows = block.is_some() || request.catch_up || request.sync.is_some();
+        self.target.check(session, tenants, true, follows).await?;
         self.check_skipped_tenants(group)?;
         if request.sync.is_some() && !self.is_standby {
-            record::warn_of_failback(session, request, [&self.ends.source, target])?;
+            record::warn_of_failback(session, request, [source, target])?;
         }
         if request.merge || request.adopts {
             self.check_is_no_source(session, group).await?;
         }
-        let own: Vec<_> = group
-            .iter()
-            .map(|it| (&it.request.name, &it.fitted.definition))
-            .collect();
-        match bad_reference(session, target, definition, &own).await? {
-            None => Ok(()),
-            Some(bad) => Err(refuse_reference(request, target, &bad)),
+        if follows || !earlier.is_some_and(Earlier::continues) {
+            let active = self.seen.counts.iter().map(|it| it.0.clone());
+            let keys = self
+                .seen
+                .live
+                .source(Fields::Keys, active)
+                .only(self.selection.clone());
+            let keys = (!follows).then(|| keys.shown_in(request.moved.clone()));
+            Box::pin(self.target.check_erases_nothing(
+                session,
+                keys,
+                self.selection.left_out.clone(),
+            ))
+            .await?;
         }
-    }
-
-    /// What has the name of the target.
-    pub fn existing<'a>(&'a self, session: &'a Session) -> Existing<'a> {
-        let request = &self.request;
-        let counted = self.seen.counts.iter().filter(|(_, count)| *count > 0);
-        let counted = counted.map(|(tenant, _)| tenant);
-        let filled = counted.chain(&self.seen.to_activate);
-        let filled = filled.filter_map(Tenant::name).map(str::to_owned);
-        let filled = filled.filter(|_| request.moved.is_none());
-        Existing {
-            session,
-            client: &self.ends.target,
-            name: &request.name,
-            there: &self.there,
-            wanted: Some(&self.fitted.definition),
-            rules: request.rules(),
-            filled: filled.chain(request.tenant_for_all.clone()).collect(),
+        if earlier.is_none() {
+            self.check_not_in_use()?;
+            check_cost(self.cost()?)?;
         }
+        Ok(())
     }
 }
 
@@ -447,23 +391,4 @@ fn wanted(request: &CopyOptions, source: &Definition, renames: &Renames) -> Resu
         wanted.definition = without_references(&wanted.definition)?;
     }
     Ok(wanted)
-}
-
-fn refuse_reference(request: &CopyOptions, client: &Client, bad: &BadReference) -> Error {
-    let (name, target) = (&request.name, &bad.target);
-    let why = match bad.is_there {
-        true => format!("has tenants, and `{name}` has none"),
-        false => format!("does not exist at {}", client.address()),
-    };
-    Error::new(
-        Kind::Incompatible,
-        format!(
-            "property `{}` of `{name}` refers to `{target}`, which {why}",
-            bad.property
-        ),
-    )
-    .with_kept("nothing was written")
-    .with_hint(format!(
-        "copy `{target}` in the same command with --to and --with-references, or pass --skip-references to leave the references out"
-    ))
 }

@@ -7,16 +7,15 @@ use serde_json::Value;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::live::handle::Fields;
-use crate::commands::receiver::{Caution, omitted, spellings, vector_names};
+use crate::commands::receiver::{Caution, incompatible, omitted, spellings, vector_names};
 use crate::commands::request::CopyOptions;
 use crate::commands::session::Session;
 use crate::count::counted;
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::format::Conversion;
 use crate::job::Bounds;
 use crate::model::{Definition, Key, ObjectId, Times};
-use crate::pipe::HINT_FOR_TYPES;
-use crate::pipe::{Budget, Vector, Visit};
+use crate::pipe::{Budget, HINT_FOR_TYPES, Vector, Visit};
 
 const PAGE: Budget = Budget::of(200, 4 << 20);
 
@@ -31,18 +30,12 @@ impl CopyOptions {
     }
 }
 
-fn refusal(message: String, hint: &str) -> Error {
-    Error::new(Kind::Incompatible, message)
-        .with_kept("nothing was written")
-        .with_hint(hint)
-}
-
 impl CollectionPlan {
     /// Refuses a new definition that lacks what objects have, or whose types fit no object. Reads the source only as far
     /// as that needs. A dry run reads all of it, to count the objects that would be rejected.
     pub(super) async fn check_conversion(&mut self, session: &Session) -> Result<()> {
         let (request, source) = (&self.request, &self.ends.found.definition);
-        let (reshape, target) = (&request.reshape, &self.wanted.definition);
+        let (reshape, target) = (&request.reshape, &self.target.wanted.definition);
         if self.is_standby || reshape.patch.is_none() && reshape.schema.is_none() {
             return Ok(());
         }
@@ -83,7 +76,7 @@ impl CollectionPlan {
                 look.omitted.join("`, `")
             );
             let hint = reshape.hint_for_list(source, &look.omitted);
-            return Err(refusal(
+            return Err(incompatible(
                 message,
                 hint.as_deref().unwrap_or("add them to the definition"),
             ));
@@ -98,7 +91,7 @@ impl CollectionPlan {
         };
         let misfits = Vec::from_iter(look.misfits.values().map(words)).join("; ");
         if look.fitting == 0 && !misfits.is_empty() && is_read {
-            return Err(refusal(
+            return Err(incompatible(
                 format!("no object fits the new types: {misfits}"),
                 HINT_FOR_TYPES,
             ));
@@ -106,18 +99,15 @@ impl CollectionPlan {
         let mut cautions = reshape.describe(source, conversion.as_deref())?;
         if session.is_dry_run && !misfits.is_empty() {
             let text = format!("objects will be rejected: {misfits}");
-            cautions.push(Caution {
-                topic: "rejected",
-                text,
-            });
+            cautions.push(Caution::new("rejected", text));
         }
-        self.cautions.extend(cautions);
+        self.target.cautions.extend(cautions);
         Ok(())
     }
 
     /// Refuses a vector of the source that has no place in the target.
     fn check_vectors(&self, conversion: Option<&Conversion>) -> Result<()> {
-        let (source, target) = (&self.ends.found.definition, &self.wanted.definition);
+        let (source, target) = (&self.ends.found.definition, &self.target.wanted.definition);
         let mut known = Vec::from_iter(conversion.iter().flat_map(|it| it.vectors.keys().cloned()));
         for vector in vector_names(target)? {
             known.extend(spellings(target, &vector)?);
@@ -129,11 +119,11 @@ impl CollectionPlan {
             return Ok(());
         };
         Err(match name.as_str() {
-            "" => refusal(
+            "" => incompatible(
                 "the new definition has no place for the unnamed vector".to_owned(),
                 "call one of the new vectors `default`, which then gets it, or leave the vectors out with --skip-vectors",
             ),
-            _ => refusal(
+            _ => incompatible(
                 format!("the new definition lacks vector `{name}`"),
                 &format!(r#"to drop it, use the patch {{"vectorConfig":{{"{name}":null}}}}"#),
             ),

@@ -7,7 +7,7 @@ use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::Member;
 use crate::commands::live::tenants::owed::{activate, deactivate_own};
 use crate::commands::live::tenants::presence::Obstacle;
-use crate::commands::receiver::{ContentHasher, Dangling};
+use crate::commands::receiver::{ContentHasher, Dangling, Supplier};
 use crate::error::Result;
 use crate::model::{Key, Renames};
 
@@ -19,7 +19,7 @@ impl Member<'_> {
         group: &[Member<'_>],
     ) -> Result<BTreeSet<Key>> {
         let (mut found, target) = (BTreeSet::new(), &self.target);
-        if !self.has_references()? || !target.definition.has_tenants()? || self.is_move()? {
+        if !self.has_references() || !target.definition.has_tenants()? || self.is_move()? {
             return Ok(found);
         }
         let mut rejected = Vec::from_iter(self.rejected(facts)?);
@@ -27,7 +27,10 @@ impl Member<'_> {
             return Ok(found);
         }
         self.seen.presence.refresh().await?;
-        rejected.retain(|key| !self.seen.presence.is_absent(&key.tenant));
+        let deleted = &facts.shared.deleted_tenants;
+        rejected.retain(|key| {
+            !self.seen.presence.is_absent(&key.tenant) && !deleted.contains(&key.tenant)
+        });
         let comparison = self.comparison(&self.definitions().await?, &[])?;
         let runs = Vec::from_iter(rejected.chunk_by(|one, two| one.tenant == two.tenant));
         for keys in runs {
@@ -48,6 +51,8 @@ impl Member<'_> {
                     inactive.push(&other.request.collection);
                 }
             }
+            // On one server, the source refers to the same collections outside of the job as the target.
+            let _in_use = target.activate(&target.referred, &tenant).await?;
             found.extend(
                 target
                     .with_active(&tenant, self.dangling_among(&comparison, keys))
@@ -68,19 +73,18 @@ impl Member<'_> {
             ..ContentHasher::without(end.shape.clone(), BTreeSet::new())
         };
         let (source, target) = (&comparison.source, &comparison.target);
-        let mut dangling = Dangling::at(&self.source, &comparison.policy, Renames::default());
+        let mut dangling = Dangling::at(
+            &self.source,
+            &comparison.policy,
+            Renames::default(),
+            &|_, _| true,
+        );
         let mut found = Vec::new();
         for keys in keys.chunks(comparison.group()) {
             let (ours, theirs) = (source.readable(keys).await?, target.readable(keys).await?);
             let ours = hasher(source).of(&*ours.objects)?;
             let theirs = hasher(target).of(&*theirs.objects)?;
-            for (key, content) in ours {
-                if let Some(copy) = theirs.get(&key)
-                    && dangling.explains(&key, &content, copy).await?
-                {
-                    found.push(key);
-                }
-            }
+            found.extend(dangling.among(&ours, &theirs).await?);
         }
         Ok(found)
     }

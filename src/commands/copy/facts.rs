@@ -1,78 +1,17 @@
-//! The stages of a copy, and their results.
+//! The results of the stages of a copy.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::compare::verify::stage::Verification;
 use crate::commands::copy::changes::Changes;
-use crate::commands::receiver::{Aliases, Made};
+use crate::commands::receiver::{Aliases, Made, Shared, Stage, TargetFacts};
 use crate::commands::session::facts::learned_by;
 use crate::engine;
 use crate::error::Result;
 use crate::model::Key;
 use crate::pipe::Reject;
 use crate::weaviate::TenantState;
-
-/// The stages before and after the objects are written.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Stage {
-    /// With `--sync`, before a new standby is created: refuse what the sync of the existing ones would refuse.
-    CheckStandbys,
-    /// Create the target collection.
-    Create,
-    /// With `--on-conflict fail`: compare both ends before anything is written.
-    CheckConflicts,
-    /// Create the tenants, all of them active.
-    CreateTenants,
-    /// With `--ids` and tenants: count the ids that any tenant of the source has.
-    FindIds,
-    /// For a replicated target: make the written objects reach every replica.
-    CheckReplicas,
-    /// With `--catch-up`: copy what was changed in the source in the meantime.
-    CatchUp,
-    /// Make sure that searches find what was copied.
-    MakeSearchable,
-    /// Compare the ids of both ends, and the objects that changed in the source in the meantime.
-    Compare,
-    /// Compare every object while every tenant of the target is active.
-    Verify,
-    /// With `--sync`: make the record of a new standby.
-    RecordStandby,
-    /// Set tenant states and automation flags, and create aliases.
-    Settle,
-    /// With `--switch-alias`: point the alias at the target.
-    SwitchAlias,
-    /// With `--block-writes`: the last pass, while the source refuses writes, and the switch of the alias.
-    CutOver,
-    /// Hand the collection over to the user: a restart must not delete it any more.
-    Release,
-    /// With `--sync`: bring every standby to the state of its source.
-    Sync,
-}
-
-impl engine::Stage for Stage {
-    fn name(self) -> &'static str {
-        match self {
-            Stage::Create => "create",
-            Stage::CheckConflicts => "check conflicts",
-            Stage::CreateTenants => "create tenants",
-            Stage::FindIds => "find ids",
-            Stage::CheckReplicas => "check replicas",
-            Stage::CatchUp => "catch up",
-            Stage::MakeSearchable => "make searchable",
-            Stage::Compare => "compare",
-            Stage::Verify => "verify",
-            Stage::Settle => "settle",
-            Stage::SwitchAlias => "switch alias",
-            Stage::CutOver => "cut over",
-            Stage::Release => "release",
-            Stage::CheckStandbys => "check standbys",
-            Stage::RecordStandby => "record standby",
-            Stage::Sync => "sync",
-        }
-    }
-}
 
 /// The results of the stages.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -88,19 +27,16 @@ impl engine::Learned for CopyFacts {
 /// The results of the stages for one collection.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct MemberFacts {
-    created: Option<Created>,
-    changes: Option<Changes>,
-    verification: Option<Verification>,
-    settled: Option<Settled>,
+    pub created: Option<Created>,
+    pub changes: Option<Changes>,
+
+    pub settled: Option<Settled>,
     caught_up: Option<CaughtUp>,
     /// False if the alias was not changed, because the copy is incomplete.
     is_switched: Option<bool>,
     cut_over: Option<CutOver>,
-    /// True once the collection is handed over to the user.
-    pub is_released: bool,
-    /// True while its tenants stay active for the references of a collection that has failed.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_kept_active: bool,
+    #[serde(flatten)]
+    pub shared: Shared,
     /// True if a pattern had matched the source, and it was deleted during the job.
     #[serde(default)]
     pub is_source_deleted: bool,
@@ -232,10 +168,6 @@ pub(super) struct Settled {
 }
 
 impl MemberFacts {
-    pub fn create(&mut self, created: Created) {
-        self.created = Some(created);
-    }
-
     pub fn created(&self) -> Result<&Created> {
         learned_by(Stage::Create, self.created.as_ref())
     }
@@ -277,27 +209,29 @@ impl MemberFacts {
         self.is_switched
     }
 
-    pub fn compare(&mut self, changes: Changes) {
-        self.changes = Some(changes);
-    }
-
     pub fn changes(&self) -> Result<&Changes> {
         learned_by(Stage::Compare, self.changes.as_ref())
     }
 
-    pub fn verify(&mut self, found: Verification) {
-        self.verification = Some(found);
-    }
-
-    pub fn verification(&self) -> Result<&Verification> {
-        learned_by(Stage::Verify, self.verification.as_ref())
-    }
-
-    pub fn settle(&mut self, settled: Settled) {
-        self.settled = Some(settled);
-    }
-
     pub fn settled(&self) -> Result<&Settled> {
         learned_by(Stage::Settle, self.settled.as_ref())
+    }
+}
+
+impl TargetFacts for MemberFacts {
+    fn made(&self) -> Result<&Made> {
+        Ok(&self.created()?.made)
+    }
+
+    fn shared(&self) -> &Shared {
+        &self.shared
+    }
+
+    fn shared_mut(&mut self) -> &mut Shared {
+        &mut self.shared
+    }
+
+    fn dangling(&self) -> u64 {
+        self.dangling.len() as u64
     }
 }

@@ -5,13 +5,10 @@ use std::sync::Arc;
 
 use crate::commands::copy::CopyOptions;
 use crate::commands::copy::changes::{Comparison, written_shape};
-use crate::commands::copy::expiry::Expiry;
 use crate::commands::copy::facts::{Created, MemberFacts, Settled};
-use crate::commands::copy::request::{
-    ALIAS, CATCH_UP, COPIES_ALIASES, is_reshaped, switches_aliases,
-};
+use crate::commands::copy::request::{is_reshaped, switches_aliases};
 use crate::commands::copy::sent::Sent;
-use crate::commands::copy::source::{Matched, RecordedObjects, VersionRecorder};
+use crate::commands::copy::source::{Matched, OnRead, PassSource, VersionRecorder};
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::handle::Fields;
@@ -20,9 +17,11 @@ use crate::commands::live::source::{Inactive, SourceState};
 use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable, UNCOUNTED};
 use crate::commands::live::{lookup, obligations};
 use crate::commands::receiver::{
-    Additions, ConflictSink, ContentHasher, ExistingObjects, Target, inherit, lost_blobs,
+    ALIAS, Additions, ConflictSink, ContentHasher, Expiry, Made, Sinks, Target, TargetFacts,
+    inherit, lost_blobs,
 };
 use crate::commands::session::Session;
+use crate::commands::session::notes::CATCH_UP;
 use crate::count::counted;
 use crate::error::{Error, Result};
 use crate::event::Event;
@@ -31,8 +30,8 @@ use crate::job::{self, Job, Lane, Summary};
 use crate::model::{Definition, Key, Renames, Tenant};
 use crate::pipe::Selection;
 use crate::weaviate::{
-    Client, CollectionSink, ReferenceSink, Requirements, SKEW, TenantState, TenantStatus,
-    dropped_vectors, version_numbers, with_names, with_properties,
+    Client, Requirements, SKEW, TenantState, TenantStatus, dropped_vectors, with_names,
+    with_properties,
 };
 
 /// The current definitions of both ends. Applications may add properties to the source during a copy.
@@ -91,12 +90,7 @@ pub(super) struct Member<'a> {
     pub selection: Selection,
     /// What becomes of the selected objects, by the definitions at the start of this run.
     pub conversion: Option<Arc<Conversion>>,
-    /// The new names of all collections of the group.
-    pub renames: Renames,
-    /// The version of the target's server.
-    pub version: String,
-    /// True if an earlier run has worked on it.
-    pub is_resumed: bool,
+
     /// True if an earlier sync has created and filled the target.
     pub is_standby: bool,
     /// The start of the job by the source's clock, in Unix milliseconds.
@@ -105,10 +99,8 @@ pub(super) struct Member<'a> {
 }
 
 impl Member<'_> {
-    /// Creates the target, or checks the one to merge into.
-    pub async fn create(&self) -> Result<Created> {
-        Box::pin(self.record_training()).await?;
-        let made = self.target.make().await?;
+    /// What the job records once it has `made` the target.
+    pub fn created(&self, made: Made) -> Result<Created> {
         let mut removed = BTreeSet::new();
         if is_reshaped(&self.target.folder.state()?) {
             let lacking = Additions::of(&self.source_definition, &made.definition)?;
@@ -116,7 +108,7 @@ impl Member<'_> {
         }
         Ok(Created {
             made,
-            tenants: self.tenants(),
+            tenants: self.chosen_tenants(),
             known: self.seen.tenants.iter().map(|it| it.name.clone()).collect(),
             removed,
         })
@@ -136,7 +128,11 @@ impl Member<'_> {
 
     /// The selected properties that the source has gained during the copy and the target lacks.
     pub fn new_properties(&self, facts: &MemberFacts, now: &Definitions) -> Result<Additions> {
-        now.new_properties(&self.request, &self.renames, &facts.created()?.removed)
+        now.new_properties(
+            &self.request,
+            &self.target.renames,
+            &facts.created()?.removed,
+        )
     }
 
     /// Adds properties to the target, and returns its new definition.
@@ -200,7 +196,7 @@ impl Member<'_> {
     }
 
     /// The tenants to create, with their final states.
-    fn tenants(&self) -> Vec<TenantState> {
+    fn chosen_tenants(&self) -> Vec<TenantState> {
         let is_chosen = |state: &&TenantState| {
             let tenant = Tenant::named(&state.name);
             self.seen.chosen.binary_search(&tenant).is_ok()
@@ -216,7 +212,7 @@ impl Member<'_> {
 
     /// True if the job has created the collection or the tenant that it writes, so that every object there is its own.
     pub fn owns_target(&self, facts: &MemberFacts) -> Result<bool> {
-        let existing = &facts.created()?.made.active;
+        let existing = &facts.made()?.active | &facts.made()?.inactive;
         let tenant = self.request.added_tenant();
         Ok(!self.request.merge || tenant.is_some_and(|tenant| !existing.contains(&tenant)))
     }
@@ -262,18 +258,22 @@ impl Member<'_> {
         .guarded(Some(self.source_guard.clone()))
     }
 
-    /// True if references are copied.
-    pub fn has_references(&self) -> Result<bool> {
-        Ok(!self.target.definition.references()?.is_empty())
-    }
-
-    /// The sink that writes objects without their references, whatever the target already has.
-    pub fn object_sink(&self, source: &Definition, made: &Definition) -> Result<CollectionSink> {
-        let target = &self.target;
-        let requirements = Requirements::of_live_source(made, !self.request.revectorize)?;
-        let references = self.request.reshape.reference_names(source)?;
-        let sink = target.sink(made)?;
-        Ok(sink.requiring(requirements.without(references)))
+    /// The sinks for objects with the definition `source`, in a target that has the definition `made`.
+    pub fn sinks<'s>(&'s self, source: &Definition, made: &'s Definition) -> Result<Sinks<'s>> {
+        let shape = written_shape(made, &self.target.renames)?;
+        Ok(Sinks {
+            target: &self.target,
+            made,
+            references: self.request.reshape.reference_names(source)?,
+            requirements: Requirements::of_live_source(made, !self.request.revectorize)?,
+            hasher: ContentHasher {
+                hidden_vectors: self.selection.left_out.clone(),
+                ..ContentHasher::without(shape, BTreeSet::new())
+            },
+            is_stored_as_read: !is_reshaped(&self.target.folder.state()?),
+            has_repeated_ids: false,
+            updated_until: None,
+        })
     }
 
     /// The number of objects in the source; `None` if it has inactive tenants.
@@ -286,7 +286,7 @@ impl Member<'_> {
         &self,
         job: &Job,
         facts: &MemberFacts,
-    ) -> Result<(RecordedObjects, ConflictSink)> {
+    ) -> Result<(PassSource, ConflictSink)> {
         let target = &self.target;
         target.confirm_grpc().await?;
         let source = self.source(&self.copied(facts)?, self.seen.fields);
@@ -294,28 +294,17 @@ impl Member<'_> {
         let mut receipts = job.receipts_in_order();
         receipts.retain(|receipt| job.lane(receipt.lane).is_some_and(is_own));
         source.count_read(&receipts);
-        let sink = self.object_sink(&self.source_definition, &facts.created()?.made.definition)?;
-        let sink = match self.seen.to_activate.is_empty() {
-            true => sink,
-            false => sink.counting_tenants(),
-        };
-        let has_begun = |lane: &Lane| is_own(lane) && (lane.seq > 0 || lane.intent.is_some());
-        let has_begun = job.lanes.iter().any(has_begun);
-        let sink = match has_begun {
-            true => sink,
-            false => sink.beginning_with(self.expected().unwrap_or(u64::MAX)),
-        };
         let versions = self.recorder()?;
-        let sink = self.first_pass_sink(sink, facts, versions.file.clone(), has_begun)?;
+        let sink = self.first_pass(job, facts, versions.file.clone())?;
         let now = Definitions {
             source: self.source_definition.clone(),
             target: facts.created()?.made.definition.clone(),
         };
-        let source = RecordedObjects {
-            sent: Sent::open(&target.folder, self.number, &self.comparison(&now, &[])?)?,
+        let sent = Sent::open(&target.folder, self.number, &self.comparison(&now, &[])?)?;
+        let source = PassSource {
+            on_read: OnRead::Record(versions, sent.map(Box::new)),
             matched: self.matched()?,
             source,
-            versions,
         };
         Ok((source, sink))
     }
@@ -340,7 +329,7 @@ impl Member<'_> {
         obligations::settle(self.session, &target.folder, &target.client, &target.name).await?;
         target.inactive_tenants().await?;
         target.inactive.forget()?;
-        (facts.is_released, facts.is_source_deleted) = (true, true);
+        (facts.shared.is_released, facts.is_source_deleted) = (true, true);
         target.release()
     }
 
@@ -356,31 +345,6 @@ impl Member<'_> {
         })
     }
 
-    /// Compares objects of the source with those of the target.
-    pub fn existing_objects(
-        &self,
-        facts: &MemberFacts,
-        with_vectors: bool,
-    ) -> Result<ExistingObjects> {
-        let made = &facts.created()?.made.definition;
-        let shape = written_shape(made, &self.renames)?;
-        let ours = ContentHasher {
-            hidden_vectors: self.selection.left_out.clone(),
-            ..ContentHasher::without(
-                shape,
-                self.request
-                    .reshape
-                    .reference_names(&self.source_definition)?,
-            )
-        };
-        ExistingObjects::of(&self.target, made, ours, with_vectors)
-    }
-
-    /// The sink that replaces the references of objects.
-    pub fn reference_sink(&self, made: &Definition) -> Result<ReferenceSink> {
-        self.target.reference_sink(made, &self.renames)
-    }
-
     /// A comparison of both ends in these tenants, which must be active.
     pub fn comparison(&self, now: &Definitions, tenants: &[Tenant]) -> Result<Comparison> {
         let comparison = Comparison::new(
@@ -388,7 +352,7 @@ impl Member<'_> {
             &self.request,
             self.seen.live.with(&now.source),
             (&self.target.client, &now.target),
-            (tenants, self.renames.clone()),
+            (tenants, self.target.renames.clone()),
         )?
         .only(&self.selection);
         Ok(Comparison {
@@ -398,33 +362,8 @@ impl Member<'_> {
         })
     }
 
-    /// Sets tenant states, automation flags and aliases. With `is_needed_later`, the tenants stay active until a later run
-    /// calls this again.
-    pub async fn settle(&self, facts: &mut MemberFacts, is_needed_later: bool) -> Result<()> {
-        let (target, mut tenants) = (&self.target, facts.created()?.tenants.clone());
-        let followed = facts.followed_tenants();
-        tenants.retain(|tenant| followed.has(&tenant.name, true));
-        let stays_active = target.keeps_active(&tenants, is_needed_later);
-        if stays_active {
-            tenants.clear();
-        }
-        if facts.is_released {
-            target
-                .settle_late(&facts.created()?.made, tenants, stays_active)
-                .await?;
-        } else {
-            let settled = self.settle_first(facts, tenants).await?;
-            facts.settle(settled);
-        }
-        facts.is_kept_active = stays_active;
-        Ok(())
-    }
-
-    async fn settle_first(
-        &self,
-        facts: &MemberFacts,
-        tenants: Vec<TenantState>,
-    ) -> Result<Settled> {
+    /// Creates the aliases, and counts what has expired.
+    pub async fn settle(&self, facts: &MemberFacts) -> Result<Settled> {
         let (aliases, unlisted) = match self.request.name == self.request.collection {
             true => {
                 self.source
@@ -434,18 +373,10 @@ impl Member<'_> {
             // The aliases belong to the collection with the old name.
             false => (Vec::new(), None),
         };
-        if !aliases.is_empty() {
-            let folder = &self.target.folder;
-            folder.update_state(|state| COPIES_ALIASES.set(state))?;
-        }
-        let version = version_numbers(&self.version).unwrap_or_default();
-        let made = &facts.created()?.made;
-        // This may activate tenants of the target, so it comes first.
-        let expired = self.count_expired(facts).await?;
         Ok(Settled {
-            aliases: self.target.settle(made, tenants, &aliases, version).await?,
+            expired: self.count_expired(facts).await?,
+            aliases: self.target.make_aliases(&aliases).await?,
             unlisted,
-            expired,
         })
     }
 
@@ -456,7 +387,7 @@ impl Member<'_> {
         };
         let selection = expiry.expired(self.request.subset.selection(&self.source_definition)?)?;
         let tenants = self
-            .source_tenants(facts, &facts.followed_tenants())
+            .compare_tenants(facts, &facts.followed_tenants())
             .await?
             .active;
         let source = self

@@ -8,7 +8,6 @@ mod collection_plan;
 mod conversion;
 mod dangling;
 mod earlier;
-mod expiry;
 mod facts;
 mod member;
 mod migration;
@@ -26,35 +25,31 @@ mod tenants;
 mod training;
 mod verb;
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use super::access::{Transfer, WithAccess};
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::live::identity::{Guard, Renewal, as_source, check_address, note_source};
-use super::live::indexes;
 use super::live::source::Reads;
-use super::receiver::{
-    self, Created, Indexing, Rules, Target, Wording, encode_definitions, subject_of, take_back_all,
-    with_complete,
-};
+use super::receiver::{self, Created, Rules, Target, Wording, subject_of};
 use super::request::{BlockWrites, CopyOptions, Work};
 use super::session::notes::SERVER_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
 use super::session::{self, Claimed, Outcome, Running, Session, Unfinished};
-use crate::commands::live::tenants::inactive::InactiveTenants;
+use crate::commands::receiver::{Expiry, Receiver, TargetPlan};
+use crate::commands::session::notes::is_sync;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::job::{self, ConflictPolicy, Identity};
+use crate::job::{ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, matches_glob};
-use crate::sync::Mutex;
 pub(super) use cancel::cancel;
 use collection_plan::{CollectionPlan, Ends};
+pub(super) use earlier::decode_definitions;
 use member::Member;
-use plan::{alias, plan};
+use plan::plan;
 use request::first;
 pub(super) use request::with_noted_wishes;
 pub(super) use sync::lag::StandbyLag;
@@ -83,12 +78,6 @@ impl CopyOptions {
         *name != self.collection && *name != self.name
     }
 
-    /// True if existing objects that differ may be kept.
-    fn keeps_existing(&self) -> bool {
-        let policy = self.on_conflict;
-        self.merge && matches!(policy, ConflictPolicy::Skip | ConflictPolicy::Newer)
-    }
-
     /// What is allowed in the target collection.
     fn rules(&self) -> Rules {
         Rules {
@@ -98,7 +87,8 @@ impl CopyOptions {
             force_schema: self.force_schema,
             skip_references: self.skip_references,
             retried_since: None,
-            activates_tenants: false,
+            with_vectors: !self.skip_vectors,
+            is_selection: self.subset.selects_objects(),
             is_narrowed: !self.subset.properties.is_empty(),
         }
     }
@@ -174,13 +164,24 @@ impl<'a> CopyOperation<'a> {
 
     /// True for an unfinished sync that creates no standby. A new job finds in the records what is left to do.
     fn replaces(&self, earlier: &Earlier) -> Result<bool> {
-        let are_syncs = first(&self.requests)?.sync.is_some() && request::is_sync(&earlier.state);
+        let are_syncs = first(&self.requests)?.sync.is_some() && is_sync(&earlier.state);
         Ok(are_syncs && Created::all(&earlier.folder, &earlier.state)?.is_empty())
     }
 
     /// Both servers.
     fn servers(&self) -> Result<&Ends> {
         first(&self.ends)
+    }
+
+    /// Refuses references that lead nowhere, and targets that applications already use.
+    async fn check_group(&self, group: &[CollectionPlan], earlier: Option<&Earlier>) -> Result<()> {
+        receiver::check_earlier(self.session, &self.servers()?.target, earlier).await?;
+        if earlier.is_some_and(|it| it.fate == Fate::Restarts) {
+            group
+                .iter()
+                .try_for_each(CollectionPlan::check_not_in_use)?;
+        }
+        receiver::check_references(self.session, &targets(group)).await
     }
 }
 
@@ -197,11 +198,7 @@ impl Operation for CopyOperation<'_> {
     }
 
     async fn restart_questions(&self, earlier: &Earlier) -> Result<Vec<Question>> {
-        let Ends {
-            target, version, ..
-        } = self.servers()?;
-        alias::check_not_switched(self.session, target, &earlier.state).await?;
-        receiver::restart_questions(self.session, target, version, earlier, Wording::COPY).await
+        receiver::restart_questions(self.session, &self.servers()?.target, earlier).await
     }
 
     async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
@@ -213,7 +210,7 @@ impl Operation for CopyOperation<'_> {
             self.recognise_one_source(member, request, ends, earlier)
                 .await?;
         }
-        indexes::put_back(self.session, &self.servers()?.target, &earlier.folder).await
+        receiver::put_back(self.session, &self.servers()?.target, earlier).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<CollectionPlan>> {
@@ -226,11 +223,16 @@ impl Operation for CopyOperation<'_> {
         let continued = earlier.filter(|it| it.continues());
         for (member, planned) in (0..).zip(&mut group) {
             let recorded = continued.map(|it| request::vectors_left_out(&it.state, member));
-            planned.choose_vectors(recorded.transpose()?)?;
+            let lacking = planned.choose_vectors(recorded.transpose()?)?;
+            planned.target.warn_of_erased(self.session, lacking).await?;
             if continued.is_none() {
                 planned.find_expired(self.session).await?;
                 Box::pin(planned.check_conversion(self.session)).await?;
             }
+        }
+        if continued.is_none() {
+            let targets = group.iter_mut().map(|it| &mut it.target).collect();
+            Box::pin(receiver::plan_tenants(self.session, targets)).await?;
         }
         plan::blocked_writes::estimate(self.session, &mut group).await?;
         Ok(group)
@@ -241,7 +243,7 @@ impl Operation for CopyOperation<'_> {
         group: &Vec<CollectionPlan>,
         finished: &State,
     ) -> Result<Option<Outcome>> {
-        if request::is_sync(finished) {
+        if is_sync(finished) {
             return Ok(None);
         }
         already_done::answer_again(self.session, group, finished).await
@@ -253,8 +255,9 @@ impl Operation for CopyOperation<'_> {
             earlier => earlier,
         };
         for planned in group {
-            plan::dry_run::dry_run(self.session, planned, group, earlier.is_some()).await?;
+            plan::dry_run::dry_run(self.session, planned, group, earlier).await?;
         }
+        self.check_group(group, earlier).await?;
         match earlier.filter(|it| !it.is_refused()) {
             Some(earlier) => earlier::check_in_dry_run(self.session, group, earlier).await,
             None => Ok(()),
@@ -284,13 +287,9 @@ impl Operation for CopyOperation<'_> {
         let session = self.session;
         for planned in group {
             session.show_plan(&plan(planned));
-            plan::blocked_writes::check_estimate(planned)?;
-            planned.check(session, group).await?;
-            if earlier.is_none() {
-                planned.check_not_in_use()?;
-                plan::questions::check_cost(planned)?;
-            }
+            planned.check(session, group, earlier).await?;
         }
+        self.check_group(group, earlier).await?;
         // Either address may come from the environment.
         let (source, target) = (
             self.servers()?.source.address(),
@@ -306,8 +305,8 @@ impl Operation for CopyOperation<'_> {
     async fn recognise(&self, group: &Vec<CollectionPlan>, earlier: &Earlier) -> Result<Fate> {
         let fate = earlier::recognise_targets(self.session, group, earlier).await?;
         if fate == Fate::Continues {
-            earlier::check_may_resume(self.session, group, &earlier.state).await?;
-            if request::is_sync(&earlier.state) {
+            migration::pause::check_targets_unused(self.session, group, &earlier.state).await?;
+            if is_sync(&earlier.state) {
                 Box::pin(sync::check_not_promoted(
                     self.session,
                     group,
@@ -327,12 +326,9 @@ impl Operation for CopyOperation<'_> {
         group: &mut Vec<CollectionPlan>,
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Obligation>> {
-        if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
-            earlier::check_may_restart(self.session, group, &earlier.state).await?;
-        }
-        let new = group.iter().filter(|planned| !planned.is_standby);
-        let targets = new.map(|planned| planned.existing(self.session));
-        receiver::make_room(targets.collect(), earlier).await
+        let new = group.iter_mut().filter(|planned| !planned.is_standby);
+        let targets = new.map(|planned| &mut planned.target).collect();
+        receiver::make_room(self.session, &self.servers()?.target, targets, earlier).await
     }
 
     fn work(&self) -> Work {
@@ -349,31 +345,27 @@ impl Operation for CopyOperation<'_> {
         }
         let fill = |folder: &JobFolder| {
             marks.iter().try_for_each(|marks| marks.save(folder))?;
-            folder.save_definition(&encode_definitions(
-                group.iter().map(|it| &it.wanted.definition),
+            folder.save_definition(&earlier::encode_definitions(
+                group.iter().map(|it| &it.target.wanted.definition),
             ))
         };
         // The number of selected objects and of those in inactive tenants is unknown.
         let is_known = |it: &CollectionPlan| {
             !it.is_standby && it.seen.to_activate.is_empty() && !it.request.subset.selects_objects()
         };
+        let note_targets = receiver::notes_of_new_job(self.session, targets(group)).await?;
         let server_time = first(group)?.seen.server_time;
         new.create(self.identity.clone(), fill, |state| {
             let total = || group.iter().map(|it| it.seen.count).sum();
             state.total = group.iter().all(is_known).then(total);
-            state.address = Some(ends.target.address().to_owned());
+            note_targets(state);
             note_source(state, &ends.source, self.source.reached.as_ref());
             note_wishes(group, state);
-            if request::is_sync(state) {
+            if is_sync(state) {
                 sent::RECORDS_SENT.set(state);
             }
             for (member, planned) in (0..).zip(group) {
                 request::note_vectors(&planned.selection.left_out, member, state);
-                if let Some(name) = &planned.aliased {
-                    request::ALIASED
-                        .of_member(member)
-                        .set(state, &name.to_string());
-                }
             }
             if let Some(time) = server_time {
                 SERVER_TIME.set(state, &time);
@@ -385,19 +377,25 @@ impl Operation for CopyOperation<'_> {
         let subject = subject_of(&self.identity.targets().collect::<Vec<&str>>());
         let verb = verb(self, group, &claimed)?;
         // The last stage may still refuse the sync of standbys, so they get roles and users after the job.
-        let only_syncs = verb.members.iter().all(|it| it.is_standby);
+        let only_syncs = verb.receiver.members.iter().all(|it| it.is_standby);
         let job = WithAccess {
             verb: &verb,
             access: self.access.filter(|_| !only_syncs),
         };
         let run = Box::pin(self.session.run(&job, claimed, &subject));
-        let outcome = migration::pause::with_heartbeat(first(&verb.members)?, run).await;
-        for member in &verb.members {
+        let outcome = migration::pause::with_heartbeat(first(&verb.receiver.members)?, run).await;
+        for member in &verb.receiver.members {
             member.put_tenants_back(&outcome).await?;
         }
         match outcome {
             Ok(summary) => verb.complete_report().map(|()| summary.into()),
-            Err(error) => Err(give_up(verb, error).await),
+            Err(error) if verb.is_sync() => {
+                verb.receiver.tidy_up(&error).await;
+                // A job that stays is replaced by the next sync.
+                let _ = sync::leftover::close_refused(&verb.receiver.folder, &error);
+                Err(error)
+            }
+            Err(error) => Err(verb.receiver.give_up(error).await),
         }
     }
 }
@@ -408,54 +406,36 @@ fn note_wishes(group: &[CollectionPlan], state: &mut State) {
     }
 }
 
-/// After a refusal, removes what the job has created and not yet filled. If some collections are complete, the job can
-/// continue with the others, so nothing is removed.
-async fn give_up(verb: Copy<'_>, error: Error) -> Error {
-    let (session, folder) = (verb.session, verb.folder.clone());
-    let finished = std::mem::take(&mut *verb.finished.lock());
-    if !finished.is_empty() {
-        return with_complete(error, (&finished, verb.members.len()), ("copy", &folder));
-    }
-    take_back_all(verb.members.iter().map(|it| &it.target).collect(), &error).await;
-    if verb.is_sync() {
-        // A job that stays is replaced by the next sync.
-        let _ = sync::leftover::close_refused(&folder, &error);
-        return error;
-    }
-    drop(verb);
-    session.forget_refused(folder, error, |folder, _| folder.remove())
-}
-
 fn verb<'a>(
     operation: &CopyOperation<'a>,
     group: Vec<CollectionPlan>,
     claimed: &Claimed,
 ) -> Result<Copy<'a>> {
-    let members = (0..)
-        .zip(group)
-        .map(|(number, planned)| member(operation, number, planned, claimed));
-    let state = &claimed.state;
+    let (session, state) = (operation.session, &claimed.state);
+    let targets = Target::open_all(session, &targets(&group), claimed)?;
+    let members = group
+        .into_iter()
+        .zip(targets)
+        .map(|(planned, target)| member(planned, target, state));
     Ok(Copy {
-        session: operation.session,
-        members: members.collect::<Result<_>>()?,
-        folder: claimed.folder.clone(),
-        moves_together: request::is_sync(state)
+        receiver: Receiver::new(
+            session,
+            claimed.folder.clone(),
+            members.collect::<Result<_>>()?,
+        ),
+        moves_together: is_sync(state)
             || request::switches_aliases(state)
             || request::block_writes(state)?.is_some(),
         judged: OnceLock::new(),
-        finished: Mutex::default(),
     })
 }
 
-fn member<'a>(
-    operation: &CopyOperation<'a>,
-    number: job::Member,
-    planned: CollectionPlan,
-    claimed: &Claimed,
-) -> Result<Member<'a>> {
-    let (session, request) = (operation.session, &planned.request);
-    let (folder, state) = (&claimed.folder, &claimed.state);
-    let (source, target) = (planned.ends.source, planned.ends.target);
+fn targets(group: &[CollectionPlan]) -> Vec<&TargetPlan> {
+    group.iter().map(|planned| &planned.target).collect()
+}
+
+fn member<'a>(planned: CollectionPlan, target: Target<'a>, state: &State) -> Result<Member<'a>> {
+    let (request, source, folder) = (&planned.request, planned.ends.source, &target.folder);
     let source_name = request.collection.clone();
     let source_guard = Guard::of_source(source.clone(), source_name, folder.clone())?;
     // The last comparison must show every object that is not the source's, and no application may depend on it.
@@ -467,39 +447,25 @@ fn member<'a>(
         Renewal::Never
     });
     source_guard.trust()?;
-    let guard = Guard::new(target.clone(), request.name.clone(), folder.clone(), state)?;
-    let guard = Arc::new(guard);
-    let inactive = InactiveTenants::open(target.clone(), guard.clone(), folder.clone())?;
     let began = session::notes::began(state)?;
-    let selection = expiry::alive(planned.selection, &planned.ends.found.definition, began)?;
+    let selection = Expiry::alive(planned.selection, &planned.ends.found.definition, began)?;
     Ok(Member {
-        number,
-        session,
+        number: target.member,
+        session: target.session,
         request: request.clone(),
         source,
-        conversion: request
-            .conversion(&planned.ends.found.definition, &planned.wanted.definition)?,
+        conversion: request.conversion(
+            &planned.ends.found.definition,
+            &planned.target.wanted.definition,
+        )?,
         source_version: planned.ends.found.version,
         source_definition: planned.ends.found.definition,
         source_guard: Arc::new(source_guard),
         seen: planned.seen,
         selection,
-        renames: planned.renames,
-        version: planned.ends.version,
-        is_resumed: claimed.is_resumed,
+
         is_standby: planned.is_standby,
         began,
-        target: Target {
-            session,
-            indexing: Indexing::open(&target, folder, &planned.fitted.definition, number)?,
-            client: target,
-            folder: folder.clone(),
-            guard,
-            inactive,
-            name: request.name.clone(),
-            definition: planned.fitted.definition,
-            rules: request.rules(),
-            is_maker: AtomicBool::new(false),
-        },
+        target,
     })
 }

@@ -5,16 +5,15 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::commands::copy::changes::{ALTERED, Changes};
-use crate::commands::copy::expiry::restart_of_lifetimes;
 use crate::commands::copy::facts::{MemberFacts, Synced};
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::{DAMAGE, left_blocked};
-use crate::commands::copy::request::{CATCH_UP, block_writes};
+use crate::commands::copy::request::block_writes;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::drain;
 use crate::commands::receiver::{FoundConflicts, LACKS_REFERENCES, dangling_note};
-use crate::commands::session::rejects;
-use crate::commands::session::rejects::SameReason;
+use crate::commands::session::notes::CATCH_UP;
+use crate::commands::session::rejects::{self, SameReason};
 use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::job::{Job, Summary, Tally, Verdict};
@@ -41,10 +40,7 @@ impl Member<'_> {
             summary.verdict = summary.verdict.max(Verdict::Different);
         }
         let tally = summary.tally;
-        let digests = facts
-            .verification()
-            .ok()
-            .and_then(|found| found.digests.as_ref());
+        let digests = facts.shared.digests();
         let left_blocked = left_blocked::total(&self.target.folder)?;
         let mut report = json!({
             "source": self.request.collection.as_str(),
@@ -178,17 +174,13 @@ impl Member<'_> {
         if let expired @ 1.. = facts.settled()?.expired {
             notes.push(format!("left out: {}", counted(expired, "expired object")));
         }
-        notes.extend(restart_of_lifetimes(&self.target.definition)?.map(str::to_owned));
-        if self.request.skip_references {
-            notes.push("cross-references were left out because of --skip-references".to_owned());
-        }
+        notes.extend(self.target.remarks()?);
         notes.extend(FoundConflicts::of(job, self.number).sentence());
         verdict = verdict.max(self.judge_migration(job, facts, &mut notes)?);
         verdict = verdict.max(self.judge_replicas(&mut notes)?);
-        if self.is_to_be_verified()? {
-            let found = facts.verification()?;
-            notes.extend(found.findings.iter().cloned());
-            verdict = verdict.max(found.verdict);
+        verdict = verdict.max(facts.shared.judge(self.is_to_be_verified()?, &mut notes)?);
+        if facts.is_switched() == Some(true) {
+            notes.extend(self.target.note_of_new_alias()?);
         }
         Ok(Summary {
             verdict,

@@ -7,7 +7,8 @@ use serde_json::json;
 
 use crate::commands::compare::verify::stage;
 use crate::commands::copy::{BlockWrites, CopyOptions};
-use crate::commands::receiver::Reshape;
+use crate::commands::receiver::{ALIAS, Reshape};
+use crate::commands::session::notes::{CATCH_UP, SYNC};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind, Member};
 use crate::journal::{Flag, Note, State};
@@ -19,21 +20,11 @@ const DEFINITION: &str = "definition";
 const REFERENCES: &str = "references";
 /// A setting of the identity: the value of `--tenant-for-all`.
 const TENANT_FOR_ALL: &str = "tenant for all";
-/// A setting of the identity, set by `--sync`.
-const SYNC: &str = "sync";
 
 /// Set if `--force-schema` was given.
 const FORCE_SCHEMA: Flag = Flag::named("force schema");
-/// Set if `--catch-up` was given to any run.
-pub(super) const CATCH_UP: Flag = Flag::named("catch up");
-/// The job has begun to give its targets the aliases of their sources.
-pub(super) const COPIES_ALIASES: Flag = Flag::named("copies aliases");
 /// A sync has passed its checks, and has begun to write to its standbys.
 pub(super) const CHANGES_STANDBYS: Flag = Flag::named("changes standbys");
-/// The alias of `--switch-alias`.
-pub(super) const ALIAS: Note<String> = Note::named("alias");
-/// The collection that the alias led to when the user confirmed the plan.
-pub(super) const ALIASED: Note<String> = Note::named("aliased");
 /// The time limit of `--block-writes`, in milliseconds.
 const BLOCK_WRITES: Note<u64> = Note::named("block writes");
 /// The time of `--drain`, in milliseconds.
@@ -95,11 +86,6 @@ pub(super) fn first<T>(group: &[T]) -> Result<&T> {
 /// True if the user has changed the definitions.
 pub(super) fn is_reshaped(state: &State) -> bool {
     state.spec.identity.setting(DEFINITION).is_some()
-}
-
-/// True if the targets of the job are standbys.
-pub(super) fn is_sync(state: &State) -> bool {
-    state.spec.identity.setting(SYNC).is_some()
 }
 
 /// True if any run has named an alias for one of the collections.

@@ -9,14 +9,14 @@ use crate::archive::Training;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
-use crate::commands::copy::request::{CATCH_UP, block_writes};
+use crate::commands::copy::request::block_writes;
 use crate::commands::copy::sent::Sent;
-use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::pages::Pages;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::Fields;
-use crate::commands::receiver::Writer;
+use crate::commands::receiver::{Supplier, Writer};
 use crate::commands::session::Running;
+use crate::commands::session::notes::CATCH_UP;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Job};
 use crate::model::Key;
@@ -37,11 +37,7 @@ impl Member<'_> {
             accepted: job.tally_of(self.number).accepted,
             keys: OnceCell::new(),
         };
-        let tenants = BTreeSet::from_iter(
-            self.copied(facts)?
-                .iter()
-                .map(|it| self.request.tenant_in_target(it)),
-        );
+        let tenants = self.filled(facts)?;
         self.target
             .make_searchable(&copied, self.request.merge.then_some(tenants))
             .await
@@ -60,21 +56,9 @@ impl CopiedObjects<'_> {
     /// The recorded keys. A power failure or another machine may lack some; then the source is listed, too.
     async fn read_keys(&self) -> Result<Versions> {
         let (member, versions) = (self.member, self.member.versions()?);
-        let (keys, mut recorded, mut count) = (
-            member.target.key_file("written")?,
-            versions.between(None, None),
-            0,
-        );
-        let mut some = Vec::new();
-        while let Some((key, _)) = recorded.next().await? {
-            some.push(key);
-            count += 1;
-            if some.len() == PAGE.objects as usize {
-                keys.set(&std::mem::take(&mut some), Version::Uncertain)?;
-            }
-        }
-        keys.set(&some, Version::Uncertain)?;
-        if count < self.accepted {
+        let keys = member.target.key_file("written")?;
+        keys.add_all(&versions)?;
+        if keys.count().await? < self.accepted {
             let now = member
                 .source_tenants(self.facts, &self.facts.followed_tenants())
                 .await?;

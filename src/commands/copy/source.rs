@@ -1,13 +1,12 @@
-//! The sources of both passes: the first one records the versions that it reads, and the second one writes references.
+//! The source of both passes, which records the versions that it reads.
 
-use std::collections::{BTreeSet, HashSet};
-use std::path::Path;
 use std::sync::Arc;
 
 use crate::commands::copy::sent::Sent;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::Handle;
 use crate::commands::live::tenants::activation::ActivatingSource;
+use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::receiver::ExistingObjects;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane};
@@ -67,116 +66,49 @@ impl VersionRecorder {
     }
 }
 
-/// The source of the first pass.
-pub(super) struct RecordedObjects {
-    pub source: ActivatingSource,
-    pub versions: VersionRecorder,
-    pub sent: Option<Sent>,
-    pub matched: Matched,
+/// What happens to each page that is read.
+pub(super) enum OnRead {
+    /// The first pass records every object.
+    Record(VersionRecorder, Option<Box<Sent>>),
+    /// The second pass records the existing objects that it compares and overwrites.
+    RecordLeft(VersionRecorder, Arc<Versions>),
+    /// An earlier release has kept existing objects without a record, so the target tells which ones. They appear without
+    /// properties. An object that lacks only its references was either written or rejected.
+    HideKept(Box<ExistingObjects>, Arc<InactiveTenants>),
+    Nothing,
 }
 
-impl RecordedObjects {
-    fn record(&self, page: Page) -> Result<Page> {
-        self.versions.record(&page)?;
-        if let Some(sent) = &self.sent {
-            sent.intend(&page)?;
+/// The source of a pass.
+pub(super) struct PassSource {
+    pub source: ActivatingSource,
+    pub matched: Matched,
+    pub on_read: OnRead,
+}
+
+impl PassSource {
+    async fn show(&self, mut page: Page) -> Result<Page> {
+        match &self.on_read {
+            OnRead::Record(versions, sent) => {
+                versions.record(&page)?;
+                sent.iter().try_for_each(|it| it.intend(&page))?;
+            }
+            OnRead::RecordLeft(versions, left) => {
+                let left = left.among(&page.keys)?;
+                versions.record(&page.only(|key| left.contains(key)))?;
+            }
+            OnRead::HideKept(existing, inactive) => {
+                let tenants = Vec::from_iter(page.keys.iter().map(|key| key.tenant.clone()));
+                let _in_use = Box::pin(inactive.activate(&tenants))
+                    .await
+                    .map_err(of_target)?;
+                let lacking = Box::pin(existing.lacking_references(&page)).await;
+                let lacking = lacking.map_err(of_target)?;
+                let shown = page.keys.iter().map(|key| lacking.contains(key));
+                page.objects = Arc::new(Masked(page.objects, PropertiesOf(shown.collect())));
+            }
+            OnRead::Nothing => {}
         }
         Ok(page)
-    }
-}
-
-impl Source for RecordedObjects {
-    const SIZE_UNKNOWN: bool = <ActivatingSource>::SIZE_UNKNOWN;
-
-    fn lanes(&self) -> Vec<Bounds> {
-        self.source.lanes()
-    }
-
-    async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
-        let read = self.source.fetch(lane, cursor, budget).await;
-        self.record(self.matched.or_end(read, cursor).await?)
-    }
-
-    async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
-        self.record(self.source.again(lane, intent, keys).await?)
-    }
-
-    async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {
-        self.source.split_point(lane, page).await
-    }
-
-    async fn skip_unreadable(
-        &self,
-        lane: &Lane,
-        cursor: &Cursor,
-        reason: &str,
-    ) -> Result<Option<Page>> {
-        self.source.skip_unreadable(lane, cursor, reason).await
-    }
-}
-
-/// The existing objects that the first pass has not written.
-pub(super) struct LeftObjects(Versions);
-
-impl LeftObjects {
-    pub fn open(path: &Path) -> Result<Self> {
-        Versions::open(path).map(LeftObjects)
-    }
-
-    /// For each of these keys: whether it is one of them.
-    pub fn among(&self, keys: &[Key]) -> Result<Vec<bool>> {
-        let sorted = Vec::from_iter(BTreeSet::from_iter(keys.iter().cloned()));
-        let (mut recorded, mut left) = (self.0.around(&sorted), HashSet::new());
-        for key in &sorted {
-            left.extend(recorded.of(key)?.map(|_| key));
-        }
-        Ok(keys.iter().map(|key| left.contains(key)).collect())
-    }
-}
-
-/// What becomes of the objects that the first pass has neither written nor rejected.
-pub(super) enum Unwritten {
-    None,
-    Kept(LeftObjects),
-    /// The second pass compares and overwrites them.
-    Overwritten {
-        left: Arc<LeftObjects>,
-        versions: VersionRecorder,
-    },
-    /// An earlier release has kept them without a record, so the target tells which ones: an object that lacks only its
-    /// references was either written or rejected.
-    Unrecorded(Box<ExistingObjects>),
-}
-
-/// The source of the second pass. Objects that it must not write appear without properties.
-pub(super) struct WrittenObjects {
-    pub source: ActivatingSource,
-    pub matched: Matched,
-    pub rejected: Arc<BTreeSet<Key>>,
-    pub unwritten: Unwritten,
-}
-
-impl WrittenObjects {
-    async fn show(&self, page: Page) -> Result<Page> {
-        let are_kept = match &self.unwritten {
-            Unwritten::None => vec![false; page.keys.len()],
-            Unwritten::Kept(left) => left.among(&page.keys)?,
-            Unwritten::Overwritten { left, versions } => {
-                let all = page.keys.iter().zip(left.among(&page.keys)?);
-                let left: HashSet<&Key> = all.filter(|it| it.1).map(|it| it.0).collect();
-                versions.record(&page.only(|key| left.contains(key)))?;
-                vec![false; page.keys.len()]
-            }
-            Unwritten::Unrecorded(existing) => {
-                let lacking = existing.lacking_references(&page).await;
-                let lacking = lacking.map_err(of_target)?;
-                page.keys.iter().map(|key| !lacking.contains(key)).collect()
-            }
-        };
-        let all = page.keys.iter().zip(are_kept);
-        let shown = all.map(|(key, is_kept)| !is_kept && !self.rejected.contains(key));
-        let objects = Arc::new(Masked(page.objects, PropertiesOf(shown.collect())));
-        Ok(Page { objects, ..page })
     }
 }
 
@@ -188,7 +120,7 @@ fn of_target(error: Error) -> Error {
     }
 }
 
-impl Source for WrittenObjects {
+impl Source for PassSource {
     const SIZE_UNKNOWN: bool = <ActivatingSource>::SIZE_UNKNOWN;
 
     fn lanes(&self) -> Vec<Bounds> {

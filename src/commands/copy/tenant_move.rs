@@ -3,6 +3,8 @@
 //! The keys of objects have the tenant of the target wherever they are read, written and recorded. Lists of tenants have
 //! that of the source.
 
+use std::collections::BTreeSet;
+
 use crate::commands::request::CopyOptions;
 use crate::error::{Error, Kind, Result};
 use crate::model::{Definition, Tenant};
@@ -35,6 +37,11 @@ impl CopyOptions {
     /// The tenant of the target that gets the objects of this tenant of the source.
     pub(super) fn tenant_in_target(&self, tenant: &Tenant) -> Tenant {
         self.moved.as_ref().map_or(tenant, |it| &it.to).clone()
+    }
+
+    /// The same for several tenants.
+    pub(super) fn in_target(&self, tenants: &[Tenant]) -> BTreeSet<Tenant> {
+        tenants.iter().map(|it| self.tenant_in_target(it)).collect()
     }
 
     /// The tenant of the source that has the objects with this tenant in their keys.

@@ -55,8 +55,24 @@ impl Member<'_> {
     }
 
     /// Compares the tenants of both ends. Those that applications have activated in the source are compared from now on,
-    /// so they are activated in the target, too.
+    /// so they stay active in the target, too. Only a move needs that for borrowed ones, because it may write to any of them
+    /// while writes are blocked.
     pub(super) async fn source_tenants(
+        &self,
+        facts: &MemberFacts,
+        followed: &FollowedTenants,
+    ) -> Result<SourceTenants> {
+        let (found, inactive) = (
+            self.compare_tenants(facts, followed).await?,
+            &self.target.inactive,
+        );
+        let (mut needed, is_move) = (self.request.in_target(&found.active), self.is_move()?);
+        needed.retain(|it| is_move || !inactive.borrows(it));
+        inactive.keep_active(&Vec::from_iter(needed)).await?;
+        Ok(found)
+    }
+
+    pub(super) async fn compare_tenants(
         &self,
         facts: &MemberFacts,
         followed: &FollowedTenants,
@@ -105,7 +121,7 @@ impl Member<'_> {
         }
         found.deleted = deleted.iter().map(Tenant::to_string).collect();
         found.active.sort();
-        self.target.inactive.keep_active(&found.active).await?;
+
         Ok(found)
     }
 }

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::archive::Training;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::Member;
-use crate::commands::live::indexes::{Filled, SourceTraining, TrainingSink};
+use crate::commands::live::indexes::{Filled, SourceTraining};
 use crate::commands::live::quantizers;
 use crate::commands::receiver::Likeness;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::Job;
 use crate::model::{Definition, Tenant};
+use crate::pipe::Sink;
 
 impl Member<'_> {
     /// Records the state of the active tenants of the source.
@@ -37,12 +38,12 @@ impl Member<'_> {
     }
 
     /// Makes the sink of the first pass train.
-    pub(super) fn training<K>(
+    pub(super) fn training<K: Sink>(
         &self,
         sink: K,
         job: &Job,
         facts: &MemberFacts,
-    ) -> Result<TrainingSink<K>> {
+    ) -> Result<impl Sink + use<K>> {
         let in_target =
             |(tenant, count): &(Tenant, u64)| (self.request.tenant_in_target(tenant), *count);
         let totals = Vec::from_iter(self.seen.counts.iter().map(in_target));

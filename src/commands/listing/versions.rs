@@ -6,7 +6,7 @@
 //! The file is a sequence of runs, each sorted and with a checksum; of a repeated key the last run counts. Memory holds
 //! the first and last key of each run. The file is synced only on request: an object without a version is compared by its contents.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -203,6 +203,16 @@ impl Versions {
             .waiting
             .retain(|run| first.is_some_and(|first| run.last >= *first));
         reader
+    }
+
+    /// Those of these keys that are recorded. They may come in any order.
+    pub fn among<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> Result<BTreeSet<Key>> {
+        let sorted = Vec::from_iter(BTreeSet::from_iter(keys.into_iter().cloned()));
+        let (mut recorded, mut found) = (self.around(&sorted), BTreeSet::new());
+        for key in sorted {
+            found.extend(recorded.of(&key)?.map(|_| key));
+        }
+        Ok(found)
     }
 
     /// The run at an offset with the offset after it; `None` if it is missing or damaged.

@@ -13,7 +13,7 @@ use crate::job::Bounds;
 use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::pipe::{Budget, Page, Reject, Source};
 use crate::retry::Policy;
-use crate::weaviate::{Client, CollectionSource, ReadPlan, Wanted};
+use crate::weaviate::{Client, CollectionSource, ReadPlan, TenantStatus, Wanted};
 
 const READ: &str = "read objects";
 
@@ -68,6 +68,16 @@ impl Handle {
     /// The handle of its server.
     pub fn server(&self) -> ServerHandle<'_> {
         ServerHandle::new(&self.policy, &self.client)
+    }
+
+    /// The tenants that can be read now. For a collection without tenants, that is [`Tenant::NONE`].
+    pub async fn active_tenants(&self) -> Result<Vec<Tenant>> {
+        if !self.definition.has_tenants()? {
+            return Ok(vec![Tenant::NONE]);
+        }
+        let mut all = self.server().tenants(&self.name).await?;
+        all.retain(|it| it.status == TenantStatus::Hot);
+        Ok(all.iter().map(|it| Tenant::named(&it.name)).collect())
     }
 
     /// The same collection with the definition that it has now.

@@ -1,33 +1,179 @@
-//! The alias that `--switch-alias` points at the target. Once it leads there, applications write to the target.
+//! Protects a target that applications reach through an alias while its job is unfinished.
+//!
+//! A job overwrites the objects of a collection that it has created without looking at them, and a restart deletes it.
 
-use crate::commands::earlier::Earlier;
-use crate::commands::live::server::ServerHandle;
+use std::collections::BTreeMap;
+
+use crate::commands::live::identity::Marks;
 use crate::commands::receiver::Target;
-use crate::commands::session::Session;
+use crate::commands::receiver::created::Created;
+use crate::commands::receiver::switch::Switch;
+use crate::commands::session::notes::{CATCH_UP, is_sync};
+use crate::commands::session::shares::SHARE;
+use crate::commands::session::{Session, is_forbidden, is_refusal};
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::job::{Pass, Phase};
-use crate::model::{CollectionName, Definition};
+use crate::journal::{Flag, JobFolder, Note, State};
+use crate::model::CollectionName;
 use crate::retry::Policy;
-use crate::weaviate::{Client, Collection};
+use crate::weaviate::Client;
 
-/// The collection that an alias leads to, if the alias exists. Refuses the name of a collection.
-pub(in crate::commands) async fn look_up_alias(
+/// The aliases that led to the name of a target before the job, and those that the job has pointed there, separated by spaces.
+pub(super) const EXPECTED: Note<String> = Note::named("expected aliases");
+
+/// Earlier releases recorded only that a copy has begun to give its targets the aliases of their sources.
+const COPIES_ALIASES: Flag = Flag::named("copies aliases");
+
+/// What a command is about to do with an unfinished job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    Resume,
+    Restart,
+    RemoveTarget,
+}
+
+/// An alias that leads to a target, and the job of that target.
+#[derive(Clone, Copy, Debug)]
+struct Situation {
+    /// It is the alias of `--switch-alias`.
+    is_switch: bool,
+    /// Somebody else has pointed it there since the job began.
+    is_foreign: bool,
+    /// The job has created the target and has not handed it over.
+    is_created: bool,
+    is_merge: bool,
+    is_sync: bool,
+    /// The job makes the target equal to its source.
+    follows: bool,
+    /// The user has passed `--moved`.
+    is_vouched_for: bool,
+}
+
+impl Situation {
+    fn forbids(self, action: Action) -> bool {
+        let is_own = self.is_created && !self.is_merge;
+        match (action, self.is_switch) {
+            (Action::Resume, true) => self.is_foreign && (is_own || self.follows),
+            (Action::Resume, false) => {
+                self.is_foreign && is_own && !(self.follows && self.is_vouched_for)
+            }
+            (_, true) => self.is_created || self.is_merge,
+            (_, false) => self.is_foreign && self.is_created && !self.is_sync,
+        }
+    }
+}
+
+impl Target<'_> {
+    /// Records that the job itself is about to point this alias at the target.
+    pub(super) fn claim_alias(&self, alias: &str) -> Result<()> {
+        let note = EXPECTED.of_member(self.member);
+        let all = note.of(&self.folder.state()?)?.unwrap_or_default() + " " + alias;
+        self.folder
+            .update_state(|state| note.set(state, &all))
+            .map(drop)
+    }
+}
+
+/// The collection of each alias that the key may read.
+pub(super) async fn visible_aliases(
+    policy: &Policy,
+    client: &Client,
+) -> Result<BTreeMap<String, String>> {
+    match policy.run("list aliases", || client.all_aliases()).await {
+        Err(error) if is_forbidden(&error) || is_refusal(&error) => Ok(BTreeMap::new()),
+        listed => listed,
+    }
+}
+
+/// Refuses the action if it would undo or delete what applications may have written through an alias.
+pub(super) async fn check_unused(
     session: &Session,
     client: &Client,
-    alias: &str,
-) -> Result<Option<CollectionName>> {
-    let alias = CollectionName::parse(alias)?;
-    if let Collection::Found(_) = session.at(client).collection(&alias).await? {
-        let message = format!(
-            "`{alias}` at {} is a collection and cannot become an alias",
-            client.address()
-        );
-        return Err(Error::new(Kind::TargetRefused, message)
-            .with_kept("nothing was changed")
-            .with_hint("pass another name to --switch-alias"));
+    (folder, state): (&JobFolder, &State),
+    action: Action,
+) -> Result<()> {
+    let (job, owed) = (&state.spec.identity, folder.obligations()?);
+    if job.is_drill() || SHARE.is_in(state) {
+        return Ok(());
     }
-    session.at(client).alias_target(&alias).await
+    let aliases = visible_aliases(&session.context().policy, client).await?;
+    let (follows, mut refusal) = (CATCH_UP.is_in(state) || is_sync(state), None);
+    for (member, name) in (0..).zip(job.targets()) {
+        let (switch, name) = (Switch::of(state, member)?, CollectionName::parse(name)?);
+        if let Some(it) = switch.as_ref().filter(|_| action == Action::Resume) {
+            it.is_done(
+                &state.job,
+                name.as_str(),
+                aliases.get(it.alias.as_str()).map(String::as_str),
+            )?;
+        }
+        for (alias, _) in aliases.iter().filter(|it| it.1 == name.as_str()) {
+            let switch = switch.as_ref().filter(|it| it.alias.as_str() == alias);
+            let is_foreign = match EXPECTED.of_member(member).of(state)? {
+                Some(all) => all.split(' ').all(|it| it != alias),
+                // The job is from an earlier release, and has not recorded its aliases.
+                None if switch.is_some() => {
+                    action == Action::Resume && has_passes_left(folder, &name)?
+                }
+                None => follows && !COPIES_ALIASES.is_in(state),
+            };
+            if switch.is_some() && !is_foreign && action == Action::Resume {
+                // Once the job has switched an alias, it expects the writes of applications and keeps them.
+                return Ok(());
+            }
+            let situation = Situation {
+                is_switch: switch.is_some(),
+                is_foreign,
+                is_created: Created::claim(&owed, &name).is_some(),
+                is_merge: job.merge,
+                is_sync: is_sync(state),
+                follows,
+                is_vouched_for: session.is_moved,
+            };
+            if situation.forbids(action) {
+                refusal = Some(
+                    alias_in_use(alias, &name).with_hint(way_on(state, action, switch, is_foreign)),
+                );
+            }
+        }
+    }
+    refusal.map_or(Ok(()), Err)
+}
+
+/// A job switches its alias only after its passes.
+fn has_passes_left(folder: &JobFolder, name: &CollectionName) -> Result<bool> {
+    let job = folder.open_store()?.job;
+    let marks = Marks::read(folder, &folder.state()?, name)?;
+    let references = marks
+        .definition
+        .map_or(Ok(Vec::new()), |it| it.references())?;
+    Ok(match job.phase {
+        Phase::Planned | Phase::Preparing => true,
+        // The phase stays until the first of the last stages has ended.
+        Phase::Moving(pass) => {
+            job.open_lanes().next().is_some() || pass == Pass::Objects && !references.is_empty()
+        }
+        Phase::Finishing | Phase::Done(_) => false,
+    })
+}
+
+fn way_on(state: &State, action: Action, switch: Option<&Switch>, is_foreign: bool) -> String {
+    let (job, noun) = (&state.job, state.spec.identity.noun());
+    let harm = match action {
+        Action::Resume => "a resume may undo their writes",
+        Action::Restart => "a restart would delete it",
+        Action::RemoveTarget => "--remove-target would delete it",
+    };
+    if !is_foreign {
+        return format!(
+            "{harm}; run `elysiactl jobs resume {job}` to finish the {noun}, or `elysiactl jobs cancel {job}` to keep everything as it is"
+        );
+    }
+    let old = switch.and_then(|it| it.previous.as_ref().or(it.source.as_ref()));
+    let place = old.map_or("elsewhere".to_owned(), |it| format!("back to `{it}`"));
+    format!(
+        "{harm}; to keep their writes, run `elysiactl jobs cancel {job}`, which says how to add the missing objects; to give them up, point the alias {place} and run this command again"
+    )
 }
 
 /// The error for a job that would overwrite or delete a target that is in use.
@@ -44,54 +190,42 @@ pub(in crate::commands) fn alias_in_use(alias: &str, target: &CollectionName) ->
     )
 }
 
-/// For an alias that leads to the target: refuses to continue a job that has passes left, because they overwrite without
-/// looking. A job switches the alias only after them, so somebody else has done it.
-pub(in crate::commands) fn check_not_switched_early(
-    earlier: &Earlier,
-    alias: &str,
-    previous: Option<&str>,
-    (target, definition): (&CollectionName, &Definition),
-) -> Result<()> {
-    if !earlier.continues() {
-        return Ok(());
-    }
-    let job = earlier.folder.open_store()?.job;
-    let has_passes_left = match job.phase {
-        Phase::Planned | Phase::Preparing => true,
-        // The phase stays until the first of the last stages has ended.
-        Phase::Moving(pass) => {
-            job.open_lanes().next().is_some()
-                || pass == Pass::Objects && !definition.references()?.is_empty()
-        }
-        Phase::Finishing | Phase::Done(_) => false,
-    };
-    if !has_passes_left {
-        return Ok(());
-    }
-    let place = previous.map_or("elsewhere".to_owned(), |it| format!("back to `{it}`"));
-    Err(alias_in_use(alias, target).with_hint(format!(
-        "the {} is incomplete, so point the alias {place}; a resume may then undo what applications have written to `{target}`, so back that up first",
-        earlier.state.spec.identity.noun()
-    )))
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-impl Target<'_> {
-    /// Points the alias at the target, in one step for applications.
-    pub async fn switch_alias(&self, policy: &Policy, alias: &str) -> Result<()> {
-        self.guard.check().await?;
-        let (client, name) = (&self.client, &self.name);
-        if let Err(error) = ServerHandle::new(policy, client)
-            .point_alias(alias, name)
-            .await
-        {
-            // Only the reply may be lost.
-            let found = client.alias_target(&CollectionName::parse(alias)?).await;
-            if !found.is_ok_and(|it| it.as_ref() == Some(name)) {
-                return Err(error);
-            }
+    #[test]
+    fn an_alias_forbids_what_would_lose_the_writes_of_applications() {
+        for (words, resume, delete) in [
+            ("created", false, false),
+            ("created foreign", true, true),
+            ("created foreign vouched", true, true),
+            ("foreign", false, false),
+            ("merge foreign", false, false),
+            ("created merge foreign", false, true),
+            ("created switch", false, true),
+            ("created switch foreign", true, true),
+            ("merge switch foreign", false, true),
+            ("merge switch foreign follows", true, true),
+            ("created foreign follows vouched", false, true),
+            ("created switch foreign follows vouched", true, true),
+            ("created foreign sync follows", true, false),
+        ] {
+            let situation = Situation {
+                is_switch: words.contains("switch"),
+                is_foreign: words.contains("foreign"),
+                is_created: words.contains("created"),
+                is_merge: words.contains("merge"),
+                is_sync: words.contains("sync"),
+                follows: words.contains("follows"),
+                is_vouched_for: words.contains("vouched"),
+            };
+            let actions = [Action::Resume, Action::Restart, Action::RemoveTarget];
+            assert_eq!(
+                actions.map(|it| situation.forbids(it)),
+                [resume, delete, delete],
+                "{words}"
+            );
         }
-        let note = format!("alias `{alias}` now leads to `{name}`");
-        self.session.reporter.event(&Event::Note(&note));
-        Ok(())
     }
 }

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::commands::live::tenants::inactive::divide;
 use crate::commands::receiver::Target;
 use crate::error::Result;
 use crate::job::{Bounds, Lane};
-use crate::model::Key;
+use crate::model::{Key, Tenant};
 use crate::pipe::{Masked, Page, PropertiesOf, Reject, Sink};
 use crate::retry::Policy;
 use crate::weaviate::{CollectionSink, Effect, ReferenceSink};
@@ -35,15 +36,16 @@ impl Target<'_> {
         if let Some(sink) = references {
             let stored = page.keys.iter().map(|key| !rejected.contains(key));
             let objects = Arc::new(Masked(page.objects.clone(), PropertiesOf(stored.collect())));
-            unlinked = apply_page(
-                policy,
-                sink,
-                &Page {
-                    objects,
-                    ..page.clone()
-                },
-            )
-            .await?;
+            let stored = Page {
+                objects,
+                ..page.clone()
+            };
+            let is_inactive = |tenant: &Tenant| self.referred.iter().any(|it| it.has(tenant));
+            for window in divide(page.keys.iter().map(|it| &it.tenant), is_inactive) {
+                let _in_use = self.activate(&self.referred, &window).await?;
+                let part = stored.only(|key| window.binary_search(&key.tenant).is_ok());
+                unlinked.extend(apply_page(policy, sink, &part).await?);
+            }
         }
         mender.finish(&page.keys)?;
         let mut stored = page.keys.clone();

@@ -1,10 +1,10 @@
 //! Checks whether a server supports the settings of a definition.
 
-use crate::commands::receiver::Rules;
+use crate::commands::receiver::{TargetPlan, incompatible};
 use crate::commands::session::Session;
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::model::{DataType, Definition, PropertyType};
-use crate::weaviate::{Client, Collection, Fitted, Loss, without_default_vectorizer};
+use crate::weaviate::{Fitted, Loss, without_default_vectorizer};
 
 /// Adapts the definition to a server of this version.
 pub(in crate::commands) fn to_server(wanted: &Definition, version: &str) -> Result<Fitted> {
@@ -15,41 +15,6 @@ pub(in crate::commands) fn to_server(wanted: &Definition, version: &str) -> Resu
 pub(in crate::commands) fn lacking(fitted: &Fitted) -> String {
     let lacks: Vec<&str> = fitted.lacks.iter().map(|(_, what)| what.as_str()).collect();
     lacks.join("; ")
-}
-
-/// Refuses a definition that the server does not support. With `--force-schema`, settings may be dropped, but not data.
-pub(in crate::commands) fn check_lacks(
-    session: &Session,
-    (client, version): (&Client, &str),
-    fitted: &Fitted,
-    (rules, with_vectors): (Rules, bool),
-) -> Result<()> {
-    let lacks = &fitted.lacks;
-    let loses_data = lacks.iter().any(|(loss, _)| *loss == Loss::Data) && with_vectors;
-    if lacks.is_empty() || (rules.force_schema && !loses_data) {
-        lacks
-            .iter()
-            .for_each(|(_, what)| session.warn(&format!("this server does not support {what}")));
-        return Ok(());
-    }
-    let hint = match loses_data {
-        true => "into a newer server, or leave the vectors out with --skip-vectors --force-schema",
-        false => {
-            "into a newer server, remove the setting with --schema-patch, or pass --force-schema to drop it"
-        }
-    };
-    Err(Error::new(
-        Kind::Incompatible,
-        format!(
-            "{} runs Weaviate {}, which does not support settings of {}: {}",
-            client.address(),
-            version,
-            rules.words.origin,
-            lacking(fitted)
-        ),
-    )
-    .with_kept("nothing was written")
-    .with_hint(format!("{} {hint}", rules.words.verb)))
 }
 
 /// A sentence about properties whose values no client can write back, because the server would hash them again.
@@ -68,21 +33,35 @@ fn has_blob_hash(property: &PropertyType) -> bool {
     property.data_type == DataType::BlobHash || property.nested.iter().any(has_blob_hash)
 }
 
-/// Warns if a merge replaces objects by ones without vectors or references.
-pub(in crate::commands) fn warn_of_erased(
-    session: &Session,
-    there: &Collection,
-    (rules, with_vectors): (Rules, bool),
-) -> Result<()> {
-    let (Collection::Found(found), true) = (there, rules.replaces()) else {
-        return Ok(());
-    };
-    let name = found.name()?;
-    let loses_references = rules.skip_references && !found.references()?.is_empty();
-    for (is_lost, what) in [(!with_vectors, "vectors"), (loses_references, "references")] {
-        if is_lost {
-            session.warn(&format!("objects of `{name}` that are overwritten lose their {what}, because of --skip-{what}; --on-conflict skip keeps them"));
+impl TargetPlan {
+    /// Refuses a definition that the server does not support. With `--force-schema`, settings may be dropped, but not data.
+    pub(super) fn check_lacks(&self, session: &Session) -> Result<()> {
+        let (fitted, rules) = (&self.fitted, self.rules);
+        let lacks = &fitted.lacks;
+        let loses_data = lacks.iter().any(|(loss, _)| *loss == Loss::Data) && rules.with_vectors;
+        if lacks.is_empty() || (rules.force_schema && !loses_data) {
+            lacks.iter().for_each(|(_, what)| {
+                session.warn(&format!("this server does not support {what}"))
+            });
+            return Ok(());
         }
+        let hint = match loses_data {
+            true => {
+                "into a newer server, or leave the vectors out with --skip-vectors --force-schema"
+            }
+            false => {
+                "into a newer server, remove the setting with --schema-patch, or pass --force-schema to drop it"
+            }
+        };
+        Err(incompatible(
+            format!(
+                "{} runs Weaviate {}, which does not support settings of {}: {}",
+                self.client.address(),
+                self.version,
+                rules.words.origin,
+                lacking(fitted)
+            ),
+            format!("{} {hint}", rules.words.verb),
+        ))
     }
-    Ok(())
 }

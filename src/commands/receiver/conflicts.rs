@@ -5,17 +5,19 @@
 
 mod ages;
 mod between_passes;
-mod decision;
-mod lookup;
+pub(super) mod decision;
+pub(super) mod lookup;
 pub(super) mod overwrite;
 pub(super) mod owed;
+pub(super) mod policy;
 
 use std::collections::HashSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::receiver::{Target, Wording};
+use crate::commands::receiver::Wording;
+use crate::commands::receiver::conflicts::policy::Decision;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Job, Lane, Member, Pass, Receipt, TenantTally};
@@ -23,16 +25,7 @@ use crate::journal::JobFolder;
 use crate::model::{CollectionName, Key, Tenant};
 use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Reject, Sink};
 use crate::weaviate::CollectionSink;
-use decision::{Decision, Decisions, Resolver, Scope};
-pub(in crate::commands) use lookup::ExistingObjects;
-
-/// The reason for an object that an interrupted job may have left. The policy forbids completing it.
-pub(in crate::commands) const LACKS_REFERENCES: &str =
-    "it exists without some of its references, and --on-conflict does not allow adding them";
-
-/// The reason for an object that the job has seen in the target, and that is gone.
-pub(in crate::commands) const STAYS_DELETED: &str =
-    "another program has deleted it during the job, so it stays deleted";
+use decision::{Decisions, Resolver};
 
 /// The line of a plan about the window that remains.
 pub(in crate::commands) const OTHER_WRITERS: (&str, &str) = (
@@ -61,6 +54,15 @@ pub(in crate::commands) struct ConflictSink {
 type OnLeft = dyn Fn(&[Key]) -> Result<()> + Send + Sync;
 
 impl ConflictSink {
+    pub(super) fn new(sink: CollectionSink, resolver: Option<Arc<Resolver>>) -> Self {
+        ConflictSink {
+            sink,
+            resolver,
+            stored: None,
+            on_left: None,
+        }
+    }
+
     /// Adds the keys of the accepted objects to this file.
     pub fn listing_in(self, stored: Versions) -> Self {
         let stored = Some(stored);
@@ -113,102 +115,39 @@ pub(in crate::commands) struct ConflictBatch {
     unsent: Vec<TenantTally>,
 }
 
-impl Target<'_> {
-    /// Adds the policy for existing objects to a sink. It overwrites no object that was updated after `updated_until`, in
-    /// Unix milliseconds by the server's clock.
-    pub fn resolving(
-        &self,
-        sink: CollectionSink,
-        existing: ExistingObjects,
-        updated_until: Option<i64>,
-    ) -> Result<ConflictSink> {
-        self.resolving_in(Scope::All, sink, existing, updated_until)
-    }
-
-    /// Like [`Target::resolving`], but leaves all existing objects to a second pass.
-    pub fn creating(
-        &self,
-        sink: CollectionSink,
-        existing: ExistingObjects,
-        updated_until: Option<i64>,
-    ) -> Result<ConflictSink> {
-        self.resolving_in(Scope::Missing, sink, existing, updated_until)
-    }
-
-    fn resolving_in(
-        &self,
-        scope: Scope,
-        sink: CollectionSink,
-        existing: ExistingObjects,
-        updated_until: Option<i64>,
-    ) -> Result<ConflictSink> {
-        let resolver = || Resolver::new(self, existing, updated_until, scope).map(Arc::new);
-        Ok(ConflictSink {
-            sink,
-            resolver: self.rules.merge.then(resolver).transpose()?,
-            stored: None,
-            on_left: None,
-        })
-    }
-}
-
 /// Adds the final decision about an object that counts as accepted so far.
 fn add_decision(applied: &mut Applied, key: Key, decision: Decision) {
     let receipt = &mut applied.receipt;
     match decision {
         Decision::Leave | Decision::Adopt => receipt.conflicts.equal += 1,
         Decision::Complete | Decision::Overwrite => receipt.conflicts.overwritten += 1,
-        Decision::Keep => receipt.conflicts.kept += 1,
+        Decision::Keep | Decision::KeepUnlinked => receipt.conflicts.kept += 1,
         Decision::Later => {}
-        Decision::Reject | Decision::Deleted => {
-            let is_deleted = decision == Decision::Deleted;
-            let reason = if is_deleted {
-                STAYS_DELETED
-            } else {
-                LACKS_REFERENCES
-            };
+        Decision::Reject(reason) => {
             receipt.accepted = receipt.accepted.saturating_sub(1);
             receipt.rejected += 1;
             let reason = reason.to_owned();
             return applied.rejects.push(Reject { key, reason });
         }
     }
-    if matches!(decision, Decision::Leave | Decision::Keep | Decision::Later) {
+    if decision == Decision::Leave || decision.is_for_others() {
         applied.left.push(key);
     }
 }
 
-/// The error for an existing object that differs, with `--on-conflict fail`.
-pub(in crate::commands) fn refuse_conflict(
-    name: &CollectionName,
-    words: Wording,
-    key: &Key,
-) -> Error {
-    Error::new(
-        Kind::TargetRefused,
-        format!(
-            "existing object {key} in collection `{name}` differs from {}",
-            words.origin
-        ),
-    )
-    .with_hint("choose with --on-conflict what happens to such objects: overwrite, skip or newer")
-}
-
-/// The same error for the number of such objects.
+/// Refuses existing objects that differ, for `--on-conflict fail`. `first` is one of them, if it is known.
 pub(in crate::commands) fn refuse_conflicts(
     name: &CollectionName,
     words: Wording,
     count: u64,
+    first: Option<&Key>,
 ) -> Error {
-    Error::new(
-        Kind::TargetRefused,
-        format!(
-            "collection `{name}` and {} differ in {}",
-            words.origin,
-            counted(count, "existing object")
-        ),
+    let (origin, objects) = (words.origin, counted(count, "existing object"));
+    let mut message = format!("collection `{name}` and {origin} differ in {objects}");
+    message.extend(first.map(|key| format!(", such as {key}")));
+    Error::new(Kind::TargetRefused, message).with_hint(
+        "choose with --on-conflict what happens to such objects: overwrite, skip or newer",
     )
-    .with_hint("choose with --on-conflict what happens to such objects: overwrite, skip or newer")
 }
 
 /// What happens to existing objects, for a plan without a comparison.
@@ -234,7 +173,7 @@ pub(in crate::commands) fn fate_of_conflicts(policy: ConflictPolicy) -> &'static
 /// The existing objects that a job found in one of its collections.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::commands) struct FoundConflicts {
-    equal: u64,
+    pub equal: u64,
     overwritten: u64,
     /// They differ and were not changed.
     pub kept: u64,
@@ -327,8 +266,10 @@ impl Sink for ConflictSink {
             applied.receipt.count += tally.count as u32;
             applied.receipt.accepted += tally.count as u32;
         }
-        for (key, decision) in batch.decisions.iter().flat_map(|it| it.decided()) {
-            add_decision(&mut applied, key, decision);
+        if let Some(decisions) = &batch.decisions {
+            for (key, decision) in decisions.finish()? {
+                add_decision(&mut applied, key, decision);
+            }
         }
         if let Some(on_left) = self.on_left.as_ref().filter(|_| !applied.left.is_empty()) {
             on_left(&applied.left)?;

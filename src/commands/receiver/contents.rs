@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::error::Result;
 use crate::format::{Digester, Shape};
-use crate::model::{Beacon, Key, Times};
+use crate::model::{Beacon, Definition, Key, Times};
 use crate::pipe::{Vector, Visit, Walk};
 
 /// The content of an object. The default differs from that of any object.
@@ -22,9 +22,16 @@ pub(in crate::commands) struct Content {
     lists: BTreeMap<String, String>,
     /// The hash of each vector that the target may compute.
     computed: BTreeSet<[u8; 32]>,
+    /// The hash of each value of [`ContentHasher::others`].
+    #[serde(skip)]
+    others: BTreeMap<String, [u8; 32]>,
+    #[serde(skip)]
+    has_hidden_vectors: bool,
     #[serde(skip)]
     pub times: Times,
 }
+
+pub(in crate::commands) type Contents = HashMap<Key, Content>;
 
 /// How an existing object compares with the one to write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +45,11 @@ pub(in crate::commands) enum Match {
 impl Content {
     /// Compares an existing object with this one. Times do not count, nor do computed vectors that this one lacks.
     pub fn compare(&self, existing: &Content) -> Match {
-        if self.hash != existing.hash || !existing.references.is_subset(&self.references) {
+        let has_others = self
+            .others
+            .iter()
+            .all(|(name, it)| existing.others.get(name) == Some(it));
+        if !self.includes(existing) || !has_others {
             return Match::Different;
         }
         let has_vectors = self.computed.is_subset(&existing.computed);
@@ -53,6 +64,19 @@ impl Content {
 
     pub fn has_references(&self) -> bool {
         !self.references.is_empty()
+    }
+
+    /// True if an existing object has a value of a spared property, which it would lose if this one were written.
+    pub fn erases(&self, existing: &Content) -> bool {
+        existing
+            .others
+            .keys()
+            .any(|it| !self.others.contains_key(it))
+    }
+
+    /// True if it has a value of a spared property, or a vector that does not count.
+    pub fn has_unwritten_values(&self) -> bool {
+        self.has_hidden_vectors || !self.others.is_empty()
     }
 
     /// Each property with references, and its list as JSON.
@@ -130,6 +154,16 @@ fn short(hash: &[u8; 32]) -> i64 {
     i64::from_le_bytes(hash.first_chunk().copied().unwrap_or_default()) >> 1
 }
 
+/// True if there is a value at the end of this path of nested properties.
+fn has_value(value: &Value, mut path: std::str::Split<'_, char>) -> bool {
+    match value.as_array() {
+        Some(all) => all.iter().any(|it| has_value(it, path.clone())),
+        None => path
+            .next()
+            .map_or(!value.is_null(), |it| has_value(&value[it], path)),
+    }
+}
+
 /// What counts as the content of an object.
 #[derive(Clone)]
 pub(in crate::commands) struct ContentHasher {
@@ -142,6 +176,8 @@ pub(in crate::commands) struct ContentHasher {
     pub references: BTreeSet<String>,
     /// Vectors that the target may compute, besides centroids. Each is hashed separately.
     pub computed: BTreeSet<String>,
+    /// Properties that only the target has, and that the job spares. Each is hashed separately.
+    pub others: BTreeSet<String>,
 }
 
 impl ContentHasher {
@@ -153,7 +189,16 @@ impl ContentHasher {
             hidden_vectors: BTreeSet::new(),
             references: BTreeSet::new(),
             computed: BTreeSet::new(),
+            others: BTreeSet::new(),
         }
+    }
+
+    /// Everything in a collection with this definition, with each list of references by itself.
+    pub fn with_lists(definition: &Definition) -> Result<Self> {
+        Ok(ContentHasher {
+            references: definition.reference_names()?,
+            ..ContentHasher::without(Shape::of(definition)?, BTreeSet::new())
+        })
     }
 
     /// The contents of the visited objects. Of a repeated key, the last object counts.
@@ -206,7 +251,18 @@ impl Visit for Hasher<'_> {
         if self.of.references.contains(name) {
             return self.add_references(name, json);
         }
-        match self.of.hidden.contains(name) {
+        for path in &self.of.others {
+            let mut names = path.split('.');
+            if names.next() == Some(name)
+                && let Some((_, content)) = &mut self.object
+                && let Ok(value) = serde_json::from_str(json)
+                && has_value(&value, names)
+            {
+                let hash = blake3::hash(value.to_string().as_bytes());
+                content.others.insert(path.clone(), hash.into());
+            }
+        }
+        match self.of.hidden.contains(name) || self.of.others.contains(name) {
             true => Ok(()),
             false => self.digester.property(name, json),
         }
@@ -214,6 +270,9 @@ impl Visit for Hasher<'_> {
 
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
         if self.of.hidden_vectors.contains(name.unwrap_or_default()) {
+            if let Some((_, content)) = &mut self.object {
+                content.has_hidden_vectors = true;
+            }
             return Ok(());
         }
         let stored = self.of.shape.vector_name(name);

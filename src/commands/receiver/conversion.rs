@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::commands::receiver::Caution;
 use crate::commands::receiver::definition::Reshape;
 use crate::commands::receiver::patch::ByName;
 use crate::commands::receiver::patch_check::without_name;
 use crate::commands::receiver::unnamed_vector::{DEFAULT, has_unnamed, heir};
 use crate::commands::receiver::vectors::vector_names;
-use crate::error::{Error, Kind, Result};
+use crate::commands::receiver::{Caution, incompatible};
+use crate::error::Result;
 use crate::format::{Conversion, PropertyChange, PropertyChanges};
 use crate::model::{DataType, Definition, PropertyType, closest, stored_name};
 
@@ -104,10 +104,7 @@ impl Reshape {
         if !dropped.is_empty() {
             let verb = if dropped.len() == 1 { "is" } else { "are" };
             let text = format!("{} {verb} left out", dropped.join(", "));
-            all.push(Caution {
-                topic: Caution::DROPPED,
-                text,
-            });
+            all.push(Caution::new(Caution::DROPPED, text));
         }
         all.extend(self.misspelt_properties(source)?);
         let known = source.vectors()?.named;
@@ -123,10 +120,7 @@ impl Reshape {
                 .unwrap_or_default();
             let text =
                 format!("the patch drops vector `{name}`, which the source does not have{meant}");
-            all.push(Caution {
-                topic: "unknown vector",
-                text,
-            });
+            all.push(Caution::new("unknown vector", text));
         }
         Ok(all)
     }
@@ -174,9 +168,7 @@ impl Reshape {
                 let message = format!(
                     "property `{name}` cannot change from {from} to {to}: a reference is not a value"
                 );
-                return Err(Error::new(Kind::Incompatible, message)
-                    .with_kept("nothing was written")
-                    .with_hint(hint));
+                return Err(incompatible(message, hint));
             }
         }
         Ok(())

@@ -6,18 +6,17 @@ use std::sync::atomic::Ordering;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::replicas;
-use crate::commands::live::identity::{Same, first_witnesses, look_at};
-use crate::commands::live::obligations::definition::active;
-use crate::commands::live::tenants::undo;
+use crate::commands::live::identity::{Same, first_witnesses, look_at, replicas, spread_witnesses};
+use crate::commands::live::tenants::{WINDOW, undo};
 use crate::commands::live::{lookup, obligations};
-use crate::commands::receiver::created::{Created, has_only_active_tenants};
+use crate::commands::receiver::created::has_only_active_tenants;
 use crate::commands::receiver::properties::check_definition;
 use crate::commands::receiver::{Additions, Target};
 use crate::commands::session;
-use crate::commands::session::notes::JOURNAL_LOST;
+use crate::commands::session::notes::{JOURNAL_LOST, RESUMED, STORED};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
+use crate::job::ConflictPolicy;
 use crate::journal::Obligation;
 use crate::model::{Definition, Tenant};
 use crate::sync::erased;
@@ -36,6 +35,9 @@ pub(in crate::commands) struct Made {
     /// The tenants that were active before the job created any. Applications may be using them.
     #[serde(default)]
     pub active: BTreeSet<Tenant>,
+    /// The tenants that were inactive before the job. Their objects are not counted.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub inactive: BTreeSet<Tenant>,
 }
 
 impl Target<'_> {
@@ -64,7 +66,7 @@ impl Target<'_> {
     }
 
     /// Makes sure that the collection exists and is the job's own, or the one to merge into. Safe to repeat.
-    pub async fn make(&self) -> Result<Made> {
+    pub(super) async fn make(&self, filled: BTreeSet<Tenant>) -> Result<Made> {
         let verb = if self.rules.merge { "check" } else { "create" };
         self.session.reporter.event(&Event::Stage {
             doing: &format!("{verb} collection `{}`", self.name),
@@ -77,7 +79,11 @@ impl Target<'_> {
             }
             Collection::Alias(_) | Collection::Missing => self.create().await?,
         };
-        self.mark(&made).await?;
+        let mut inactive = BTreeSet::new();
+        if self.rules.merge && made.has_tenants()? {
+            inactive = self.inactive.look(filled.clone()).await?;
+        }
+        self.mark(&made, &inactive & &filled).await?;
         replicas::keep(self.session, &self.client, &self.folder)?;
         if !self.rules.merge {
             self.folder
@@ -92,19 +98,20 @@ impl Target<'_> {
         if self.rules.merge {
             counts = self.counts(&made).await?;
             // An earlier job may have left them active.
-            counts.retain(|it| !self.rules.activates_tenants || !self.inactive.has(&it.0));
+            counts.retain(|it| !self.inactive.has(&it.0));
             lookup::warn_of_slow_counts(self.session, &self.client);
         }
         Ok(Made {
             definition: made,
             before: counts.iter().map(|(_, count)| count).sum(),
             active: counts.into_iter().map(|(tenant, _)| tenant).collect(),
+            inactive,
         })
     }
 
     /// Accepts an existing collection: the one to merge into, or our own whose creation was not acknowledged.
     async fn accept(&self, found: Definition) -> Result<Definition> {
-        let is_claimed = Created::claim(&self.folder.obligations()?, &self.name).is_some();
+        let is_claimed = self.is_created()?;
         let is_ours = (is_claimed || !self.rules.merge) && self.is_ours(&found).await?;
         if self.rules.merge && !is_ours {
             return self.add_missing(found).await;
@@ -131,20 +138,25 @@ impl Target<'_> {
         Handle::new(self.session, &self.client, &self.name, made)
     }
 
-    /// Records what identifies the collection while this job writes to it.
-    async fn mark(&self, made: &Definition) -> Result<()> {
-        let now = Incarnation::of(&self.client, &self.name, made).await?;
-        let mut marks = self.guard.marks();
-        marks.shards = now.shards;
+    /// Records what identifies the collection while this job writes to it. If no active tenant has an object, it looks into
+    /// the first of the `borrowed` ones.
+    async fn mark(&self, made: &Definition, borrowed: BTreeSet<Tenant>) -> Result<()> {
+        let (live, rules, mut marks) = (self.handle(made), self.rules, self.guard.marks());
+        marks.shards = Incarnation::of(&self.client, &self.name, made)
+            .await?
+            .shards;
         marks.definition = Some(made.clone());
-        if self.rules.merge && marks.need_witnesses() && marks.witnesses.is_empty() {
-            let active = match made.has_tenants()? {
-                true => active(&self.client.tenants(&self.name).await?),
-                false => vec![Tenant::NONE],
-            };
-            let source = self.handle(made).source(Fields::Keys, active);
-            let policy = self.session.context().policy.apart();
-            marks.add(first_witnesses(&policy, &source).await?);
+        marks.may_gain_properties = rules.merge && rules.on_conflict != ConflictPolicy::Overwrite;
+        if rules.merge && marks.need_witnesses() && marks.witnesses.is_empty() {
+            let source = live.source(Fields::Keys, live.active_tenants().await?);
+            marks.add(first_witnesses(&live.policy.apart(), &source).await?);
+        }
+        if marks.witnesses.is_empty() && !borrowed.is_empty() {
+            let first = Vec::from_iter(borrowed.into_iter().take(WINDOW));
+            marks.add(
+                self.with_active(&first, Box::pin(spread_witnesses(&live, &first)))
+                    .await?,
+            );
         }
         self.guard.change(|known| *known = marks)?;
         self.guard.trust()
@@ -156,8 +168,7 @@ impl Target<'_> {
         match look_at(&self.client, &self.name, found, &self.guard.marks()).await? {
             Same::Yes(_) => Ok(true),
             Same::No(_) => Ok(false),
-            Same::Unknown(_) => Ok(Created::claim(&self.folder.obligations()?, &self.name)
-                .is_some()
+            Same::Unknown(_) => Ok(self.is_created()?
                 && has_only_active_tenants(&self.client, &self.name, found).await?
                 // Without its journal, the job has compared the objects with its source before it continued.
                 && (!self.rules.merge && JOURNAL_LOST.is_in(&self.folder.state()?)
@@ -203,8 +214,8 @@ impl Target<'_> {
 
     /// Removes the empty collection that this job created, if the job was refused before its first committed batch.
     /// Collections with tenants cannot be identified while they are empty, so only the run that created one removes it.
-    pub async fn take_back(&self, refused: &Error) -> Result<()> {
-        let is_claimed = Created::claim(&self.folder.obligations()?, &self.name).is_some();
+    async fn take_back(&self, refused: &Error) -> Result<()> {
+        let is_claimed = self.is_created()?;
         if !is_claimed || self.folder.state()?.tally.batches > 0 {
             return Ok(());
         }
@@ -238,15 +249,22 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// Discharges the obligations of a missing collection; undoes the temporary changes in a collection that was
-    /// merged into.
-    pub async fn disclaim(&self) -> Result<()> {
+    /// Undoes what a refused job has done. It removes its empty collection, and undoes its temporary changes in one that it
+    /// has merged into.
+    pub(super) async fn withdraw(&self, refused: &Error) -> Result<()> {
+        let (folder, client, state) = (&self.folder, &self.client, self.folder.state()?);
+        if self.rules.merge && (self.indexing.mender.has_stored() || RESUMED.is_in(&state)) {
+            folder.update_state(|state| STORED.set(state))?;
+        } else if state.tally.accepted == 0 {
+            self.session
+                .state
+                .unlinked(self.name.as_str())
+                .forget(&state.job);
+        }
+        self.take_back(refused).await?;
         if self.rules.merge {
-            let (folder, client) = (&self.folder, &self.client);
             obligations::settle_if_same(self.session, folder, client, &self.guard).await?;
-            if self.rules.activates_tenants {
-                undo::in_targets(self.session, client, folder, &folder.state()?).await?;
-            }
+            undo::in_targets(self.session, client, folder, &state).await?;
         }
         let there = self.session.at(&self.client).collection(&self.name);
         if !matches!(there.await?, Collection::Missing) {

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use crate::commands::live::server::ServerHandle;
-use crate::commands::receiver::contents::Content;
+use crate::commands::receiver::contents::{Content, Contents};
 use crate::count::counted;
 use crate::error::{Kind, Result};
 use crate::model::{Beacon, CollectionName, Key, ObjectId, Renames, Tenant};
@@ -17,35 +17,52 @@ pub(in crate::commands) struct Dangling<'a> {
     policy: &'a Policy,
     /// From the names in the beacons to those at this server.
     renames: Renames,
-    /// The collections in which a missing object proves something; `None` means all.
-    only: Option<Vec<CollectionName>>,
-    /// For a collection and the tenant that refers to it: the tenant of the targets; `None` if they cannot be looked up.
-    places: HashMap<(String, Tenant), Option<Tenant>>,
+    /// True for the collections and tenants in which a missing object proves something.
+    is_whole: &'a IsWhole<'a>,
+    /// The places by collection and by the tenant that refers to it.
+    places: HashMap<(String, Tenant), Place>,
+}
+
+type IsWhole<'a> = dyn Fn(&CollectionName, &Tenant) -> bool + Sync + 'a;
+
+/// Where the targets of references are.
+enum Place {
+    In(Tenant),
+    Deleted,
+    Unreadable,
 }
 
 impl<'a> Dangling<'a> {
-    pub fn at(client: &'a Client, policy: &'a Policy, renames: Renames) -> Self {
+    pub fn at(
+        client: &'a Client,
+        policy: &'a Policy,
+        renames: Renames,
+        is_whole: &'a IsWhole<'a>,
+    ) -> Self {
         let places = HashMap::new();
         Dangling {
             client,
             policy,
             renames,
-            only: None,
+            is_whole,
             places,
         }
     }
 
-    pub fn only_in(self, only: Option<Vec<CollectionName>>) -> Self {
-        Dangling { only, ..self }
+    /// The objects whose `copies` lack references to missing objects, and nothing else.
+    pub async fn among(&mut self, originals: &Contents, copies: &Contents) -> Result<Vec<Key>> {
+        let mut found = Vec::new();
+        for (key, original) in originals {
+            if let Some(copy) = copies.get(key).filter(|it| !original.equals(it))
+                && self.explains(key, original, copy).await?
+            {
+                found.push(key.clone());
+            }
+        }
+        Ok(found)
     }
 
-    /// True if the `copy` of an object lacks references to missing objects, and nothing else.
-    pub async fn explains(
-        &mut self,
-        key: &Key,
-        original: &Content,
-        copy: &Content,
-    ) -> Result<bool> {
+    async fn explains(&mut self, key: &Key, original: &Content, copy: &Content) -> Result<bool> {
         let Some(lacking) = original.lacking_beacons(copy).filter(|it| !it.is_empty()) else {
             return Ok(false);
         };
@@ -67,7 +84,7 @@ impl<'a> Dangling<'a> {
         let Some((name, id)) = target.filter(|_| *tenant != Tenant::NONE) else {
             return Ok(false);
         };
-        if self.only.as_ref().is_some_and(|it| !it.contains(&name)) {
+        if !(self.is_whole)(&name, tenant) {
             return Ok(false);
         }
         let (doing, asked) = (
@@ -81,10 +98,10 @@ impl<'a> Dangling<'a> {
                 .await?;
             self.places.insert(asked.clone(), place);
         }
-        let Some(Some(tenant)) = self.places.get(&asked) else {
-            return Ok(false);
+        let key = match self.places.get(&asked) {
+            Some(Place::In(tenant)) => Key::of(id).in_tenant(tenant),
+            place => return Ok(matches!(place, Some(Place::Deleted))),
         };
-        let key = Key::of(id).in_tenant(tenant);
         Ok(!ServerHandle::new(self.policy, self.client)
             .has_object(&name, &key)
             .await?)
@@ -92,18 +109,19 @@ impl<'a> Dangling<'a> {
 }
 
 /// A request for an object of an inactive tenant would fail, or activate it.
-async fn place(client: &Client, name: &CollectionName, tenant: &Tenant) -> Result<Option<Tenant>> {
+async fn place(client: &Client, name: &CollectionName, tenant: &Tenant) -> Result<Place> {
     let Collection::Found(found) = client.collection(name).await? else {
-        return Ok(None);
+        return Ok(Place::Unreadable);
     };
     if !found.has_tenants()? {
-        return Ok(Some(Tenant::NONE));
+        return Ok(Place::In(Tenant::NONE));
     }
     let states = client.states_of(name, &[tenant.to_string()]).await?;
-    Ok(states
-        .iter()
-        .any(|it| it.status == TenantStatus::Hot)
-        .then(|| tenant.clone()))
+    Ok(match states.first().map(|it| it.status) {
+        Some(TenantStatus::Hot) => Place::In(tenant.clone()),
+        Some(_) => Place::Unreadable,
+        None => Place::Deleted,
+    })
 }
 
 /// The note for this number of objects.

@@ -53,9 +53,21 @@ impl<'a> Expiry<'a> {
         self.narrow(selection, &self.test)
     }
 
-    /// The selected objects that have not expired.
-    pub fn alive(&self, selection: Selection) -> Result<Selection> {
-        self.narrow(selection, &format!("not {}", self.test))
+    /// The selected objects that had not expired at this time. The server lists expired objects until it deletes them, and a
+    /// write would give them new lifetimes.
+    pub fn alive(selection: Selection, definition: &'a Definition, time: i64) -> Result<Selection> {
+        match Expiry::at(time, definition)? {
+            Some(it) => it.narrow(selection, &format!("not {}", it.test)),
+            None => Ok(selection),
+        }
+    }
+
+    /// Says that lifetimes start again, if they depend on the times of the objects.
+    pub fn restart(target: &Definition) -> Result<Option<&'static str>> {
+        let restarts = target.has_ttl()? && !Expiry::is_by_property(target)?;
+        Ok(restarts.then_some(
+            "the time to live starts again for every written object, because it gets new times",
+        ))
     }
 
     /// True if a property decides when an object expires. The server's own times start again with a write.

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::live::indexes::{Gaps, MISSING, Miss, UNREACHED, blame_duplicates, keys_of};
 use crate::commands::receiver::Target;
+use crate::commands::receiver::expiry::Expiry;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::Verdict;
@@ -73,7 +74,7 @@ impl Target<'_> {
 
     pub(super) fn findability(&self) -> Result<Findability> {
         let text = FINDABILITY
-            .of_member(self.indexing.member)
+            .of_member(self.member)
             .of(&self.folder.state()?)?;
         serde_json::from_str(text.as_deref().unwrap_or("{}")).map_err(|cause| {
             Error::new(
@@ -87,7 +88,7 @@ impl Target<'_> {
     pub(super) fn record_findability(&self, found: &Findability) -> Result<()> {
         if *found != self.findability()? {
             let (note, text) = (
-                FINDABILITY.of_member(self.indexing.member),
+                FINDABILITY.of_member(self.member),
                 serde_json::json!(found).to_string(),
             );
             self.folder.update_state(|state| note.set(state, &text))?;
@@ -99,6 +100,16 @@ impl Target<'_> {
     pub fn is_searchable(&self) -> Result<bool> {
         let is_queued = self.findability()?.queued.is_some();
         Ok(!is_queued && self.judge_searches(&mut Vec::new())? == Verdict::Complete)
+    }
+
+    /// What the report says about the written objects, although it is no loss.
+    pub fn remarks(&self) -> Result<Vec<String>> {
+        let references = "cross-references were left out because of --skip-references";
+        let references = self.rules.skip_references.then_some(references);
+        let all = Expiry::restart(&self.definition)?
+            .into_iter()
+            .chain(references);
+        Ok(all.map(str::to_owned).collect())
     }
 
     /// Adds the findings to `notes` and returns the verdict.
@@ -137,7 +148,7 @@ impl Target<'_> {
             ),
             (
                 found.lost,
-                "written again, because the server had lost them",
+                "written again, because the server had lost them or another program had deleted them",
             ),
             (
                 found.unmended,

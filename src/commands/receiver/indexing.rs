@@ -1,7 +1,7 @@
-//! The sinks of a target, and what they tell the last stage about its indexes.
+//! What the writes of a job tell the search check about the indexes of a target.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crate::commands::compare::verify::stage;
 use crate::commands::listing::versions::{Version, Versions};
@@ -9,16 +9,16 @@ use crate::commands::live::indexes::mender_of;
 use crate::commands::receiver::{Created, Target};
 use crate::commands::session::notes::{REPLACES, RESUMED};
 use crate::error::Result;
-use crate::job::Member;
 use crate::journal::JobFolder;
-use crate::model::{Definition, Key, Renames, Tenant};
+use crate::model::{Definition, Key, Tenant};
 use crate::sync::Mutex;
-use crate::weaviate::{Client, CollectionSink, Mender, ReferenceSink};
+use crate::weaviate::{Client, Mender, Uptime};
 
 /// What a run knows about the indexes of one target.
 pub(in crate::commands) struct Indexing {
     pub mender: Arc<Mender>,
-    pub(super) member: Member,
+    /// What showed the start of the server before the first write under a rate limit.
+    uptime: OnceLock<Option<Uptime>>,
     /// `None` before the stage has run.
     pub(super) recent: Mutex<Option<Recent>>,
     /// False once the job is known to have no record of how far the check has come.
@@ -37,11 +37,10 @@ impl Indexing {
         client: &Arc<Client>,
         folder: &Arc<JobFolder>,
         definition: &Definition,
-        member: Member,
     ) -> Result<Self> {
         Ok(Indexing {
             mender: mender_of(client, folder, definition)?,
-            member,
+            uptime: OnceLock::new(),
             recent: Mutex::default(),
             may_have_searched: Mutex::new(true),
         })
@@ -49,47 +48,31 @@ impl Indexing {
 }
 
 impl Target<'_> {
-    /// The sink for objects of a target that has the definition `made`.
-    pub fn sink(&self, made: &Definition) -> Result<CollectionSink> {
-        let sink = CollectionSink::new(self.client.clone(), made.clone(), self.guard.clone())?;
-        self.indexing.mender.follow(made)?;
-        let may_delete = !self.rules.merge && self.is_created()?;
-        Ok(sink.mending_with(self.indexing.mender.clone(), may_delete))
-    }
-
-    /// The sink that replaces the references of its objects.
-    pub fn reference_sink(&self, made: &Definition, renames: &Renames) -> Result<ReferenceSink> {
-        let sink = ReferenceSink::new(
-            self.client.clone(),
-            made,
-            renames.clone(),
-            self.guard.clone(),
-        )?;
-        self.indexing.mender.follow(made)?;
-        Ok(sink.mending_with(self.indexing.mender.clone()))
-    }
-
     /// True if the job has created the collection and has not handed it over.
     pub(super) fn is_created(&self) -> Result<bool> {
         Ok(Created::claim(&self.folder.obligations()?, &self.name).is_some())
     }
 
-    /// An empty file of this collection for a set of keys.
+    /// A file of this collection for a set of keys. A power failure or another machine may lack some.
+    pub fn keys(&self, name: &str) -> Result<Versions> {
+        Versions::open(&self.folder.versions_path(self.member)?.with_extension(name))
+    }
+
+    /// The same file, emptied.
     pub fn key_file(&self, name: &str) -> Result<Versions> {
-        let path = self.folder.versions_path(self.indexing.member)?;
-        let keys = Versions::open(&path.with_extension(name))?;
+        let keys = self.keys(name)?;
         keys.clear().map(|()| keys)
     }
 
-    /// The objects that the stage has found missing and has not written again. Another machine may lack some.
+    /// The objects that the stage has found missing and has not written again.
     pub fn absent_keys(&self) -> Result<Versions> {
-        let path = self.folder.versions_path(self.indexing.member)?;
-        Versions::open(&path.with_extension("absent"))
+        self.keys("absent")
     }
 
     /// Tells the stage of objects that are written after its first time.
     pub fn note_written(&self, keys: &[Key]) -> Result<()> {
         self.forget_searched()?;
+        self.inactive.intend(keys)?;
         let mut recent = self.indexing.recent.lock();
         let Some(recent) = recent.as_mut() else {
             return Ok(());
@@ -104,29 +87,55 @@ impl Target<'_> {
         file.set(keys, Version::Uncertain)
     }
 
-    /// True if what earlier runs have written is to be checked, and this run has not done that yet.
-    pub fn doubts_earlier_writes(&self) -> Result<bool> {
-        let state = self.folder.state()?;
-        let is_wanted =
-            RESUMED.is_in(&state) || REPLACES.is_in(&state) || stage::WANTED.is_in(&state);
-        Ok(is_wanted && self.indexing.recent.lock().is_none())
+    /// True once the stage has run in this attempt.
+    pub fn is_searched(&self) -> bool {
+        self.indexing.recent.lock().is_some()
     }
 
-    /// False if the server has run all the time, and so has lost nothing. It may restart unnoticed between two runs, and
-    /// during the pauses of a rate limit.
-    pub(super) fn may_have_restarted(&self) -> Result<bool> {
-        let (state, tuning) = (self.folder.state()?, &self.session.tuning);
-        let is_later_run = RESUMED.is_in(&state) || REPLACES.is_in(&state);
-        Ok(is_later_run && self.indexing.recent.lock().is_none()
-            || self.session.policy.progress.retries() > 0
-            || self.indexing.mender.outages() > Some(0)
-            || tuning.objects_per_second.is_some()
-            || tuning.bytes_per_second.is_some())
+    /// True if what earlier attempts have written is to be checked, and this one has not done that yet.
+    pub fn doubts_earlier_writes(&self) -> Result<bool> {
+        let state = self.folder.state()?;
+        let is_later = RESUMED.is_in(&state) || REPLACES.is_in(&state);
+        Ok((is_later || stage::WANTED.is_in(&state)) && !self.is_searched())
+    }
+
+    /// True if the job pauses for so long that the server may restart without a failed request.
+    fn is_rate_limited(&self) -> bool {
+        let tuning = &self.session.tuning;
+        tuning.objects_per_second.is_some() || tuning.bytes_per_second.is_some()
+    }
+
+    pub(super) async fn note_uptime(&self) -> Result<()> {
+        if self.is_rate_limited() && self.indexing.uptime.get().is_none() {
+            let uptime = self.client.uptime().await?;
+            self.indexing.uptime.get_or_init(|| uptime);
+        }
+        Ok(())
+    }
+
+    /// True if the job has been out of touch with the server, between two attempts or within this one.
+    fn was_interrupted(&self) -> Result<bool> {
+        let state = self.folder.state()?;
+        Ok(
+            (RESUMED.is_in(&state) || REPLACES.is_in(&state)) && !self.is_searched()
+                || self.session.policy.progress.retries() > 0
+                || self.indexing.mender.outages() > Some(0),
+        )
+    }
+
+    /// False if the server has run all the time, and so has lost nothing.
+    pub(super) async fn may_have_restarted(&self) -> Result<bool> {
+        Ok(self.was_interrupted()?
+            || match self.indexing.uptime.get() {
+                Some(then @ Some(_)) => self.session.at(&self.client).uptime().await? != *then,
+                _ => self.is_rate_limited(),
+            })
     }
 
     /// False if nothing can have left a hole. A merge may meet the holes of others, and another replica may restart unnoticed.
     pub(super) fn needs_check(&self) -> Result<bool> {
-        Ok(self.may_have_restarted()?
+        Ok(self.was_interrupted()?
+            || self.is_rate_limited()
             || stage::WANTED.is_in(&self.folder.state()?)
             || self.rules.merge
             || self.client.searchers(&self.name).len() > 1)

@@ -1,16 +1,19 @@
 //! What a finished job left in its target, and whether that is still there.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::commands::live::identity::{Left, Marks, Same, ask};
+use crate::commands::live::identity::{Left, Marks, Same, ask, is_home};
 use crate::commands::live::obligations::definition::active;
-use crate::commands::receiver::Target;
-use crate::commands::session::Session;
+use crate::commands::receiver::switch::Switch;
+use crate::commands::receiver::{Target, TargetPlan};
+use crate::commands::session::{Outcome, Session};
 use crate::count::counted;
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::job::Verdict;
 use crate::journal::State;
-use crate::model::{CollectionName, Tenant};
-use crate::weaviate::{Client, Collection};
+use crate::model::Tenant;
+use crate::weaviate::Collection;
 
 impl Target<'_> {
     /// Counts the objects of each active tenant after all were written, and records the numbers.
@@ -51,62 +54,162 @@ impl Target<'_> {
     }
 }
 
-/// Why the target is not proven to be the collection that a finished job left, with the same definition, tenants, states
-/// and counts; `None` if it is.
-pub(in crate::commands) async fn changes_since(
+impl TargetPlan {
+    /// Why the target is not proven to be the collection that a finished job left, with the same definition, tenants, states
+    /// and counts; `None` if it is. With `may_grow`, applications may have added to it and changed the states of tenants.
+    pub async fn changes_since(
+        &self,
+        session: &Session,
+        state: &State,
+        may_grow: bool,
+    ) -> Result<Option<String>> {
+        let (client, name) = (&self.client, &self.name);
+        let key = Marks::key(&state.spec.identity, name);
+        let Some(text) = session.state.identity_of(&state.job, key.as_deref())? else {
+            let why = "the job was run by an earlier release and cannot identify it";
+            return Ok(Some(why.to_owned()));
+        };
+        let mut marks = Marks::parse(&text)?;
+        marks.may_gain_properties |= may_grow;
+        match ask(&session.context().policy, client, name, &marks).await? {
+            Same::Yes(_) => {}
+            Same::No(why) => return Ok(Some(why)),
+            Same::Unknown(doubt) if session.is_moved => {
+                session.warn(&format!("{doubt}; continuing because of --moved"));
+            }
+            Same::Unknown(doubt) => return Ok(Some(doubt.to_string())),
+        }
+        let Some(left) = marks.left else {
+            return Ok(Some("the job has no record of the counts".to_owned()));
+        };
+        let (mut tenants, mut readable) = (Vec::new(), vec![Tenant::NONE]);
+        if self.wanted.definition.has_tenants()? {
+            tenants = session.at(client).tenants(name).await?;
+            readable = active(&tenants);
+        }
+        let counts = session.at(client).counts_of(name, &readable).await?;
+        let counts = readable.into_iter().zip(counts).collect();
+        Ok(difference(&left, &Left { tenants, counts }, may_grow))
+    }
+
+    /// The refusal to repeat a finished job, because something has changed since.
+    pub fn changed(&self, state: &State, why: &str) -> Error {
+        let (job, name, words) = (&state.job, &self.name, self.rules.words);
+        let message = format!(
+            "job {job} already wrote {} to `{name}`, but {why}",
+            words.origin
+        );
+        let hint = if self.rules.merge {
+            "to merge again, run the command without --resume".to_owned()
+        } else {
+            words.merge_or_new()
+        };
+        Error::new(Kind::Mismatch, message)
+            .with_kept("nothing was changed")
+            .with_hint(hint)
+    }
+}
+
+fn difference(then: &Left, now: &Left, may_grow: bool) -> Option<String> {
+    let names = BTreeSet::from_iter(now.tenants.iter().map(|it| &it.name));
+    let has_all = then.tenants.iter().all(|it| names.contains(&it.name));
+    if now.tenants != then.tenants && !(may_grow && has_all) {
+        return Some("its tenants or their states have changed".to_owned());
+    }
+    let counts = BTreeMap::from_iter(then.counts.iter().cloned());
+    let (tenant, count) = now.counts.iter().find(|(tenant, count)| {
+        let then = counts.get(tenant).unwrap_or(count);
+        count < then || count > then && !may_grow
+    })?;
+    let mut why = format!("it holds {}", counted(*count, "object"));
+    why.extend(tenant.name().map(|name| format!(" in tenant `{name}`")));
+    Some(why)
+}
+
+/// True if the targets are as this finished job has left them, and false if they no longer exist, which means a new job.
+/// Anything else is refused.
+pub(in crate::commands) async fn is_done_already(
     session: &Session,
-    (client, name): (&Client, &CollectionName),
+    group: &[&TargetPlan],
     state: &State,
-    has_tenants: bool,
-) -> Result<Option<String>> {
-    let key = Marks::key(&state.spec.identity, name);
-    let Some(text) = session.state.identity_of(&state.job, key.as_deref())? else {
-        let why = "the job was run by an earlier release and cannot identify it";
-        return Ok(Some(why.to_owned()));
-    };
-    let marks = Marks::parse(&text)?;
-    let policy = session.context().policy;
-    match ask(&policy, client, name, &marks).await? {
-        Same::Yes(_) => {}
-        Same::No(why) => return Ok(Some(why)),
-        Same::Unknown(doubt) if session.is_moved => {
-            session.warn(&format!("{doubt}; continuing because of --moved"));
-        }
-        Same::Unknown(doubt) => return Ok(Some(doubt.to_string())),
+) -> Result<bool> {
+    if !group.iter().any(|it| it.exists()) {
+        return Ok(false);
     }
-    let Some(left) = marks.left else {
-        return Ok(Some("the job has no record of the counts".to_owned()));
-    };
-    let look = async || {
-        let tenants = match has_tenants {
-            true => client.tenants(name).await?,
-            false => Vec::new(),
+    for target in group {
+        if let Some(home) = state
+            .address
+            .as_ref()
+            .filter(|_| !is_home(state, &target.client) && !session.is_moved)
+        {
+            let why = format!(
+                "at {home}, and this command connects to {}",
+                target.client.address()
+            );
+            return Err(target.changed(state, &why));
+        }
+        let switch = Switch::of(state, target.member)?;
+        let why = match switch.filter(|_| state.exit_code == Some(0)) {
+            // Behind the alias, changes are those of applications.
+            Some(_) if target.is_aliased() => None,
+            Some(it) => Some(format!("alias `{}` no longer leads to it", it.alias)),
+            None => target.changes_since(session, state, false).await?,
         };
-        let active: Vec<Tenant> = match tenants.is_empty() {
-            true => left
-                .counts
+        if let Some(why) = why {
+            return Err(target.changed(
+                state,
+                &format!("the collection may have changed since: {why}"),
+            ));
+        }
+    }
+    Ok(true)
+}
+
+/// Tells the user that a finished job has already `done` this, with the result `outcome`.
+pub(in crate::commands) fn repeated_outcome(
+    session: &Session,
+    state: &State,
+    done: &str,
+    outcome: Outcome,
+) -> Outcome {
+    let rest = if outcome.exit_code == Verdict::Different.exit_code() {
+        ", but differences were found; pass --merge to write the objects again"
+    } else {
+        "; nothing to do"
+    };
+    let note = format!("job {} already {done}{rest}", state.job);
+    session.reporter.event(&Event::Note(&note));
+    outcome
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::live::tenants::change::states;
+    use crate::weaviate::TenantStatus;
+
+    fn left(counts: &[(&str, u64)]) -> Left {
+        Left {
+            tenants: states(counts.iter().map(|it| it.0), TenantStatus::Hot),
+            counts: counts
                 .iter()
-                .map(|(tenant, _)| tenant.clone())
+                .map(|it| (Tenant::named(it.0), it.1))
                 .collect(),
-            false => active(&tenants),
-        };
-        let counts = client.counts_of(name, &active).await?;
-        Ok((tenants, active.into_iter().zip(counts)))
-    };
-    let (tenants, counts) = policy.run("check the collection", look).await?;
-    if tenants != left.tenants {
-        return Ok(Some("its tenants or their states have changed".to_owned()));
-    }
-    let then: HashMap<Tenant, u64> = left.counts.into_iter().collect();
-    for (tenant, count) in counts {
-        if then.get(&tenant).is_some_and(|then| *then != count) {
-            let tenant = tenant.name().map(|name| format!(" in tenant `{name}`"));
-            return Ok(Some(format!(
-                "it holds {}{}",
-                counted(count, "object"),
-                tenant.unwrap_or_default()
-            )));
         }
     }
-    Ok(None)
+
+    #[test]
+    fn a_collection_that_may_grow_must_not_have_lost_anything() {
+        for (now, is_same, has_grown) in [
+            (&[("a", 2), ("b", 2)][..], true, true),
+            (&[("a", 3), ("b", 2)], false, true),
+            (&[("a", 2), ("b", 2), ("c", 1)], false, true),
+            (&[("a", 9), ("b", 1)], false, false),
+            (&[("a", 2)], false, false),
+        ] {
+            let is_fine =
+                |may_grow| difference(&left(&[("a", 2), ("b", 2)]), &left(now), may_grow).is_none();
+            assert_eq!([false, true].map(is_fine), [is_same, has_grown], "{now:?}");
+        }
+    }
 }

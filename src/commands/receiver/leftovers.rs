@@ -4,10 +4,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::{Marks, ask};
 use crate::commands::live::indexes::{IndexCheck, mender_of};
 use crate::commands::live::server::ServerHandle;
-use crate::commands::live::tenants::presence::with_status;
+use crate::commands::live::tenants::writes::OwnWrites;
 use crate::commands::receiver::conflicts::owed::add_owed_references;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Session, notes};
@@ -16,8 +17,8 @@ use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::job::{Job, JobKind, Lane, Pass};
 use crate::journal::{JobFolder, Opened};
-use crate::model::{CollectionName, Key};
-use crate::weaviate::{Collection, Doubts, Role, TenantStatus};
+use crate::model::CollectionName;
+use crate::weaviate::{Collection, Doubts, Role};
 
 /// The server tells its time in whole seconds.
 const CLOCK_STEP: i64 = 1_000;
@@ -62,7 +63,8 @@ async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>
         let Collection::Found(definition) = found.await? else {
             continue;
         };
-        if !definition.references()?.is_empty() && may_lack_references(&job, &lanes) {
+        let has_references = !definition.references()?.is_empty();
+        if has_references && may_lack_references(&job, &lanes) {
             let remedy = match state.spec.identity.kind {
                 JobKind::Copy => "the same copy with --merge",
                 _ => "a restore of the same archive with --merge or --replace",
@@ -75,16 +77,9 @@ async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>
         if keys.is_empty() || !ask(&policy, &client, &name, &marks).await?.is_yes() {
             continue;
         }
-        let tenants = BTreeSet::from_iter(keys.iter().filter_map(|it| it.tenant.name()));
-        let tenants = Vec::from_iter(tenants.into_iter().map(str::to_owned));
-        let look = || with_status(&client, &name, &tenants, TenantStatus::Hot);
-        let active = policy.run("list tenants", look).await?;
-        let is_active = |key: &Key| {
-            key.tenant
-                .name()
-                .is_none_or(|it| active.iter().any(|name| name == it))
-        };
-        let keys = Vec::from_iter(keys.into_iter().filter(is_active));
+        let live = Handle::new(session, &client, &name, &definition);
+        let active = BTreeSet::from_iter(live.active_tenants().await?);
+        let keys = Vec::from_iter(keys.into_iter().filter(|it| active.contains(&it.tenant)));
         let mender = mender_of(&client, folder, &definition)?;
         let check = IndexCheck::new(session, client.clone(), definition)?;
         // In a merge, the batch may have left objects of others as they are.
@@ -92,7 +87,14 @@ async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>
             true => notes::began(&state)? - CLOCK_STEP,
             false => i64::MIN,
         };
-        let written = Box::pin(check.updated_since(&keys, since)).await?;
+        let mut written = Box::pin(check.updated_since(&keys, since)).await?;
+        if OwnWrites::exists(folder, &name)? {
+            let own = OwnWrites::open(folder, &name)?;
+            if has_references && notes::RECORDS_WRITES.is_in(&state) {
+                written = own.among(written.iter())?;
+            }
+            own.intend(&written)?;
+        }
         let count = Box::pin(check.index_again(&mender, &written)).await?;
         if count > 0 {
             let objects = counted(count as u64, "object");

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::commands::receiver::Wording;
+use crate::commands::receiver::{Wording, incompatible};
 use crate::commands::session::Session;
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::model::Definition;
 use crate::weaviate::Client;
 
@@ -36,33 +36,32 @@ pub(in crate::commands) async fn check_modules(
             "{address} does not have a module of `{name}`: `{}`",
             others.join("`, `")
         );
-        return Err(Error::new(Kind::Incompatible, message)
-            .with_kept("nothing was written")
-            .with_hint(format!(
+        return Err(incompatible(
+            message,
+            format!(
                 "enable the module on the server, or {} without it: pass --schema-patch <FILE> with a file that holds {}",
                 words.verb,
                 without_settings(&others)
-            )));
+            ),
+        ));
     }
     let mut names: Vec<String> = lacking
         .iter()
         .map(|(_, module)| format!("`{module}`"))
         .collect();
     names.dedup();
-    Err(Error::new(
-        Kind::Incompatible,
+    Err(incompatible(
         format!(
             "{} does not have the vectorizer module of `{}`: {}",
             client.address(),
             definition.name()?,
             names.join(", ")
         ),
-    )
-    .with_kept("nothing was written")
-    .with_hint(format!(
-        "enable the module on the server, or pass --vectorizer none to {} without it",
-        words.verb
-    )))
+        format!(
+            "enable the module on the server, or pass --vectorizer none to {} without it",
+            words.verb
+        ),
+    ))
 }
 
 /// The modules that have settings in a definition and compute no vector of it, such as generative ones and rerankers.

@@ -3,18 +3,15 @@
 //! Otherwise the server would add them itself and guess their types from the first value: number instead of int, or
 //! date for a text that looks like one.
 
-use std::collections::BTreeSet;
-
 use serde_json::Value;
 
-use crate::commands::receiver::{Rules, Target, Wording};
+use crate::commands::receiver::{Rules, Target, Wording, incompatible};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
-use crate::job::ConflictPolicy;
 use crate::journal::Note;
 use crate::model::{CollectionName, Definition, PropertyType, set_member, stored_name};
 use crate::weaviate::{
-    Collection, SettingDifference, creatable, definition_holds, with_properties, without_references,
+    Collection, SettingDifference, creatable, definition_holds, without_references,
 };
 
 /// The names of the properties, recorded before the first one is added.
@@ -102,63 +99,22 @@ pub(in crate::commands) fn check_merge(
     let without = rules.skip_references.then(|| without_references(found));
     let without = without.transpose()?;
     let found = without.as_ref().unwrap_or(found);
-    let narrowed = rules
-        .is_narrowed
-        .then(|| narrow(rules, name, (wanted, found)));
-    let narrowed = narrowed.transpose()?;
-    let found = narrowed.as_ref().unwrap_or(found);
+
     let additions = Additions::of(wanted, found)?;
     if !additions.is_empty() && !rules.force_schema {
-        return Err(Error::new(
-            Kind::Incompatible,
+        return Err(incompatible(
             format!(
                 "collection `{name}` lacks properties of {}: {}",
                 rules.words.origin,
                 additions.words()
             ),
-        )
-        .with_kept("nothing was written")
-        .with_hint(format!(
-            "pass --force-schema to add them, or {}",
-            rules.words.or_new
-        )));
+            format!("pass --force-schema to add them, or {}", rules.words.or_new),
+        ));
     }
-    let differences = definition_holds(wanted, &additions.in_addition_to(found)?)?;
+    let mut differences = definition_holds(wanted, &additions.in_addition_to(found)?)?;
+    differences.retain(|it| !rules.spares_other_properties() || it.added_property().is_none());
     check_definition(session, rules, name, &differences)?;
     Ok(additions)
-}
-
-/// The definition of the collection without the properties that are not selected. Refuses to replace existing objects,
-/// because they would lose the values of these properties.
-fn narrow(
-    rules: Rules,
-    name: &CollectionName,
-    (wanted, found): (&Definition, &Definition),
-) -> Result<Definition> {
-    let selected = wanted.properties()?.into_iter();
-    let selected: BTreeSet<String> = selected.map(|property| property.name).collect();
-    let there = found.properties()?;
-    let others = there.iter().filter(|it| !selected.contains(&it.name));
-    let others: Vec<String> = others.map(|it| format!("`{}`", it.name)).collect();
-    let replaces = matches!(
-        rules.on_conflict,
-        ConflictPolicy::Overwrite | ConflictPolicy::Newer
-    );
-    if replaces && !others.is_empty() {
-        let lost = others.join(", ");
-        return Err(Error::new(
-            Kind::Incompatible,
-            format!(
-                "existing objects of `{name}` would lose properties that are not selected: {lost}"
-            ),
-        )
-        .with_kept("nothing was written")
-        .with_hint(format!(
-            "pass --on-conflict skip to keep existing objects, or {}",
-            rules.words.or_new
-        )));
-    }
-    with_properties(found, &selected)
 }
 
 /// Refuses a collection whose definition differs from the archive, unless `--force-schema` is given.
@@ -227,12 +183,10 @@ fn check_tenancy(
         (false, true) => (name.as_str(), origin.to_owned()),
         _ => return Ok(()),
     };
-    Err(Error::new(
-        Kind::Incompatible,
+    Err(incompatible(
         format!("{has} has tenants and {lacks} has none"),
-    )
-    .with_kept("nothing was written")
-    .with_hint(words.new))
+        words.new,
+    ))
 }
 
 impl Target<'_> {

@@ -1,66 +1,105 @@
-//! Checks that the collections exist to which the target refers. The server accepts neither a definition with a property
-//! for a missing collection nor its objects.
+//! The references of a target, and the objects that lack theirs.
+//!
+//! A job writes objects first and references later. So an object without its references was either left by a job that was
+//! not finished, or written by an application on purpose. Only the first is a loss.
 
-use std::collections::BTreeSet;
-
+use crate::commands::inventory::quoted;
+use crate::commands::listing::key_merge::KeyStream;
+use crate::commands::listing::versions::Versions;
 use crate::commands::receiver::Target;
-use crate::commands::session::Session;
+use crate::commands::receiver::creation::Made;
+use crate::commands::session::shares::SHARES;
+use crate::count::counted;
 use crate::error::Result;
-use crate::model::{CollectionName, DataType, Definition};
-use crate::weaviate::{Client, Collection};
+use crate::job::Job;
+use crate::model::{CollectionName, Key, Tenant};
 
-/// A property that the server would refuse.
-pub(in crate::commands) struct BadReference {
-    pub property: String,
-    pub target: CollectionName,
-    /// False if the target does not exist. Otherwise it has tenants, and the collection that refers to it has none.
-    pub is_there: bool,
-}
-
-impl BadReference {
-    /// A hint if the missing collection is a data type with a capital letter.
-    pub fn meant_type(&self) -> Option<String> {
-        DataType::meant_by(&self.target).filter(|_| !self.is_there)
-    }
-}
+/// The number of tenants for which a warning has a command.
+const COMMANDS: usize = 3;
 
 impl Target<'_> {
-    /// The references that the collection, which has the definition `made`, had before a merge, and that the job does not write.
-    /// Objects that are equal in everything else keep them.
-    pub fn unwritten_references(&self, made: &Definition) -> Result<BTreeSet<String>> {
-        Ok(&made.reference_names()? - &self.definition.reference_names()?)
+    /// An unreadable definition was refused earlier.
+    pub fn has_references(&self) -> bool {
+        self.definition.references().is_ok_and(|it| !it.is_empty())
     }
-}
 
-/// The first reference that the server would refuse. `others` are collections that the job creates.
-pub(in crate::commands) async fn bad_reference(
-    session: &Session,
-    client: &Client,
-    definition: &Definition,
-    others: &[(&CollectionName, &Definition)],
-) -> Result<Option<BadReference>> {
-    for property in definition.references()? {
-        for target in property.targets() {
-            let other = others.iter().find(|(name, _)| *name == target);
-            let found = match other {
-                Some((_, definition)) => Some((*definition).clone()),
-                None => match session.at(client).collection(target).await? {
-                    Collection::Found(definition) => Some(definition),
-                    Collection::Alias(_) | Collection::Missing => None,
-                },
-            };
-            let is_good = match &found {
-                None => false,
-                Some(found) => !found.has_tenants()? || definition.has_tenants()?,
-            };
-            if !is_good {
-                return Ok(Some(BadReference {
-                    property: property.name.clone(),
-                    target: target.clone(),
-                    is_there: found.is_some(),
-                }));
+    pub fn refers_to(&self, name: &CollectionName) -> bool {
+        let mut properties = self.definition.references().into_iter().flatten();
+        properties.any(|property| property.targets().contains(name))
+    }
+
+    /// Records that objects may lack their references from now on, and what later shows a restart of the server.
+    pub(super) async fn begin_writing(&self, has_references: bool) -> Result<()> {
+        let unlinked = self.session.state.unlinked(self.name.as_str());
+        let state = self.folder.state()?;
+        let is_lasting = !state.spec.identity.is_drill() && !SHARES.is_in(&state);
+        if has_references && is_lasting && !unlinked.has(&state.job) {
+            let time = self.client.server_time().await?;
+            unlinked.begin(&state.job, self.client.address(), time)?;
+        }
+        self.note_uptime().await
+    }
+
+    /// Keeps that record only if references are missing, beyond the `dangling` ones that no job can write.
+    pub(super) fn end_writing(&self, job: &Job, dangling: u64) -> Result<()> {
+        let unlinked = self.session.state.unlinked(self.name.as_str());
+        let rejected = job.references.get(&self.member).map_or(0, |it| it.rejected);
+        if rejected + job.tally_of(self.member).rejected <= dangling {
+            unlinked.forget(self.folder.id());
+        }
+        unlinked.end(self.folder.id())
+    }
+
+    /// The objects that the merge has kept although they lack references; `None` if it keeps none.
+    pub(super) fn unlinked_keys(&self) -> Result<Option<Versions>> {
+        let may_keep = self.rules.keeps_existing() && self.has_references();
+        may_keep.then(|| self.keys("unlinked")).transpose()
+    }
+
+    /// Counts these objects in a warning, with the commands that add their references. The same id may mean another object in
+    /// another tenant, so each tenant gets its own list.
+    pub(super) async fn warn_of_unlinked(
+        &self,
+        made: &Made,
+        command: &(dyn Fn(&Tenant) -> String + Sync),
+    ) -> Result<()> {
+        let Some(file) = self.unlinked_keys()? else {
+            return Ok(());
+        };
+        let others = self
+            .rules
+            .other_properties(&self.definition, &made.definition)?;
+        let differs = self.rules.force_schema || !others.is_empty();
+        let force = if differs { " --force-schema" } else { "" };
+        let (mut keys, mut ids, mut count, mut commands) =
+            (file.between(None, None), String::new(), 0, Vec::new());
+        let mut next = keys.next().await?;
+        while let Some((Key { tenant, id }, _)) = next {
+            (ids, count, next) = (ids + &format!("{id}\n"), count + 1, keys.next().await?);
+            if next.as_ref().is_none_or(|it| it.0.tenant != tenant) {
+                let name = format!(
+                    "unlinked-{}-{}.ids",
+                    self.member,
+                    tenant.name().unwrap_or("all")
+                );
+                self.folder
+                    .save(&name, std::mem::take(&mut ids).as_bytes())?;
+                let list = quoted(&format!("@{}", self.folder.path().join(name).display()));
+                commands.push(format!(
+                    "`{} --on-conflict overwrite{force} --ids {list}`",
+                    command(&tenant)
+                ));
             }
         }
+        if commands.len() > COMMANDS {
+            commands.truncate(COMMANDS);
+            commands.push("the same with the list of each other tenant".to_owned());
+        }
+        if count > 0 {
+            let (name, objects, commands) =
+                (&self.name, counted(count, "object"), commands.join(" and "));
+            self.session.warn(&format!("kept in `{name}`: {objects} that another program has written without some references; if that was not intended, add them with {commands}"));
+        }
+        Ok(())
     }
-    Ok(None)
 }

@@ -67,6 +67,7 @@ impl Target<'_> {
         let rewritten = policy.run("check the replicas", spread).await?;
         policy.progress.touch();
         if !rewritten.is_empty() {
+            self.inactive.intend(&rewritten)?;
             let tell = || self.guard.wrote(rewritten.clone());
             policy.run("read written objects", tell).await?;
         }

@@ -37,8 +37,5 @@ pub(in crate::commands) async fn locked_out_roles(
             error.message()
         ),
     };
-    Ok(Some(Caution {
-        topic: "roles",
-        text,
-    }))
+    Ok(Some(Caution::new("roles", text)))
 }

@@ -178,7 +178,7 @@ impl<'a> IndexStage<'a> {
         doubted.retain(|key| tenants.contains(&key.tenant));
         if !doubted.is_empty() {
             self.searched.forget(tenants)?;
-            self.writer.before_mending(&doubted).await?;
+            self.before_mending(&doubted).await?;
             Box::pin(self.check.resolve(mender, &doubted)).await?;
         }
         if SKIPS_INDEX_WAIT.of(&target.folder.state()?)? == Some(true) {
@@ -311,7 +311,7 @@ impl<'a> IndexStage<'a> {
                 )
                 .await?;
             }
-            self.writer.before_mending(&some).await?;
+            self.before_mending(&some).await?;
             self.check
                 .index_again(&target.indexing.mender, &some)
                 .await?;
@@ -323,6 +323,17 @@ impl<'a> IndexStage<'a> {
             Some(recent) => Ok(recent),
             None => self.writer.written().await,
         }
+    }
+
+    /// These objects are written again with their references. The tenants that they refer to stay active until others need
+    /// their room.
+    async fn before_mending(&self, keys: &[Key]) -> Result<()> {
+        self.target.inactive.intend(keys)?;
+        let tenants = Vec::from_iter(keys.iter().map(|it| it.tenant.clone()));
+        self.target
+            .activate(&self.target.referred, &tenants)
+            .await?;
+        self.writer.before_mending(keys).await
     }
 
     /// True if the job has created the collection, and nothing shows that applications use it.
@@ -376,7 +387,7 @@ impl<'a> IndexStage<'a> {
                 break;
             }
             self.searched.forget(tenants)?;
-            self.writer.before_mending(&keys).await?;
+            self.before_mending(&keys).await?;
             check.index_again(mender, &keys).await?;
             check.wait_for_queue(tenants).await?;
             is_changed = true;
@@ -409,15 +420,15 @@ impl<'a> IndexStage<'a> {
                 cut_off.retain(|it| is_first || it.is_worth_repeating());
                 around = keys_of(&cut_off);
             }
-            self.writer.before_mending(&missed).await?;
-            self.writer.before_mending(&around).await?;
+            self.before_mending(&missed).await?;
+            self.before_mending(&around).await?;
             check.index_again(mender, &around).await?;
             misses = check.mend(mender, misses, is_first).await?;
         }
         let mut cut_off: Vec<Miss> = misses.extract_if(.., |it| it.is_cut_off).collect();
         let is_open = !(misses.is_empty() && lost.is_empty());
         let may_write = is_open && !target.rules.merge && self.is_unused().await?;
-        if !(may_write && target.may_have_restarted()?) {
+        if !(may_write && target.may_have_restarted().await?) {
             // Another program may have deleted them.
             target.absent_keys()?.set(&lost, Version::Uncertain)?;
             self.result.absent.add(&std::mem::take(&mut lost));

@@ -2,10 +2,12 @@
 //! existing objects are compared now, and overwritten together with their references.
 
 use std::collections::HashSet;
+use std::marker::PhantomData;
 use std::sync::Arc;
 
 use crate::commands::live::tenants::sink::ActivatingSink;
-use crate::commands::receiver::{OverwriteSink, Target};
+use crate::commands::receiver::conflicts::overwrite::OverwriteSink;
+use crate::commands::receiver::sinks::Sinks;
 use crate::engine::Ends;
 use crate::error::Result;
 use crate::job::Lane;
@@ -17,64 +19,65 @@ use crate::weaviate::ReferenceSink;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::commands) enum FirstPass {
     Written,
-    /// It existed, and was left to the second pass.
+    /// It existed, and was not written.
     Left,
     Rejected,
 }
 
-/// The existing objects of a collection that the job may overwrite.
-pub(in crate::commands) struct Overwriting<K = OverwriteSink> {
-    pub sink: K,
-    pub first_pass: Box<FirstPassOf>,
+impl FirstPass {
+    pub fn of(is_written: bool, is_rejected: bool) -> Self {
+        match (is_written, is_rejected) {
+            (true, _) => FirstPass::Written,
+            (false, true) => FirstPass::Rejected,
+            (false, false) => FirstPass::Left,
+        }
+    }
 }
 
 /// Answers for each object of the page that follows the cursor of the lane.
-type FirstPassOf = dyn Fn(&Lane, &Page) -> Result<Vec<FirstPass>> + Send + Sync;
+pub(in crate::commands) type FirstPassOf =
+    dyn Fn(&Lane, &Page) -> Result<Vec<FirstPass>> + Send + Sync;
 
 /// One collection in the second pass.
 pub(in crate::commands) struct SecondPassOf<'a, S> {
-    pub target: &'a Target<'a>,
     pub source: S,
-    pub references: ReferenceSink,
-    pub existing: Option<Overwriting>,
+    pub sinks: Sinks<'a>,
+    pub first_pass: Box<FirstPassOf>,
+    /// True if this pass decides about the existing objects that the first one has left.
+    pub overwrites: bool,
 }
 
-/// The ends for the `open` collections. `group` has all targets of the job.
-pub(in crate::commands) fn second_pass_ends<S: Source>(
-    group: &[&Target<'_>],
+/// The ends for these collections.
+pub(in crate::commands) async fn second_pass_ends<S: Source>(
     open: Vec<SecondPassOf<'_, S>>,
 ) -> Result<Ends> {
     let (mut sources, mut sinks, mut last) = (Vec::new(), Vec::new(), Vec::new());
     for one in open {
-        let (member, needed) = (
-            one.target.indexing.member,
-            one.target.needed_for_references(group),
-        );
+        let (target, mut existing) = (one.sinks.target, None);
         // A centroid is computed from the vectors that the referenced objects have at that moment.
-        if !one.target.definition.centroids()?.vectors.is_empty() {
-            last.push(member);
+        if !target.definition.centroids()?.vectors.is_empty() {
+            last.push(target.member);
         }
-        let existing = one.existing.map(|it| Overwriting {
-            sink: ActivatingSink::new(it.sink, needed.clone()),
-            first_pass: it.first_pass,
-        });
-        let references = ActivatingSink::new(one.references, needed);
-        sources.push((member, one.source));
-        sinks.push((
-            member,
-            SecondPass {
-                references,
-                existing,
-            },
-        ));
+        let (own, referred) = (&target.inactive, &target.referred);
+        if one.overwrites {
+            target.confirm_grpc().await?;
+            existing = Some(ActivatingSink::new(one.sinks.overwriting()?, own, referred));
+        }
+        let references = ActivatingSink::new(one.sinks.second_pass()?, own, referred);
+        let sink = SecondPass::<OverwriteSink>::new(references, existing, one.first_pass);
+        sources.push((target.member, one.source));
+        sinks.push((target.member, sink));
     }
     let ends = if sinks.iter().any(|it| it.1.existing.is_some()) {
         Ends::new(Group::of(sources), Group::of(sinks))
     } else {
         // References alone need less memory and fewer workers.
-        let sinks = sinks
-            .into_iter()
-            .map(|(number, it)| (number, it.references));
+        let sinks = sinks.into_iter().map(|(number, it)| {
+            (
+                number,
+                SecondPass::<ReferenceSink>::new(it.references, None, it.first_pass),
+            )
+        });
         Ends::new(Group::of(sources), Group::of(sinks.collect()))
     };
     Ok(ends.ending_with(last))
@@ -83,9 +86,27 @@ pub(in crate::commands) fn second_pass_ends<S: Source>(
 type References = ActivatingSink<ReferenceSink>;
 type Overwrites = ActivatingSink<OverwriteSink>;
 
-struct SecondPass {
+/// It needs as many workers and pages as the sink `K`.
+struct SecondPass<K> {
     references: References,
-    existing: Option<Overwriting<Overwrites>>,
+    existing: Option<Overwrites>,
+    first_pass: Box<FirstPassOf>,
+    like: PhantomData<K>,
+}
+
+impl<K> SecondPass<K> {
+    fn new(
+        references: References,
+        existing: Option<Overwrites>,
+        first_pass: Box<FirstPassOf>,
+    ) -> Self {
+        SecondPass {
+            references,
+            existing,
+            first_pass,
+            like: PhantomData,
+        }
+    }
 }
 
 struct SecondPassBatch {
@@ -97,12 +118,12 @@ struct SecondPassBatch {
     references: <References as Sink>::Batch,
 }
 
-impl Sink for SecondPass {
+impl<K: Sink> Sink for SecondPass<K> {
     type Batch = SecondPassBatch;
     const NEEDS_INTENT: bool = true;
-    const WORKERS: u32 = OverwriteSink::WORKERS;
-    const MAX_PAGE_OBJECTS: u32 = OverwriteSink::MAX_PAGE_OBJECTS;
-    const PAGES_PER_LANE: usize = OverwriteSink::PAGES_PER_LANE;
+    const WORKERS: u32 = K::WORKERS;
+    const MAX_PAGE_OBJECTS: u32 = K::MAX_PAGE_OBJECTS;
+    const PAGES_PER_LANE: usize = K::PAGES_PER_LANE;
 
     fn begin(&self, lane: &Lane) -> SecondPassBatch {
         SecondPassBatch {
@@ -115,39 +136,30 @@ impl Sink for SecondPass {
     }
 
     fn append(&self, batch: &mut SecondPassBatch, page: &Page) -> Result<Appetite> {
-        let Some(existing) = &self.existing else {
-            return self.references.append(&mut batch.references, page);
-        };
-        let first_pass = (existing.first_pass)(&batch.lane, page)?;
+        let first_pass = (self.first_pass)(&batch.lane, page)?;
         let all = page.keys.iter().zip(&first_pass);
-        let left = all.filter(|it| *it.1 == FirstPass::Left);
+        let left = all.filter(|it| *it.1 == FirstPass::Left && self.existing.is_some());
         let left: HashSet<&Key> = left.map(|it| it.0).collect();
         let written = Vec::from_iter(first_pass.iter().map(|it| *it == FirstPass::Written));
-        if !left.is_empty() {
-            let next = batch.existing.insert(existing.sink.begin(&batch.lane));
-            existing
-                .sink
-                .append(next, &page.only(|key| left.contains(key)))?;
+        if let Some(existing) = self.existing.as_ref().filter(|_| !left.is_empty()) {
+            let next = batch.existing.insert(existing.begin(&batch.lane));
+            existing.append(next, &page.only(|key| left.contains(key)))?;
         }
         let objects = Arc::new(Masked(page.objects.clone(), PropertiesOf(written)));
-        let others = Page {
+        let mut others = Page {
             objects,
             ..page.clone()
+        };
+        if !left.is_empty() {
+            others = others.only(|key| !left.contains(key));
+            others.unreadable.clone_from(&page.unreadable);
         }
-        .only(|key| !left.contains(key));
-        let unreadable = page.unreadable.clone();
-        self.references.append(
-            &mut batch.references,
-            &Page {
-                unreadable,
-                ..others
-            },
-        )
+        self.references.append(&mut batch.references, &others)
     }
 
     async fn apply(&self, batch: &mut SecondPassBatch) -> Result<Applied> {
         if let (Some(existing), Some(objects)) = (&self.existing, &mut batch.existing) {
-            batch.overwritten = Some(Box::pin(existing.sink.apply(objects)).await?);
+            batch.overwritten = Some(Box::pin(existing.apply(objects)).await?);
             batch.done = Overwrites::done(objects) + 1;
             batch.existing = None;
         }

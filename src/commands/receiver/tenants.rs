@@ -1,23 +1,43 @@
 //! Tenants and aliases of the target collection.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
+use crate::commands::inventory::SAME_SERVER;
 use crate::commands::live::obligations::definition::active;
-use crate::commands::live::tenants::change;
 use crate::commands::live::tenants::inactive::CREATED_AT_ONCE;
+use crate::commands::live::tenants::{change, presence};
 use crate::commands::live::{lookup, obligations};
-use crate::commands::receiver::{Made, Target};
-use crate::commands::session;
+use crate::commands::receiver::{Made, Target, Wording};
+use crate::commands::session::{self, Session};
 use crate::count::some_of;
-use crate::error::{Error, Result};
-use crate::model::{Definition, Tenant};
+use crate::error::{Error, Kind, Result};
+use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{
-    Capability, Collection, Incarnation, TenantState, TenantStatus, version_numbers,
+    Capability, Client, Collection, Incarnation, TenantState, TenantStatus, version_numbers,
 };
 
 /// True if servers of this version have aliases.
 pub(in crate::commands) fn has_aliases(version: &str) -> bool {
     Capability::Aliases.is_in(version_numbers(version))
+}
+
+/// Refuses if a collection has the name of an alias of `name`. On an empty server, an application that uses the alias creates
+/// one. `server` are the flags that reach it.
+pub(in crate::commands) async fn check_alias_is_free(
+    session: &Session,
+    client: &Client,
+    alias: &str,
+    name: &CollectionName,
+    server: &str,
+) -> Result<()> {
+    let alias = CollectionName::parse(alias)?;
+    let Collection::Found(_) = session.at(client).collection(&alias).await? else {
+        return Ok(());
+    };
+    let message = format!("a collection has the name of alias `{alias}` of `{name}`");
+    Err(Error::new(Kind::TargetRefused, message).with_hint(format!("if an application has created it and it holds nothing that you need, delete it with `elysiactl col rm {alias}{server}`, and run this command again")))
 }
 
 /// Aliases that were not created.
@@ -64,7 +84,7 @@ impl Target<'_> {
 
     /// True if the tenant was active before the job, and not because of a job that this one has replaced.
     fn was_in_use(&self, made: &Made, tenant: &Tenant) -> bool {
-        made.active.contains(tenant) && !self.inactive.has(tenant)
+        made.active.contains(tenant) && !self.inactive.has_created(tenant)
     }
 
     /// Creates the tenants as active; they get their final states at the end.
@@ -96,38 +116,37 @@ impl Target<'_> {
         Ok(error)
     }
 
-    /// Sets tenant states and aliases after the data is written, and the automation flags that a job of an earlier release
-    /// has turned off.
-    pub async fn settle(
-        &self,
-        made: &Made,
-        tenants: Vec<TenantState>,
-        aliases: &[String],
-        server: (u32, u32),
-    ) -> Result<Aliases> {
-        self.deactivate(made, tenants).await?;
-        obligations::settle(self.session, &self.folder, &self.client, &self.name).await?;
-        self.make_aliases(aliases, server).await
-    }
-
     /// Creates the aliases that are missing. Returns those that cannot be created.
-    pub async fn make_aliases(&self, aliases: &[String], server: (u32, u32)) -> Result<Aliases> {
+    pub async fn make_aliases(&self, aliases: &[String]) -> Result<Aliases> {
         let mut left = Aliases::default();
-        if !Capability::Aliases.is_in(server) {
+        if !has_aliases(&self.version) {
             left.unknown = aliases.to_vec();
             return Ok(left);
         }
         for alias in aliases {
+            self.claim_alias(alias)?;
             if !self.client.make_alias(alias, &self.name).await? {
+                check_alias_is_free(
+                    self.session,
+                    &self.client,
+                    alias,
+                    &self.name,
+                    &self.server_flags(),
+                )
+                .await?;
                 left.taken.push(alias.clone());
             }
         }
         Ok(left)
     }
 
-    /// Deactivates those of these tenants that are to be inactive, unless they were active before the job.
-    async fn deactivate(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
-        tenants.retain(|tenant| tenant.status == TenantStatus::Cold);
+    /// Deactivates those of these tenants that the job has created and that are to be inactive. Also restores the automation
+    /// flags that a job of an earlier release has turned off.
+    pub(super) async fn settle(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
+        let is_borrowed =
+            |it: Tenant| made.inactive.contains(&it) && !self.inactive.has_created(&it);
+        tenants
+            .retain(|it| it.status == TenantStatus::Cold && !is_borrowed(Tenant::named(&it.name)));
         let was_active = |tenant: &TenantState| self.was_in_use(made, &Tenant::named(&tenant.name));
         let (in_use, others): (Vec<_>, Vec<_>) = tenants.into_iter().partition(was_active);
         if !in_use.is_empty() {
@@ -140,59 +159,51 @@ impl Target<'_> {
             ));
         }
         self.inactive.create_all().await?;
-        change::set(&self.client, &self.name, &others).await
-    }
-
-    /// True if these tenants cannot get their final states yet, because a collection that has failed refers to them. Its
-    /// references can only be written to active tenants.
-    pub fn keeps_active(&self, tenants: &[TenantState], is_needed_later: bool) -> bool {
-        if !is_needed_later || tenants.iter().all(|it| it.status != TenantStatus::Cold) {
-            return false;
-        }
-        let which = if self.inactive.is_empty() {
-            "all"
-        } else {
-            "some"
-        };
-        self.session.warn(&format!(
-            "{which} tenants of `{}` stay active until the job is finished, because a collection that has failed refers to them",
-            self.name
-        ));
-        true
-    }
-
-    /// Gives the tenants their final states after the collection was handed over with active ones.
-    pub async fn settle_late(
-        &self,
-        made: &Made,
-        tenants: Vec<TenantState>,
-        stays_active: bool,
-    ) -> Result<()> {
-        self.guard.check().await?;
-        self.deactivate(made, tenants).await?;
-        if !stays_active {
-            self.inactive.forget()?;
-        }
-        self.remember_what_is_left().await
+        change::set(&self.client, &self.name, &others).await?;
+        obligations::settle(self.session, &self.folder, &self.client, &self.name).await
     }
 
     /// Hands the collection over to the user: a restart must not delete it any more.
-    pub async fn hand_over(&self, is_kept_active: bool) -> Result<()> {
+    pub(super) async fn hand_over(&self) -> Result<()> {
         self.remember_what_is_left().await?;
-        if !is_kept_active {
-            self.inactive.forget()?;
-        }
+        self.inactive.forget()?;
         self.release()
     }
 
-    pub async fn count_all(&self, definition: &Definition) -> Result<u64> {
-        let count = self.count(definition).await;
-        lookup::warn_of_slow_counts(self.session, &self.client);
-        count
+    /// The flags with which a printed command reaches the target. Those that a copy was given lead to its source.
+    pub fn server_flags(&self) -> String {
+        if self.rules.words.verb == Wording::COPY.verb {
+            return format!(" --url {}", self.client.address());
+        }
+        SAME_SERVER.to_owned()
     }
 
-    async fn count(&self, definition: &Definition) -> Result<u64> {
+    /// False if all its tenants are the job's own, and nobody has had the time to deactivate one.
+    pub(super) fn may_borrow(&self) -> Result<bool> {
+        Ok((self.rules.merge || self.is_resumed) && self.definition.has_tenants()?)
+    }
+
+    /// Those of the job's `tenants` that it has `filled` and that no longer exist.
+    pub(super) async fn deleted_tenants(
+        &self,
+        tenants: Vec<TenantState>,
+        filled: BTreeSet<Tenant>,
+    ) -> Result<BTreeSet<Tenant>> {
+        let names = |all: Vec<TenantState>| {
+            BTreeSet::from_iter(all.iter().map(|it| Tenant::named(&it.name)))
+        };
+        let mut unlisted = &names(tenants) & &filled;
+        if unlisted.is_empty() {
+            return Ok(unlisted);
+        }
+        self.inactive.create_all().await?;
+        unlisted = &unlisted - &names(self.client.tenants(&self.name).await?);
+        presence::deleted(&self.client, &self.name, &Vec::from_iter(unlisted)).await
+    }
+
+    pub async fn count_all(&self, definition: &Definition) -> Result<u64> {
         let counts = self.counts(definition).await?;
+        lookup::warn_of_slow_counts(self.session, &self.client);
         Ok(counts.iter().map(|(_, count)| count).sum())
     }
 
@@ -214,18 +225,10 @@ impl Target<'_> {
 
     /// Compares gRPC with REST in an active tenant before anything is sent over gRPC.
     pub async fn confirm_grpc(&self) -> Result<()> {
-        let tenant = match self.definition.has_tenants()? {
-            true => {
-                let tenants = self.client.tenants(&self.name).await?;
-                active(&tenants).into_iter().next()
-            }
-            false => Some(Tenant::NONE),
+        let tenants = self.handle(&self.definition).active_tenants().await?;
+        let Some(tenant) = tenants.first() else {
+            return Ok(());
         };
-        match tenant {
-            Some(tenant) => {
-                lookup::confirm_grpc(self.session, &self.client, &self.name, &tenant).await
-            }
-            None => Ok(()),
-        }
+        lookup::confirm_grpc(self.session, &self.client, &self.name, tenant).await
     }
 }

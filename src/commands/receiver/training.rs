@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use crate::archive::Training;
 use crate::commands::live::indexes::{EarlyTraining, SourceTraining, Trainer, TrainingSink};
 use crate::commands::live::tenants::paused;
+use crate::commands::live::tenants::sink::ActivatingSink;
 use crate::commands::receiver::Target;
 use crate::error::Result;
-use crate::job::{Job, Lane};
+use crate::job::Job;
 use crate::model::{Definition, Tenant};
+use crate::pipe::Sink;
 use crate::weaviate::Quantizers;
 
 /// How much the state of a source says about its target.
@@ -55,29 +57,27 @@ impl Target<'_> {
         }))
     }
 
-    /// Makes the sink of the first pass train. `totals` are the final numbers of objects, where they are known.
-    pub fn training<K>(
+    /// Makes the sink of the first pass train and activate tenants. `totals` are the final numbers of objects, where they are known.
+    pub fn training<K: Sink>(
         &self,
         sink: K,
         job: &Job,
         made: &Definition,
         source: SourceTraining,
         totals: &[(Tenant, u64)],
-    ) -> Result<TrainingSink<K>> {
+    ) -> Result<ActivatingSink<TrainingSink<K>>> {
         self.forget_searched()?;
         // The other processes of a partitioned job would not wait.
         let may_train = self.is_created()? && !self.inactive.is_share();
-        let Some(trainer) = self.trainer(made)?.filter(|_| may_train) else {
-            return Ok(TrainingSink::new(sink, None));
-        };
-        let has_begun = |lane: &Lane| {
-            lane.member == self.indexing.member && (lane.seq > 0 || lane.intent.is_some())
-        };
-        let totals = BTreeMap::from_iter(totals.iter().cloned());
-        // The journal may have been lost during a training.
-        let has_begun = job.lanes.iter().any(has_begun)
-            || !paused::recorded(&self.folder, &self.name)?.is_empty();
-        let early = EarlyTraining::new(trainer, source, totals, has_begun)?;
-        Ok(TrainingSink::new(sink, Some(early)))
+        let mut early = None;
+        if let Some(trainer) = self.trainer(made)?.filter(|_| may_train) {
+            let totals = BTreeMap::from_iter(totals.iter().cloned());
+            // The journal may have been lost during a training.
+            let has_begun =
+                self.has_begun(job) || !paused::recorded(&self.folder, &self.name)?.is_empty();
+            early = Some(EarlyTraining::new(trainer, source, totals, has_begun)?);
+        }
+        let sink = TrainingSink::new(sink, early);
+        Ok(ActivatingSink::new(sink, &self.inactive, &[]))
     }
 }

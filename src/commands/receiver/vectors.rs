@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use crate::commands::receiver::vectorizer::{Vectorizer, listed, reads_references};
-use crate::commands::receiver::{Caution, Rules};
-use crate::error::{Error, Kind, Result};
+use crate::commands::receiver::{Caution, Rules, TargetPlan, incompatible};
+use crate::error::{Error, Result};
 use crate::model::Definition;
 
 /// All names under which an object may bring this vector of the target. The only vector, and `default`, may come
@@ -53,7 +53,7 @@ pub(in crate::commands) fn undefined_vectors(
     Ok(undefined)
 }
 
-fn words(vector: &str) -> String {
+pub(super) fn words(vector: &str) -> String {
     match vector {
         "" => "vectors".to_owned(),
         name => format!("vectors `{name}`"),
@@ -73,18 +73,6 @@ impl Rules {
             ),
         }))
     }
-
-    /// Says that a merge erases this vector where the source lacks it. `of` names these objects of the source.
-    pub fn lost_vector(&self, vector: &str, of: &str) -> Option<Caution> {
-        self.replaces().then(|| Caution {
-            topic: "erased",
-            text: format!(
-                "objects that are overwritten lose their {}, because {} has none for {of}; --on-conflict skip keeps them",
-                words(vector),
-                self.words.origin
-            ),
-        })
-    }
 }
 
 /// A vector that the target computes in another way than the source did.
@@ -92,7 +80,7 @@ pub(in crate::commands) struct NewModel {
     /// Its name in the target.
     pub vector: String,
     in_source: String,
-    /// What has changed; `None` if the source has no vectorizer, so that nobody knows its model.
+    /// Why the vectors are outdated; `None` if the source has no vectorizer, so that nobody knows its model.
     change: Option<String>,
 }
 
@@ -100,11 +88,12 @@ impl NewModel {
     pub const TOPIC: &'static str = "new model";
 
     /// Compares the vectorizers of the source with those of the collection to merge into, or else the `wanted` ones. The
-    /// properties of the `source` have their new names.
+    /// properties of the `source` have their new names. If it `is_edited`, no vector is known to fit its text.
     pub fn all(
         source: &Definition,
         wanted: &Definition,
         there: Option<&Definition>,
+        is_edited: bool,
     ) -> Result<Vec<Self>> {
         let (target, mut all) = (there.unwrap_or(wanted), Vec::new());
         for vector in vector_names(target)? {
@@ -119,8 +108,11 @@ impl NewModel {
                     let inputs = inputs_of(&new, wanted, target)?;
                     let change = old.change_to(&new, there.is_some());
                     match change.or_else(|| old.change_of_inputs(&new, inputs)) {
+                        Some(it) => Some(format!(
+                            "the vectorizer changes ({it}), so searches by text will return wrong objects"
+                        )),
+                        None if is_edited => Some(EDITED.to_owned()),
                         None => continue,
-                        change => change,
                     }
                 }
                 None => None,
@@ -167,7 +159,7 @@ impl NewModel {
         let vectors = words(&self.vector);
         let text = match &self.change {
             Some(change) => format!(
-                "the old {vectors} are kept although the vectorizer changes ({change}), so searches by text will return wrong objects; pass {flags} to let the server compute new ones"
+                "the old {vectors} are kept although {change}; pass {flags} to let the server compute new ones"
             ),
             None => format!(
                 "the old {vectors} are kept, and the vectorizer is new; if they come from another model, pass --skip-vectors --revectorize to let the server compute new ones"
@@ -177,6 +169,9 @@ impl NewModel {
         Caution { topic, text }
     }
 }
+
+const EDITED: &str =
+    "the archive was edited, so an object with a new text has the vector of its old one";
 
 const AGAIN: &str = "add --skip-vectors to compute all vectors again";
 
@@ -208,6 +203,17 @@ pub(in crate::commands) struct Computing<'a> {
     pub there: Option<&'a Definition>,
 }
 
+impl TargetPlan {
+    /// For a source whose properties have their new names.
+    pub fn computing<'a>(&'a self, source: &'a Definition) -> Computing<'a> {
+        Computing {
+            source,
+            wanted: &self.fitted.definition,
+            there: self.merged_into(),
+        }
+    }
+}
+
 impl Computing<'_> {
     fn target(&self) -> &Definition {
         self.there.unwrap_or(self.wanted)
@@ -234,7 +240,12 @@ impl Computing<'_> {
             }
             each.push(said);
         }
-        Ok((!each.is_empty()).then(|| each.join("; ")))
+        // The server keeps the vector of an object that is written again with the same text (1.39).
+        let exception = self.there.map_or(
+            "",
+            |_| ", unless an object already exists with the same text",
+        );
+        Ok((!each.is_empty()).then(|| each.join("; ") + exception))
     }
 
     /// A new collection inherits what is skipped. One that exists has settings of its own.
@@ -256,9 +267,12 @@ impl Computing<'_> {
         let message = format!(
             "`{target}` would send `{name}` to `{module}`, although the vectorizer of the source skips it"
         );
-        Err(Error::new(Kind::Incompatible, message)
-            .with_kept("nothing was written")
-            .with_hint(format!("leave `{name}` out with --property, or write to a new collection, which inherits the setting")))
+        Err(incompatible(
+            message,
+            format!(
+                "leave `{name}` out with --property, or write to a new collection, which inherits the setting"
+            ),
+        ))
     }
 
     /// What `--revectorize` does, or why it does less than the user may expect. `objects` is as in [`Computing::words`].
@@ -283,14 +297,8 @@ impl Computing<'_> {
                 "--revectorize replaces no vector, because neither a model nor its source properties change; {AGAIN}"
             ));
         }
-        let computed = computed.map(|text| Caution {
-            topic: Caution::COMPUTED,
-            text,
-        });
-        let idle = idle.map(|text| Caution {
-            topic: NewModel::TOPIC,
-            text,
-        });
+        let computed = computed.map(|text| Caution::new(Caution::COMPUTED, text));
+        let idle = idle.map(|text| Caution::new(NewModel::TOPIC, text));
         Ok(computed.into_iter().chain(idle).collect())
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::commands::live::obligations::definition::active;
 use crate::commands::live::tenants::WINDOW;
 use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::live::tenants::inactive::InactiveTenants;
+use crate::commands::live::tenants::inactive::{InactiveTenants, TenantsInUse};
 use crate::commands::receiver::Target;
 use crate::error::Result;
 use crate::model::Tenant;
@@ -73,11 +73,17 @@ impl Target<'_> {
         Ok(tenants.iter().cloned().zip(counts).collect())
     }
 
-    /// The server accepts a reference only while the tenant is active at both of its ends.
-    pub fn needed_for_references(&self, group: &[&Target<'_>]) -> Vec<Arc<InactiveTenants>> {
-        let needed = group
-            .iter()
-            .filter(|it| it.name == self.name || self.refers_to(&it.name));
-        needed.map(|it| it.inactive.clone()).collect()
+    /// Activates tenants in these collections, at least until the result is dropped.
+    pub async fn activate(
+        &self,
+        collections: &[Arc<InactiveTenants>],
+        tenants: &[Tenant],
+    ) -> Result<Vec<TenantsInUse>> {
+        let (policy, mut in_use) = (self.session.context().policy, Vec::new());
+        for inactive in collections {
+            let activate = || Box::pin(inactive.activate(tenants));
+            in_use.extend(policy.run("activate tenants", activate).await?);
+        }
+        Ok(in_use)
     }
 }

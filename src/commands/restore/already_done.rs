@@ -2,57 +2,39 @@
 
 use std::path::Path;
 
-use crate::commands::compare::diff;
-use crate::commands::compare::diff::{Comparison, RestoredPart};
+use crate::commands::compare::diff::{self, Comparison, RestoredPart};
 use crate::commands::compare::verify::stage;
 use crate::commands::inventory::reading;
 use crate::commands::listing::reconcile;
-use crate::commands::receiver::changes_since;
+use crate::commands::receiver::{is_done_already, repeated_outcome};
 use crate::commands::restore::ArchivePlan;
-use crate::commands::session::add_to_report;
-use crate::commands::session::earlier_outcome;
-use crate::commands::session::{Outcome, Session};
-use crate::error::{Error, Kind, Result};
-use crate::event::Event;
+use crate::commands::session::{Outcome, Session, add_to_report, earlier_outcome};
+use crate::error::Result;
 use crate::job::Verdict;
 use crate::journal::State;
-use crate::model::CollectionName;
-use crate::weaviate::Client;
+use crate::model::Tenant;
+use crate::weaviate::Collection;
 
-/// The result of the finished job; `None` for a merge that has something to do again.
+/// The result of the finished job; `None` if there is something to do again. Unlike a live source, an archive never
+/// changes, so a merge is not repeated over what applications have written since.
 pub(super) async fn answer_again(
     session: &Session,
-    client: &Client,
+
     group: &[ArchivePlan],
     state: &State,
 ) -> Result<Option<Outcome>> {
-    if let Some(began) = state.address.as_deref()
-        && began != client.address()
-        && !session.is_moved
-    {
-        let here = client.address();
-        let (job, target) = (&state.job, &state.spec.identity.target);
-        let what = format!(
-            "job {job} restored `{target}` at {began}, and this command connects to {here}"
-        );
-        return Err(Error::new(Kind::Mismatch, what)
-            .with_kept("nothing was changed by this command")
-            .with_hint(format!("pass --restart to restore it at {here}, too")));
-    }
     let (is_merge, different) = (state.spec.identity.merge, Verdict::Different.exit_code());
-    if is_merge && state.exit_code == Some(different) {
+    if is_merge && state.exit_code == Some(different)
+        || !is_done_already(session, &super::targets(group), state).await?
+    {
         return Ok(None);
-    }
-    for planned in group {
-        check_is_as_left(session, planned, state).await?;
     }
     let mut verified = Vec::new();
     for planned in group {
-        let is_in_use =
-            planned.aliased.as_ref() == Some(&planned.name) && stage::WANTED.is_in(state);
+        let is_in_use = planned.target.is_aliased() && stage::WANTED.is_in(state);
         let is_wanted = planned.request.verify && !session.is_dry_run && !is_in_use;
         if (is_wanted || is_merge) && planned.request.moves_objects(&planned.archive) {
-            let allowed = (planned.request.merge, planned.request.keeps_existing());
+            let allowed = (planned.request.merge, planned.target.rules.keeps_existing());
             let found = compare(session, planned, state, allowed).await?;
             if is_merge && found.verdict_of_job() == Verdict::Different {
                 return Ok(None);
@@ -64,59 +46,15 @@ pub(super) async fn answer_again(
         // Its run may have been killed before it released them. What is left only keeps them from a prune for a while.
         let _ = reading::forget(&state.spec.identity, state.archives.iter().map(Path::new));
     }
-    let archives = match group {
-        [_] => "this archive",
-        _ => "these archives",
+    let done = match group {
+        [_] => "restored this archive",
+        _ => "restored these archives",
     };
     let mut outcome = earlier_outcome(session, state)?;
     for found in &verified {
         add_comparison(session, found, state, &mut outcome)?;
     }
-    let rest = if outcome.exit_code == different {
-        ", but differences were found; pass --merge to write the objects again"
-    } else {
-        "; nothing to do"
-    };
-    let note = format!("job {} already restored {archives}{rest}", state.job);
-    session.reporter.event(&Event::Note(&note));
-    Ok(Some(outcome))
-}
-
-async fn check_is_as_left(session: &Session, planned: &ArchivePlan, state: &State) -> Result<()> {
-    let (client, name) = (&planned.client, &planned.name);
-    if let Some(alias) = planned
-        .request
-        .switch_alias
-        .as_ref()
-        .filter(|_| state.exit_code == Some(0))
-    {
-        // Behind the alias, changes are those of applications.
-        if planned.aliased.as_ref() == Some(name) {
-            return Ok(());
-        }
-        let error = changed_since(
-            name,
-            state,
-            &format!("alias `{alias}` no longer leads to it"),
-        );
-        return Err(error.with_hint("restore under another name"));
-    }
-    let has_tenants = planned.wanted.definition.has_tenants()?;
-    match changes_since(session, (client, name), state, has_tenants).await? {
-        None => Ok(()),
-        Some(why) => Err(changed_since(name, state, &why)),
-    }
-}
-
-fn changed_since(name: &CollectionName, state: &State, why: &str) -> Error {
-    Error::new(
-        Kind::Mismatch,
-        format!(
-            "job {} already restored this archive into `{name}`, but the collection may have changed since: {why}",
-            state.job
-        ),
-    )
-    .with_hint(match state.spec.identity.merge { true => "to merge again, run the command without --resume", false => "restore under another name, or pass --merge to restore into it; if it is deleted, pass --restart instead of --resume" })
+    Ok(Some(repeated_outcome(session, state, done, outcome)))
 }
 
 /// Compares the objects, which may have changed although their number has not.
@@ -128,18 +66,26 @@ pub(super) async fn compare(
     (merged, keeps): (bool, bool),
 ) -> Result<Comparison> {
     let folder = session.state.open_job(&state.job)?;
-    let rejected = reconcile::read_rejected(&folder, planned.member)?;
-    let taken = planned.precheck(session).inspect().await?;
+    let rejected = reconcile::read_rejected(&folder, planned.target.member)?;
+    let (target, mut selection) = (
+        &planned.target,
+        planned.precheck(session).inspect().await?.selection,
+    );
+    if let Collection::Found(found) = &target.there {
+        selection
+            .left_out_properties
+            .extend(target.rules.unwritten(&target.fitted.definition, found)?);
+        if stage::WANTED.is_in(state) && found.has_tenants()? {
+            // The job itself has compared the tenants that are inactive now.
+            let active = target.handle(session, found).active_tenants().await?;
+            selection.narrow(&active.iter().map(Tenant::to_string).collect());
+        }
+    }
     let part = RestoredPart {
-        archive: planned.archive.clone(),
-        selection: taken.selection,
-        definition: planned.fitted.definition.clone(),
-        client: &planned.client,
-        renames: planned.renames.clone(),
-        name: &planned.name,
         rejected,
         merged,
         keeps,
+        ..planned.part(selection)
     };
     let comparison = diff::verify_restore(session, part);
     session.stop.cuts_short(comparison).await

@@ -1,6 +1,6 @@
 //! What a restore will do that the user may not expect: erase vectors, keep those of another model, write expired objects.
 
-use crate::commands::receiver::{Caution, Computing, Expiry};
+use crate::commands::receiver::{Caution, Expiry};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::drill::is_scratch;
 use crate::commands::session::Session;
@@ -9,16 +9,31 @@ use crate::error::Result;
 
 impl ArchivePlan {
     /// Reads the archive if the answer depends on its objects. The job needs that summary anyway.
-    pub(super) async fn find_cautions(&self, session: &Session) -> Result<Vec<Caution>> {
-        let (request, archive, rules) = (&self.request, &self.archive, self.rules());
-        let mut all = self.wanted.cautions.clone();
+    pub(super) async fn add_cautions(&mut self, session: &Session) -> Result<()> {
+        let mut lacking = Vec::new();
+        self.target.cautions = self.find_cautions(session, &mut lacking).await?;
+        self.target.warn_of_erased(session, lacking).await
+    }
+
+    /// `lacking` gets each vector of the target that objects of the archive lack, with their number.
+    async fn find_cautions(
+        &self,
+        session: &Session,
+        lacking: &mut Vec<(String, String)>,
+    ) -> Result<Vec<Caution>> {
+        let (request, archive, rules) = (&self.request, &self.archive, self.target.rules);
+        let mut all = self.target.wanted.cautions.clone();
         if !request.moves_objects(archive) || request.retry.is_some() {
             return Ok(all);
         }
-        let (precheck, there) = (self.precheck(session), rules.merged_into(&self.there));
-        let target = there.unwrap_or(&self.fitted.definition);
+        let (precheck, there) = (self.precheck(session), self.target.merged_into());
+        let target = there.unwrap_or(&self.target.fitted.definition);
         all.extend(rules.lost_centroids(target)?);
-        all.extend(rules.new_times(target)?.filter(|_| !is_scratch(&self.name)));
+        all.extend(
+            rules
+                .new_times(target)?
+                .filter(|_| !is_scratch(&self.target.name)),
+        );
         let (computed, models) = (precheck.computed_again(there)?, precheck.new_models(there)?);
         for model in models.iter().filter(|it| !computed.contains(&it.vector)) {
             all.push(model.kept("--revectorize"));
@@ -28,11 +43,7 @@ impl ArchivePlan {
             && let Ok(contents) = precheck.contents(there).await
         {
             let source = request.reshape.renamed(archive.last_definition())?;
-            let computing = Computing {
-                source: &source,
-                wanted: &self.fitted.definition,
-                there,
-            };
+            let computing = self.target.computing(&source);
             let objects = |names: &[String]| contents.to_be_computed(names, &computed);
             all.extend(computing.confirmed(&models, request.moves_vectors(archive), objects)?);
         }
@@ -44,7 +55,7 @@ impl ArchivePlan {
             return Ok(all);
         };
         for (vector, missing) in precheck.missing_vectors(contents, there)? {
-            all.extend(rules.lost_vector(&vector, &counted(missing, "object")));
+            lacking.push((vector, counted(missing, "object")));
         }
         all.extend(rules.expired(contents.expired));
         Ok(all)

@@ -1,19 +1,17 @@
 //! The dry run of a restore: checks what the real run checks before its first write, and counts conflicts of a merge.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::backup::safety::SafetyBackup;
-use crate::commands::compare::diff;
-use crate::commands::compare::diff::RestoredPart;
+use crate::commands::compare::diff::{self, RestoredPart};
 use crate::commands::earlier::Earlier;
-use crate::commands::receiver::{ConflictCounts, check_merge, refuse_conflicts};
+use crate::commands::receiver::ConflictCounts;
 use crate::commands::restore::precheck::SelectedPart;
 use crate::commands::restore::retry::recognise;
 use crate::commands::restore::{ArchivePlan, plan};
 use crate::commands::session::{Session, estimate};
 use crate::error::Result;
-use crate::job::{ConflictPolicy, Identity};
+use crate::job::Identity;
 use crate::weaviate::Collection;
 
 /// Makes the same decisions as the real run and shows the plan. Changes nothing.
@@ -40,15 +38,7 @@ pub(super) async fn dry_run(
     let objects = selected.unwrap_or_else(|| planned.expected());
     estimate::describe_restore(session, &mut plan, archive, selection, objects).await;
     session.show_plan(&plan);
-    let different = decided?.map_or(0, |conflicts| conflicts.different);
-    if different > 0 && request.on_conflict == ConflictPolicy::Fail {
-        return Err(refuse_conflicts(
-            &planned.name,
-            planned.rules().words,
-            different,
-        ));
-    }
-    Ok(())
+    decided?.map_or(Ok(()), |it| it.check(&planned.target))
 }
 
 /// Refuses what the real run would refuse before its first write. For a merge, counts the conflicts.
@@ -63,17 +53,19 @@ async fn decide(
     if earlier.is_some() || planned.survey.is_some() {
         return Ok(None);
     }
-    planned.existing(session).check(None).await?;
+    planned.target.check_writable(session, None).await?;
     if let Some(retry) = &planned.request.retry {
         let folder = session.state.open_job(&retry.job)?;
         recognise(session, identity, &folder, planned).await?;
     }
-    let taken = planned.precheck(session).inspect().await?;
-    let Collection::Found(found) = &planned.there else {
+    let mut taken = planned.precheck(session).inspect().await?;
+    let Collection::Found(found) = &planned.target.there else {
         return Ok(None);
     };
-    let definitions = (&planned.fitted.definition, found);
-    check_merge(session, planned.rules(), &planned.name, definitions)?;
+    let target = &planned.target;
+    target.check_schema(session, found)?;
+    let unwritten = target.rules.unwritten(&target.fitted.definition, found)?;
+    taken.selection.left_out_properties.extend(unwritten);
     if !planned.request.moves_objects(&planned.archive) {
         return Ok(None);
     }
@@ -92,15 +84,8 @@ async fn count_conflicts(
         ..session.clone()
     };
     let part = RestoredPart {
-        archive: planned.archive.clone(),
-        selection: taken.selection,
-        definition: planned.fitted.definition.clone(),
-        client: &planned.client,
-        renames: planned.renames.clone(),
-        name: &planned.name,
-        rejected: BTreeSet::new(),
         merged: true,
-        keeps: false,
+        ..planned.part(taken.selection)
     };
     let comparison = diff::verify_restore(&quiet, part);
     let found = session.stop.cuts_short(comparison).await;

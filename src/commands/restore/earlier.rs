@@ -1,22 +1,16 @@
 //! Decides whether the target is still the collection of an unfinished restore.
 
-use std::collections::BTreeSet;
-
 use crate::archive::Selection;
 use crate::commands::compare::diff;
-use crate::commands::compare::diff::RestoredPart;
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::listing::pages::Pages;
-use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::{is_home, spread_witnesses};
-use crate::commands::live::obligations::definition::active;
-use crate::commands::receiver::has_only_active_tenants;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
 use crate::commands::session::shares::PLANNED;
 use crate::error::{Error, Kind, Result};
-use crate::job::{Job, JobKind, Tally};
-use crate::model::{Definition, Tenant};
+use crate::job::JobKind;
+use crate::model::Definition;
 use crate::pipe::{Budget, Source};
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
@@ -33,49 +27,29 @@ pub(super) async fn recognise(
             .folder
             .open_store()?
             .job
-            .tally_of(planned.member)
+            .tally_of(planned.target.member)
             .batches
             == 0
     {
         return Ok(Fate::Continues);
     }
-    let tally = |job: &Job| match request.merge {
-        // The earlier job has written to the collection, so it must be recognised.
-        true if request.retry.is_some() => Tally {
-            batches: 1,
-            ..job.tally
-        },
-        // A merge is planned again as a whole; what was created is known by what this collection holds.
-        true => job.tally,
-        false => job.tally_of(planned.member),
-    };
+
     let holds_nothing_of_others = async |found: &Definition| match PLANNED.is_in(&earlier.state) {
         true => Box::pin(begins_with_archived_objects(session, planned, found)).await,
-        false => holds_nothing_of_others(session, planned, found).await,
+        false => holds_nothing_of_others(session, planned).await,
     };
-    let existing = planned.existing(session);
-    existing
-        .recognise(earlier, tally, holds_nothing_of_others)
+    planned
+        .target
+        .recognise(session, earlier, holds_nothing_of_others)
         .await
 }
 
 /// True if the archive holds every object of the collection, so that writing them again changes nothing. That is the
 /// case if a run was killed during its first batches.
-async fn holds_nothing_of_others(
-    session: &Session,
-    planned: &ArchivePlan,
-    found: &Definition,
-) -> Result<bool> {
-    let (client, name) = (&planned.client, &planned.name);
-    let policy = session.context().policy;
-    let look = || has_only_active_tenants(client, name, found);
-    if !policy.run("list tenants", look).await? {
-        return Ok(false);
-    }
+async fn holds_nothing_of_others(session: &Session, planned: &ArchivePlan) -> Result<bool> {
     // Nothing was committed, so no references were written: they follow when all objects are there.
     let mut selection = planned.selection.clone();
-    let references = planned.fitted.definition.references()?.into_iter();
-    let references = references.map(|property| property.name);
+    let references = planned.target.fitted.definition.reference_names()?;
     selection.left_out_properties.extend(references);
     if planned.archive.conversion().is_some() {
         selection
@@ -84,18 +58,7 @@ async fn holds_nothing_of_others(
     }
     let precheck = planned.precheck(session);
     selection.left_out.extend(precheck.computed_again(None)?);
-    let part = RestoredPart {
-        archive: planned.archive.clone(),
-        selection,
-        definition: planned.fitted.definition.clone(),
-        client: &planned.client,
-        renames: planned.renames.clone(),
-        name,
-        rejected: BTreeSet::new(),
-        merged: false,
-        keeps: false,
-    };
-    diff::is_part_of(session, part).await
+    diff::is_part_of(session, planned.part(selection)).await
 }
 
 /// True if the archive has one of the first objects of the collection, or if there are none. A share cannot compare all
@@ -105,12 +68,8 @@ async fn begins_with_archived_objects(
     planned: &ArchivePlan,
     found: &Definition,
 ) -> Result<bool> {
-    let live = Handle::new(session, &planned.client, &planned.name, found);
-    let tenants = match found.has_tenants()? {
-        true => active(&live.server().tenants(&live.name).await?),
-        false => vec![Tenant::NONE],
-    };
-    let first = spread_witnesses(&live, &tenants).await?;
+    let live = planned.target.handle(session, found);
+    let first = spread_witnesses(&live, &live.active_tenants().await?).await?;
     if first.is_empty() {
         return Ok(true);
     }

@@ -7,22 +7,21 @@ use std::path::PathBuf;
 use crate::archive::TenantEntry;
 use crate::commands::inventory::{SAME_COMMAND, SAME_SERVER, quoted};
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::{Marks, ask, first_witnesses};
+use crate::commands::live::identity::first_witnesses;
 use crate::commands::receiver::{
-    Additions, Created, NewModel, Wording, changes_since, check_lacks, check_modules, vector_names,
+    Additions, Created, NewModel, check_alias_is_free, check_cost, check_references, vector_names,
 };
 use crate::commands::request::{Everything, LeftOut, Request, RestoreOptions, Work};
 use crate::commands::restore::already_done::compare;
 use crate::commands::restore::damage::is_damaged;
-use crate::commands::restore::group::check_references;
-use crate::commands::restore::questions::check_cost;
+use crate::commands::restore::questions::cost;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind, Verdict};
 use crate::journal::State;
-use crate::model::{CollectionName, Definition, Tenant};
-use crate::weaviate::{Collection, TenantStatus, definition_holds};
+use crate::model::{Definition, Tenant};
+use crate::weaviate::{Collection, SettingDifference, TenantStatus, definition_holds};
 
 /// What becomes of one archive.
 pub(crate) enum Triage {
@@ -86,7 +85,8 @@ impl EarlierRestore {
     fn options_for(&self, planned: &ArchivePlan) -> Option<&RestoreOptions> {
         let identity = &self.job.spec.identity;
         let mut pairs = identity.targets().zip(identity.archive_hash.split(", "));
-        let place = pairs.position(|it| it == (planned.name.as_str(), planned.archive.hash()))?;
+        let place =
+            pairs.position(|it| it == (planned.target.name.as_str(), planned.archive.hash()))?;
         self.options.get(place)
     }
 }
@@ -111,7 +111,7 @@ impl RestoreOperation<'_> {
         }
         loop {
             group.retain(|planned| {
-                let triage = &all[planned.member as usize];
+                let triage = &all[planned.target.member as usize];
                 if matches!(triage, Triage::Held(_)) {
                     held.insert(planned.archive.header().collection.to_string());
                 }
@@ -121,7 +121,7 @@ impl RestoreOperation<'_> {
                 .iter()
                 .try_for_each(|it| check_waits_for_none(it, &held))
             {
-                Ok(()) => check_references(self.session, &group).await,
+                Ok(()) => check_references(self.session, &super::targets(&group)).await,
                 waits => waits,
             };
             let Err(error) = checked else {
@@ -157,9 +157,11 @@ impl RestoreOperation<'_> {
         restarted: Option<&EarlierRestore>,
         finished: &[State],
     ) -> Result<Triage> {
-        let (session, name) = (self.session, &planned.name);
-        self.check_aliases_are_free(planned).await?;
-        let mut there = &planned.there;
+        let (session, name) = (self.session, &planned.target.name);
+        for alias in planned.request.created_aliases(&planned.archive) {
+            check_alias_is_free(session, &self.client, &alias, name, SAME_SERVER).await?;
+        }
+        let mut there = &planned.target.there;
         if let Some(earlier) = restarted {
             // The restart deletes what the job has created.
             if Created::claim(&session.state.obligations_of(&earlier.job.job)?, name).is_some() {
@@ -174,29 +176,13 @@ impl RestoreOperation<'_> {
             Collection::Found(found) => found,
             Collection::Alias(_) => {
                 return planned
-                    .existing(session)
-                    .check(None)
+                    .target
+                    .check_writable(session, None)
                     .await
                     .map(|()| Triage::Create);
             }
             Collection::Missing => {
-                let wishes = (
-                    planned.rules(),
-                    planned.request.moves_vectors(&planned.archive),
-                );
-                check_lacks(
-                    session,
-                    (&self.client, &planned.version),
-                    &planned.fitted,
-                    wishes,
-                )?;
-                check_modules(
-                    session,
-                    &self.client,
-                    &planned.fitted.definition,
-                    Wording::RESTORE,
-                )
-                .await?;
+                planned.target.check_server(session, true).await?;
                 return self.check_free(planned).await.map(|()| Triage::Create);
             }
         };
@@ -209,7 +195,11 @@ impl RestoreOperation<'_> {
                 && earlier
                     .options_for(planned)
                     .is_some_and(|it| is_same_part(it, &planned.request))
-                && self.still_holds(planned, job).await?
+                && planned
+                    .target
+                    .changes_since(session, job, true)
+                    .await?
+                    .is_none()
                 && self.passes_comparison(planned, job).await?
             {
                 return Ok(Triage::Done(Box::new(earlier)));
@@ -225,7 +215,7 @@ impl RestoreOperation<'_> {
         );
         if let Some(holds) = holds {
             // Another job may be filling it, and then the hint says how to finish that.
-            let refusal = planned.existing(session).check(None).await.err();
+            let refusal = planned.target.check_writable(session, None).await.err();
             if let Some(error) =
                 refusal.filter(|it| it.hint().is_some_and(|it| it.contains("jobs resume")))
             {
@@ -236,7 +226,7 @@ impl RestoreOperation<'_> {
                 .with_kept(format!("`{name}` was not changed"))
                 .with_hint(format!("to add the archived objects and keep those that were written since the backup, run `{merge}{SAME_SERVER}`; to make it equal to the archive, pass --replace in the place of --merge and --on-conflict; afterwards, or to leave it as it is, run {without}")));
         }
-        match serious_difference(&planned.fitted.definition, found)? {
+        match serious_difference(&planned.target.fitted.definition, found)? {
             None => self.check_free(planned).await.map(|()| Triage::Fill),
             Some(what) => Err(Error::new(Kind::Incompatible, format!("collection `{name}` exists and is empty, but {what}"))
                 .with_kept(format!("`{name}` was not changed"))
@@ -244,32 +234,9 @@ impl RestoreOperation<'_> {
         }
     }
 
-    /// An application that uses an alias creates a collection of that name on an empty server.
-    async fn check_aliases_are_free(&self, planned: &ArchivePlan) -> Result<()> {
-        let request = &planned.request;
-        for alias in request
-            .other_aliases(&planned.archive)
-            .iter()
-            .filter(|_| request.name.is_none())
-        {
-            let alias = CollectionName::parse(alias)?;
-            let there = self.session.at(&self.client).collection(&alias);
-            if matches!(there.await?, Collection::Found(_)) {
-                let message = format!(
-                    "a collection has the name of alias `{alias}` of `{}`",
-                    planned.name
-                );
-                return Err(Error::new(Kind::TargetRefused, message).with_hint(format!(
-                    "if an application has created it and it holds nothing that you need, delete it with `elysiactl col rm {alias}{SAME_SERVER}`, and run this command again"
-                )));
-            }
-        }
-        Ok(())
-    }
-
     /// Refuses vectors that the server would compute. Reads the archive only if its table of contents leaves that open.
     async fn check_free(&self, planned: &ArchivePlan) -> Result<()> {
-        let vectors = vector_names(&planned.fitted.definition)?.len() as u64;
+        let vectors = vector_names(&planned.target.fitted.definition)?.len() as u64;
         let has_all = |it: &TenantEntry| {
             let tallies = it.vectors.iter().flatten();
             tallies.map(|it| it.count).sum::<u64>() >= it.count.saturating_mul(vectors)
@@ -282,7 +249,7 @@ impl RestoreOperation<'_> {
         if tenants.all(has_all) {
             return Ok(());
         }
-        check_cost(self.session, planned, None).await
+        check_cost(cost(self.session, planned, None).await?)
     }
 
     /// Why the collection is not known to be empty. Counts can lag behind, so objects are read.
@@ -291,10 +258,10 @@ impl RestoreOperation<'_> {
         planned: &ArchivePlan,
         found: &Definition,
     ) -> Result<Option<&'static str>> {
-        let live = Handle::new(self.session, &self.client, &planned.name, found);
+        let live = Handle::new(self.session, &self.client, &planned.target.name, found);
         let mut tenants = vec![Tenant::NONE];
         if found.has_tenants()? {
-            let all = live.server().tenants(&planned.name).await?;
+            let all = live.server().tenants(&planned.target.name).await?;
             if all.iter().any(|it| it.status != TenantStatus::Hot) {
                 return Ok(Some("has inactive tenants, which may hold objects"));
             }
@@ -306,32 +273,6 @@ impl RestoreOperation<'_> {
         let first =
             first_witnesses(&live.policy, &live.source(Fields::ListedKeys, tenants)).await?;
         Ok((!first.is_empty()).then_some("holds objects"))
-    }
-
-    /// True if the collection is as the job has left it, or has only grown.
-    async fn still_holds(&self, planned: &ArchivePlan, job: &State) -> Result<bool> {
-        let (session, client, name) = (self.session, &*self.client, &planned.name);
-        let has_tenants = planned.wanted.definition.has_tenants()?;
-        if changes_since(session, (client, name), job, has_tenants)
-            .await?
-            .is_none()
-        {
-            return Ok(true);
-        }
-        let key = Marks::key(&job.spec.identity, name);
-        let Some(marks) = session
-            .state
-            .identity_of(&job.job, key.as_deref())?
-            .filter(|_| !has_tenants)
-        else {
-            return Ok(false);
-        };
-        let policy = session.context().policy;
-        let count = session.at(client).count(name, &Tenant::NONE).await?;
-        Ok(count >= planned.expected()
-            && ask(&policy, client, name, &Marks::parse(&marks)?)
-                .await?
-                .is_yes())
     }
 
     /// With `--verify`, it must still have every archived object. What applications have written since is kept.
@@ -352,17 +293,15 @@ impl RestoreOperation<'_> {
         let (group, mut needed) = (self.look().await?, BTreeSet::new());
         let mut waiting = Vec::new();
         for planned in &group {
-            if planned.wanted.definition.has_tenants()? {
+            if planned.target.wanted.definition.has_tenants()? {
                 waiting.push(planned);
             }
         }
         while let Some(planned) = waiting.pop() {
-            if needed.insert(planned.member as usize) {
-                let references = planned.wanted.definition.references()?;
-                let targets = BTreeSet::from_iter(references.iter().flat_map(|it| it.targets()));
-                let is_needed = |it: &&ArchivePlan| {
-                    matches!(it.there, Collection::Missing) && targets.contains(&it.name)
-                };
+            if needed.insert(planned.target.member as usize) {
+                let targets = planned.target.wanted.definition.referred_collections()?;
+                let is_needed =
+                    |it: &&ArchivePlan| !it.target.exists() && targets.contains(&it.target.name);
                 waiting.extend(group.iter().filter(is_needed));
             }
         }
@@ -394,10 +333,10 @@ fn check_waits_for_none(planned: &ArchivePlan, held: &BTreeSet<String>) -> Resul
         Some(target) => {
             let message = format!(
                 "`{}` is not restored, because it refers to `{target}`",
-                planned.name
+                planned.target.name
             );
             Err(Error::new(Kind::Declined, message)
-                .of_member(planned.member)
+                .of_member(planned.target.member)
                 .with_hint(format!("it follows once you have decided about `{target}`")))
         }
     }
@@ -405,24 +344,18 @@ fn check_waits_for_none(planned: &ArchivePlan, held: &BTreeSet<String>) -> Resul
 
 /// What would make the archived objects mean something else in the collection that was `found`.
 fn serious_difference(wanted: &Definition, found: &Definition) -> Result<Option<String>> {
-    const SERIOUS: [&str; 4] = [
-        "/distance",
-        "/dataType",
-        "/vectorIndexType",
-        "/multivector/enabled",
-    ];
     let what = if wanted.has_tenants()? != found.has_tenants()? {
         "only one of it and its archive has tenants"
     } else if vector_names(wanted)? != vector_names(found)? {
         "its vectors have other names than in the archive"
     } else if wanted.vectorizers()? != found.vectorizers()?
-        || !NewModel::outdated(&NewModel::all(wanted, wanted, Some(found))?).is_empty()
+        || !NewModel::outdated(&NewModel::all(wanted, wanted, Some(found), false)?).is_empty()
     {
         "it has another vectorizer or model than in the archive"
     } else {
         let completed = Additions::of(wanted, found)?.in_addition_to(found)?;
         let mut all = definition_holds(wanted, &completed)?.into_iter();
-        let serious = all.find(|it| SERIOUS.iter().any(|part| it.path.contains(part)));
+        let serious = all.find(SettingDifference::changes_results_for_good);
         return Ok(serious.map(|it| format!("it differs from the archive: {it}")));
     };
     Ok(Some(what.to_owned()))

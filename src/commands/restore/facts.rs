@@ -1,11 +1,10 @@
-//! The stages of a restore, and their results.
+//! The results of the stages of a restore.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::compare::verify::stage::Verification;
-use crate::commands::receiver::{Aliases, Made};
+use crate::commands::receiver::{Aliases, Made, Shared, Stage, TargetFacts};
 use crate::commands::restore::precheck::SelectedPart;
 use crate::commands::session::facts::learned_by;
 use crate::engine;
@@ -15,48 +14,6 @@ use crate::model::Tenant;
 
 /// True while the archive of a collection fails its check, so that nothing of it is written.
 pub(super) const DAMAGED: Note<bool> = Note::named("damaged archive");
-
-/// The stages before and after the objects are written.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Stage {
-    /// Check the archive and create the collection.
-    Create,
-    /// With `--on-conflict fail`: compare the collection with the archive before anything is written.
-    CheckConflicts,
-    /// Create the tenants that are active throughout the job.
-    CreateTenants,
-    /// With `--replace`: delete what the archive lacks.
-    Delete,
-    /// Bring the objects to every replica, and make sure that searches find them.
-    MakeSearchable,
-    /// Count the objects in the collection.
-    Count,
-    /// Compare the collection with the archive.
-    Verify,
-    /// Set tenant states, and create aliases.
-    Settle,
-    /// Hand the collection over to the user: a restart must not delete it any more.
-    Release,
-    /// With `--switch-alias`: point the aliases at the collections, if all of them are complete.
-    Switch,
-}
-
-impl engine::Stage for Stage {
-    fn name(self) -> &'static str {
-        match self {
-            Stage::Create => "create",
-            Stage::CheckConflicts => "check conflicts",
-            Stage::CreateTenants => "create tenants",
-            Stage::MakeSearchable => "make searchable",
-            Stage::Delete => "delete",
-            Stage::Switch => "switch aliases",
-            Stage::Count => "count",
-            Stage::Verify => "verify",
-            Stage::Settle => "settle",
-            Stage::Release => "release",
-        }
-    }
-}
 
 /// The results of the stages, for each collection of the group in order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -71,7 +28,7 @@ impl engine::Learned for RestoreFacts {
 /// The results of the stages for one collection.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct MemberFacts {
-    created: Option<(SelectedPart, Made)>,
+    pub created: Option<(SelectedPart, Made)>,
     counted: Option<u64>,
     /// The tenants that hold fewer objects than the archive, with the difference.
     #[serde(default)]
@@ -82,13 +39,10 @@ pub(super) struct MemberFacts {
     /// The number of rejected objects that lack only references to missing objects.
     #[serde(default)]
     pub dangling: u64,
-    verification: Option<Verification>,
-    aliases: Option<Aliases>,
-    /// True while its tenants stay active for the references of a collection that has failed.
-    #[serde(default)]
-    pub is_kept_active: bool,
-    /// True once the collection is handed over to the user.
-    pub is_released: bool,
+
+    pub aliases: Option<Aliases>,
+    #[serde(flatten)]
+    pub shared: Shared,
     #[serde(default)]
     pub deleted: Deleted,
     /// The number of objects in the restored tenants beyond those of the archive.
@@ -107,19 +61,7 @@ pub(super) struct Deleted {
     pub changed: u64,
 }
 
-impl RestoreFacts {
-    /// Adds an entry for each of `count` collections.
-    pub fn of_members(mut self, count: usize) -> Self {
-        self.members.resize_with(count, MemberFacts::default);
-        self
-    }
-}
-
 impl MemberFacts {
-    pub fn create(&mut self, taken: SelectedPart, made: Made) {
-        self.created = Some((taken, made));
-    }
-
     /// The part of the archive that is restored.
     pub fn taken(&self) -> Result<&SelectedPart> {
         learned_by(Stage::Create, self.created.as_ref()).map(|(taken, _)| taken)
@@ -133,11 +75,6 @@ impl MemberFacts {
         } else {
             &[]
         })
-    }
-
-    /// The target collection.
-    pub fn made(&self) -> Result<&Made> {
-        learned_by(Stage::Create, self.created.as_ref()).map(|(_, made)| made)
     }
 
     /// The tenants that should be active and are not among these. They were deactivated or deleted.
@@ -158,7 +95,9 @@ impl MemberFacts {
     ) -> Result<()> {
         let shortfall = |(tenant, expected): &(Tenant, u64)| {
             let found = counts.get(tenant).copied().unwrap_or(0);
-            let is_short = found < *expected && !deactivated.contains(tenant);
+            let is_short = found < *expected
+                && !deactivated.contains(tenant)
+                && !self.shared.deleted_tenants.contains(tenant);
             is_short.then(|| (tenant.clone(), expected - found))
         };
         self.shortfalls = self.taken()?.tenants.iter().filter_map(shortfall).collect();
@@ -189,21 +128,27 @@ impl MemberFacts {
         learned_by(Stage::Count, self.counted.as_ref()).copied()
     }
 
-    pub fn verify(&mut self, found: Verification) {
-        self.verification = Some(found);
-    }
-
-    pub fn verification(&self) -> Result<&Verification> {
-        learned_by(Stage::Verify, self.verification.as_ref())
-    }
-
-    pub fn settle(&mut self, aliases: Aliases) {
-        self.aliases = Some(aliases);
-    }
-
     /// The aliases that were not created.
     pub fn aliases(&self) -> Result<&Aliases> {
         learned_by(Stage::Settle, self.aliases.as_ref())
+    }
+}
+
+impl TargetFacts for MemberFacts {
+    fn made(&self) -> Result<&Made> {
+        learned_by(Stage::Create, self.created.as_ref()).map(|(_, made)| made)
+    }
+
+    fn shared(&self) -> &Shared {
+        &self.shared
+    }
+
+    fn shared_mut(&mut self) -> &mut Shared {
+        &mut self.shared
+    }
+
+    fn dangling(&self) -> u64 {
+        self.dangling
     }
 }
 
@@ -219,7 +164,7 @@ mod tests {
             facts.taken().err(),
             facts.made().err(),
             facts.counted().err(),
-            facts.verification().err(),
+            facts.shared.judge(true, &mut Vec::new()).err(),
             facts.aliases().err(),
         ];
         for error in missing {

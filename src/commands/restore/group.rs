@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::archive::Archive;
-use crate::commands::receiver::bad_reference;
+use crate::commands::receiver::check_references;
 use crate::commands::restore::request::{Part, identity};
 use crate::commands::restore::rollback::check_archive;
 use crate::commands::restore::tenant_move::moved;
@@ -11,7 +11,7 @@ use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
-use crate::model::{CollectionName, Definition, Renames};
+use crate::model::Renames;
 use crate::storage::is_remote;
 use crate::weaviate::{with_names, with_tenants, without_references};
 
@@ -98,62 +98,14 @@ pub(super) fn check_has_tenants(group: &[ArchivePlan]) -> Result<()> {
         return Ok(());
     };
     for planned in group {
-        if planned.wanted.definition.has_tenants()? {
+        if planned.target.wanted.definition.has_tenants()? {
             return Ok(());
         }
     }
-    let name = &first.name;
+    let name = &first.target.name;
     Err(Error::new(
         Kind::Usage,
         format!("collection `{name}` has no tenants; --tenant does not apply"),
-    ))
-}
-
-/// Refuses references to missing collections. The server accepts neither such objects nor a definition with such a
-/// property.
-pub(super) async fn check_references(session: &Session, group: &[ArchivePlan]) -> Result<()> {
-    let others = group.iter();
-    let others: Vec<(&CollectionName, &Definition)> = others
-        .map(|planned| (&planned.name, &planned.fitted.definition))
-        .collect();
-    for planned in group {
-        Box::pin(planned.check_referred_tenants(session, group)).await?;
-        let definition = &planned.fitted.definition;
-        let bad = bad_reference(session, &planned.client, definition, &others);
-        let Some(bad) = bad.await? else { continue };
-        let (target, name) = (&bad.target, &planned.name);
-        let why = match bad.is_there {
-            true => format!("`{target}`, which has tenants, and `{name}` has none"),
-            false => format!("`{target}`, which is neither restored with it nor on the server"),
-        };
-        return Err(Error::new(
-            Kind::Incompatible,
-            format!("property `{}` of `{name}` refers to {why}", bad.property),
-        )
-        .of_member(planned.member)
-        .with_kept("nothing was written")
-        .with_hint(match bad.meant_type() {
-            Some(hint) => hint,
-            None => format!(
-                "restore the archive of `{target}` in the same command, or pass --skip-references{}",
-                without_target(definition, target)?
-            ),
-        }));
-    }
-    Ok(())
-}
-
-/// The end of a hint that keeps the references to other collections than `target`, if there are any.
-fn without_target(definition: &Definition, target: &CollectionName) -> Result<String> {
-    let mut kept = definition.properties()?;
-    kept.retain(|property| !property.targets().contains(target));
-    if !kept.iter().any(|property| property.is_reference()) {
-        return Ok(String::new());
-    }
-    let names: Vec<&str> = kept.iter().map(|property| property.name.as_str()).collect();
-    Ok(format!(
-        "; to leave out only the references to `{target}`, pass --property {}",
-        names.join(",")
     ))
 }
 
@@ -162,11 +114,11 @@ impl RestoreOperation<'_> {
     /// through others, by their places. They have to wait where other archives of the same command cannot be read.
     pub async fn without_targets(&self) -> Result<Vec<(usize, Error)>> {
         let (mut group, mut found) = (self.look().await?, Vec::new());
-        while let Err(error) = check_references(self.session, &group).await {
+        while let Err(error) = check_references(self.session, &super::targets(&group)).await {
             let Some(member) = error.member() else {
                 return Err(error);
             };
-            group.retain(|planned| planned.member != member);
+            group.retain(|planned| planned.target.member != member);
             found.push((member as usize, error));
         }
         Ok(found)

@@ -5,56 +5,42 @@ use std::sync::Arc;
 
 use tokio::sync::OnceCell;
 
-use crate::archive::{Archive, ArchiveSource, Contents, Selection};
-use crate::commands::compare::diff;
-use crate::commands::compare::diff::{Change, Comparison, Difference, RestoredPart};
-use crate::commands::compare::verify::stage;
-use crate::commands::compare::verify::stage::Verification;
+use crate::archive::{Archive, ArchiveSource, Selection};
+use crate::commands::compare::diff::{self, Change, Comparison, Difference, RestoredPart};
+use crate::commands::compare::verify::stage::{self, Verification};
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::lookup;
-use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::receiver::{
-    ConflictSink, ContentHasher, ExistingObjects, OverwriteSink, PlainSinks, Target, Wording,
-    refuse_conflict,
+    ContentHasher, Sinks, Supplier, Target, TargetFacts, Wording, refuse_conflicts,
 };
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::restore::precheck::contents;
-use crate::commands::restore::precheck::selection::{archived_tenants, is_offloaded};
-use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
-use crate::commands::restore::precheck::{Precheck, SelectedPart};
-use crate::commands::restore::references::ReferenceSource;
+use crate::commands::restore::precheck::selection::archived_tenants;
+use crate::commands::restore::precheck::{Precheck, SelectedPart, contents};
 use crate::commands::restore::replace::OVERWRITE_UNTIL;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::Shape;
 use crate::job;
-use crate::job::{Job, Lane};
-use crate::model::{Renames, Tenant};
+use crate::model::Tenant;
 use crate::sync::erased;
-use crate::weaviate::{
-    CollectionSink, ReferenceSink, Requirements, TenantState, TenantStatus, with_names,
-};
+use crate::weaviate::{Requirements, with_names};
 
 /// One collection of a restore.
 pub(super) struct Member<'a> {
     pub session: &'a Session,
     pub request: RestoreOptions,
     pub archive: Arc<Archive>,
-    /// The server's version.
-    pub version: (u32, u32),
+
     /// What the archive contains, once it was read.
     pub contents: OnceCell<contents::Contents>,
     /// The selection, as far as it is known without reading the archive.
     pub selection: Selection,
     /// Its number in the group.
     pub number: job::Member,
-    /// The new names of all collections that are restored together.
-    pub renames: Renames,
-    /// True if an earlier run has worked on it.
-    pub is_resumed: bool,
+
     pub target: Target<'a>,
 }
 
@@ -82,41 +68,14 @@ impl Member<'_> {
         })
     }
 
-    pub fn is_without_objects(&self) -> bool {
-        self.request.skip_data || self.archive.header().contents == Contents::SchemaOnly
-    }
-
-    /// True if references must be written after all objects.
-    pub fn has_references(&self) -> Result<bool> {
-        Ok(!self.is_without_objects() && !self.target.definition.references()?.is_empty())
-    }
-
-    /// True if a property refers to a collection.
-    pub fn refers_to_any(&self) -> Result<bool> {
-        Ok(!self.target.definition.references()?.is_empty())
-    }
-
     /// The part of the archive that is restored.
     pub async fn source(&self, facts: &MemberFacts) -> Result<ArchiveSource> {
-        let source = match self.is_without_objects() {
-            true => self.archive.source().without_objects(),
-            false => self.archive.source(),
-        };
+        let mut source = self.archive.source();
+        if !self.has_objects() {
+            source = source.without_objects();
+        }
         self.target.confirm_grpc().await?;
         Ok(source.only(self.selection(facts)?))
-    }
-
-    /// The sink that writes the objects without their references, whatever the target already has.
-    pub fn object_sink(&self, facts: &MemberFacts) -> Result<CollectionSink> {
-        let references = self.target.definition.reference_names()?;
-        let sink = self.target.sink(&facts.made()?.definition)?;
-        Ok(sink.requiring(Requirements::default().without(references)))
-    }
-
-    /// The sink that replaces the references of objects.
-    pub fn reference_sink(&self, facts: &MemberFacts) -> Result<ReferenceSink> {
-        self.target
-            .reference_sink(&facts.made()?.definition, &self.renames)
     }
 
     /// The keys that the first pass has stored. A power failure or another machine may lack some.
@@ -124,74 +83,40 @@ impl Member<'_> {
         Versions::open(&self.target.folder.versions_path(self.number)?)
     }
 
-    /// True if the first pass leaves existing objects to the second one, which writes them with their references.
-    pub fn overwrites_later(&self) -> Result<bool> {
-        Ok(self.target.rules.replaces() && self.has_references()?)
-    }
-
-    /// The sink of the first pass.
-    pub fn sink(&self, job: &Job, facts: &MemberFacts) -> Result<ConflictSink> {
-        let sink = self.object_sink(facts)?;
-        let has_begun = |lane: &Lane| lane.seq > 0 || lane.intent.is_some();
-        let mut lanes = job.lanes.iter().filter(|lane| lane.member == self.number);
-        let sink = match lanes.any(has_begun) {
-            true => sink,
-            false => sink.beginning_with(facts.taken()?.expected),
-        };
-        let (existing, until) = (self.existing_objects(facts)?, self.overwrite_until()?);
-        let sink = if self.overwrites_later()? {
-            self.target.creating(sink, existing, until)?
-        } else {
-            self.target.resolving(sink, existing, until)?
-        };
-        Ok(sink.listing_in(self.stored_keys()?))
-    }
-
-    /// The sink for the existing objects that the first pass has left.
-    pub fn overwrite_sink(&self, facts: &MemberFacts) -> Result<OverwriteSink> {
-        let plain = PlainSinks {
-            whole: self.target.sink(&facts.made()?.definition)?,
-            objects: self.object_sink(facts)?,
-            references: self.second_pass_sink(facts)?,
-        };
-        let (made, existing) = (&facts.made()?.definition, self.existing_objects(facts)?);
-        self.target.overwriting(
-            made,
-            &self.renames,
-            plain,
-            existing,
-            self.overwrite_until()?,
-        )
-    }
-
-    fn overwrite_until(&self) -> Result<Option<i64>> {
-        OVERWRITE_UNTIL
-            .of_member(self.number)
-            .of(&self.target.folder.state()?)
-    }
-
-    /// Compares archived objects with those of the target.
-    pub fn existing_objects(&self, facts: &MemberFacts) -> Result<ExistingObjects> {
-        self.compared_objects(facts, self.request.moves_vectors(&self.archive))
-    }
-
-    fn compared_objects(&self, facts: &MemberFacts, with_vectors: bool) -> Result<ExistingObjects> {
-        let (target, made) = (&self.target, &facts.made()?.definition);
-        let selection = &facts.taken()?.selection;
+    pub fn sinks<'s>(&'s self, facts: &'s MemberFacts) -> Result<Sinks<'s>> {
+        let (target, taken) = (&self.target, facts.taken()?);
         // The objects in the archive refer to the old names.
-        let archived = with_names(&target.definition, &self.renames.reversed())?;
-        let left_out = selection.left_out_properties.iter().cloned();
-        let shape = Shape::stored(&archived, self.renames.clone())?;
-        let ours = ContentHasher {
-            hidden_vectors: selection.left_out.clone(),
-            ..ContentHasher::without(shape, left_out.collect())
-        };
-        ExistingObjects::of(target, made, ours, with_vectors)
+        let archived = with_names(&target.definition, &target.renames.reversed())?;
+        let shape = Shape::stored(&archived, target.renames.clone())?;
+        Ok(Sinks {
+            target,
+            made: &facts.made()?.definition,
+            references: target.definition.reference_names()?,
+            requirements: Requirements::default(),
+            hasher: ContentHasher {
+                hidden_vectors: taken.selection.left_out.clone(),
+                ..ContentHasher::without(shape, taken.selection.left_out_properties.clone())
+            },
+            is_stored_as_read: self.archive.is_ours() && self.request.reshape.is_empty(),
+            has_repeated_ids: taken.repeated > 0,
+            updated_until: OVERWRITE_UNTIL
+                .of_member(self.number)
+                .of(&target.folder.state()?)?,
+        })
+    }
+
+    /// The tenants that this part of the archive is written to. A replace also empties those that have no objects in it.
+    pub fn filled_by(&self, taken: &SelectedPart) -> Result<BTreeSet<Tenant>> {
+        if self.request.replace {
+            return archived_tenants(&self.archive, &taken.selection);
+        }
+        let filled = taken.tenants.iter().filter(|it| it.1 > 0);
+        Ok(filled.map(|it| it.0.clone()).collect())
     }
 
     /// Refuses if an existing object differs, before anything is written.
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
-        let comparison = self.compare(facts, None);
+        let comparison = self.compare(facts);
         let found = self.session.stop.cuts_short(comparison).await?;
         let differs = |difference: &Difference| match difference {
             Difference::Object {
@@ -201,42 +126,12 @@ impl Member<'_> {
             } => Some(key.clone()),
             _ => None,
         };
-        match found.shown.iter().find_map(differs) {
-            None => Ok(()),
-            Some(key) => Err(refuse_conflict(&self.target.name, Wording::RESTORE, &key)
-                .with_kept("nothing was written")),
+        let (count, first) = (found.counts.different, found.shown.iter().find_map(differs));
+        if count == 0 {
+            return Ok(());
         }
-    }
-
-    /// The source of the second pass.
-    pub fn reference_source(&self, job: &Job, facts: &MemberFacts) -> Result<ReferenceSource> {
-        let source = self.archive.source().only(self.selection(facts)?);
-        Ok(ReferenceSource::new(source, job, self.number))
-    }
-
-    /// The sink that adds references to the objects that the job has written without them.
-    pub fn second_pass_sink(&self, facts: &MemberFacts) -> Result<ReferenceSink> {
-        let (taken, target) = (facts.taken()?, &self.target);
-        let sink = self.reference_sink(facts)?;
-        let sink = match self.is_resumed {
-            true => sink.after_an_earlier_run(),
-            false => sink,
-        };
-        if self.request.retry.is_some() {
-            return Ok(sink.keeping_others());
-        }
-        // Otherwise an object may differ from the archived one although nobody has written it.
-        let is_stored_as_archived =
-            self.archive.is_ours() && !self.request.force_schema && self.request.reshape.is_empty();
-        if self.request.merge && is_stored_as_archived {
-            return Ok(self.compared_objects(facts, false)?.watching(sink));
-        }
-        // An object that existed before or comes twice in the archive may already have references.
-        let may_have_some = self.request.merge || taken.repeated > 0;
-        Ok(match may_have_some || !target.may_append() {
-            true => sink,
-            false => sink.appending_to_new_objects(),
-        })
+        let error = refuse_conflicts(&self.target.name, Wording::RESTORE, count, first.as_ref());
+        Err(error.with_kept("nothing was written"))
     }
 
     /// Checks that it is still the same collection, and counts the objects of each tenant.
@@ -255,7 +150,7 @@ impl Member<'_> {
             .await?;
         replicas::keep(self.session, &target.client, &target.folder)?;
         let mut inactive = Vec::from_iter(target.inactive_tenants().await?);
-        if self.is_without_objects() {
+        if !self.has_objects() {
             inactive.clear();
         }
         let mut counts = BTreeMap::from_iter(match early {
@@ -284,102 +179,39 @@ impl Member<'_> {
     }
 
     pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
-        let comparison = self.compare(facts, Some(self.target.to_activate().await?));
+        let comparison = self.compare(facts);
         let made = stage::make(self.session, &self.target.folder, comparison).await;
         made.map_err(|error| error.within("the collection was not compared with the archive"))
     }
 
-    async fn compare(
-        &self,
-        facts: &MemberFacts,
-        to_activate: Option<TenantsToActivate>,
-    ) -> Result<Comparison> {
+    async fn compare(&self, facts: &MemberFacts) -> Result<Comparison> {
+        let (target, to_activate) = (&self.target, Some(self.target.to_activate().await?));
         let mut rejected = reconcile::read_rejected(&self.target.folder, self.number)?;
         if self.target.absent()?.count > 0 {
             self.target.add_absent_to(&mut rejected).await?;
         }
         let mut selection = self.selection(facts)?;
         if !self.request.replace {
-            let others = self
-                .target
-                .unwritten_references(&facts.made()?.definition)?;
-            selection.left_out_properties.extend(others);
+            selection
+                .left_out_properties
+                .extend(target.unwritten(facts.made()?)?);
+        }
+        let unread = &target.inactive.untouched() | &facts.shared.deleted_tenants;
+        if !unread.is_empty() {
+            selection.tenants = Some(&self.filled(facts)? - &unread);
         }
         let part = RestoredPart {
             archive: Archive::clone(&self.archive),
             selection,
             definition: self.target.definition.clone(),
             client: &self.target.client,
-            renames: self.renames.clone(),
+            renames: target.renames.clone(),
             name: &self.target.name,
             rejected,
             merged: self.request.merge,
-            keeps: self.request.keeps_existing(),
+            keeps: target.rules.keeps_existing(),
         };
         let compared = diff::verify_restore_activating(self.session, part, to_activate).await;
         compared.map_err(diff::of_target)
-    }
-
-    /// Sets tenant states and aliases after the data is written. With `is_needed_later`, the tenants stay
-    /// active until a later run calls this again.
-    pub async fn settle(&self, facts: &mut MemberFacts, is_needed_later: bool) -> Result<()> {
-        let (target, mut tenants) = (&self.target, self.tenants(facts)?);
-        let stays_active = target.keeps_active(&tenants, is_needed_later);
-        if stays_active {
-            tenants.clear();
-        }
-        if facts.is_released {
-            target
-                .settle_late(facts.made()?, tenants, stays_active)
-                .await?;
-            facts.is_kept_active = stays_active;
-            return Ok(());
-        }
-        let aliases = match self.request.name {
-            None if self.request.retry.is_none() => self.request.other_aliases(&self.archive),
-            // The aliases belong to the collection with the old name.
-            _ => Vec::new(),
-        };
-        let left = target
-            .settle(facts.made()?, tenants, &aliases, self.version)
-            .await?;
-        facts.settle(left);
-        facts.is_kept_active = stays_active;
-        Ok(())
-    }
-
-    /// The tenants to create, with their final states.
-    pub(super) fn tenants(&self, facts: &MemberFacts) -> Result<Vec<TenantState>> {
-        if !self.target.definition.has_tenants()? || self.request.retry.is_some() {
-            return Ok(Vec::new());
-        }
-        let selection = &facts.taken()?.selection;
-        if !self.archive.is_ours() {
-            return foreign_tenants(&self.archive, selection);
-        }
-        let skipped = self.archive.skipped_tenants();
-        let mut tenants = Vec::new();
-        for tenant in self
-            .archive
-            .tenants()
-            .iter()
-            .filter(|it| !skipped.contains(&it.name))
-        {
-            let is_chosen = selection
-                .tenants
-                .as_ref()
-                .is_none_or(|chosen| chosen.contains(&Tenant::named(&tenant.name)));
-            let mut status = status_of(&tenant.status)?;
-            if is_chosen && !is_offloaded(status) {
-                if self.target.inactive.has(&Tenant::named(&tenant.name)) {
-                    status = TenantStatus::Cold;
-                }
-                tenants.push(TenantState {
-                    name: tenant.name.clone(),
-                    status,
-                });
-            }
-        }
-        Ok(tenants)
     }
 }

@@ -1,7 +1,6 @@
 //! `col restore`: writes an archive to a collection.
 
 mod already_done;
-mod cancel;
 mod cautions;
 mod damage;
 mod dangling;
@@ -24,13 +23,13 @@ mod request;
 mod retry;
 mod rollback;
 mod searchable;
-mod second_pass;
 mod switch;
 mod tenant_move;
 mod verb;
 
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use tokio::sync::OnceCell;
 
@@ -39,28 +38,25 @@ use super::compare::verify::stage;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::inventory::reading::ArchivesInUse;
-use super::live::identity::{Guard, check_address};
-use super::live::{indexes, lookup};
-use super::receiver::{
-    self, Additions, Caution, Existing, Indexing, NewModel, Rules, Target, Wanted, Wording,
-    check_lacks, check_modules, subject_of, take_back_all, to_server, warn_of_erased,
-};
+use super::live::identity::check_address;
+use super::live::lookup;
+use super::receiver::{self, Additions, NewModel, Rules, Target, Wording, subject_of, to_server};
 use super::request::{RestoreOptions, Work};
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
 use super::session::{Claimed, Outcome, Running, Session};
-use crate::archive::{Archive, Contents, Selection, TenantEntry};
-use crate::commands::live::permissions::{self, Step};
-use crate::commands::live::tenants::inactive::InactiveTenants;
+use crate::archive::{Archive, Contents, Selection};
+use crate::commands::compare::diff::RestoredPart;
+use crate::commands::inventory::reading;
+use crate::commands::receiver::{Receiver, TargetPlan, check_cost, check_references};
 use crate::error::Result;
-use crate::job::{self, ConflictPolicy, Identity};
+use crate::job::{self, Identity};
 use crate::journal::{JobFolder, Obligation, State};
-use crate::model::{CollectionName, Renames};
+use crate::model::{CollectionName, Tenant, matches_glob};
 use crate::sync::Mutex;
-use crate::weaviate::{Client, Collection, Fitted, Role, version_numbers};
-pub(super) use cancel::cancel;
+use crate::weaviate::{Client, Collection, Role};
 pub(crate) use damage::{has_waiting_restore, use_other_archives};
-use group::{Group, check_references};
+use group::Group;
 use member::Member;
 use plan::plan;
 use precheck::{Precheck, contents, selection};
@@ -79,7 +75,7 @@ impl RestoreOptions {
         self.name.clone().unwrap_or_else(archived)
     }
 
-    /// The archived aliases that are created.
+    /// The archived aliases that are neither switched nor moved.
     fn other_aliases(&self, archive: &Archive) -> Vec<String> {
         let all = archive.aliases().iter();
         all.filter(|it| Some(*it) != self.switch_alias.as_ref() && !self.moved_aliases.contains(it))
@@ -87,10 +83,11 @@ impl RestoreOptions {
             .collect()
     }
 
-    /// True if existing objects that differ may be kept.
-    fn keeps_existing(&self) -> bool {
-        let policy = self.on_conflict;
-        self.merge && matches!(policy, ConflictPolicy::Skip | ConflictPolicy::Newer)
+    /// Those that the job creates. They belong to the collection with the archived name.
+    fn created_aliases(&self, archive: &Archive) -> Vec<String> {
+        let mut all = self.other_aliases(archive);
+        all.retain(|_| self.name.is_none() && self.retry.is_none());
+        all
     }
 
     /// What is allowed in the target collection. Not every property may be in the archive.
@@ -102,7 +99,10 @@ impl RestoreOptions {
                 Wording::RESTORE
             },
             merge: self.merge,
-            activates_tenants: self.replace,
+            with_vectors: self.moves_vectors(archive),
+            is_selection: self.subset.selects_objects()
+                || archive.header().options.filter.is_some()
+                || !archive.header().options.ids.is_empty(),
             on_conflict: self.on_conflict,
             force_schema: self.force_schema,
             skip_references: self.skip_references,
@@ -141,32 +141,16 @@ impl RestoreOptions {
 pub(super) struct ArchivePlan {
     request: RestoreOptions,
     archive: Archive,
-    client: Arc<Client>,
-    version: String,
-    name: CollectionName,
-    /// The definition with the user's changes.
-    wanted: Wanted,
-    /// The definition adapted to this server.
-    fitted: Fitted,
-    /// Its number in the group.
-    member: job::Member,
-    /// True if other archives are restored with it.
-    is_in_group: bool,
-    /// The new names of all collections that are restored together.
-    renames: Renames,
-    there: Collection,
+    target: TargetPlan,
     /// True if the key has shown already that it may read the objects.
     is_known_readable: bool,
     /// The part of the archive that is restored, as far as it is known without reading it.
     selection: Selection,
     /// What the archive contains, once it was read.
     contents: OnceCell<contents::Contents>,
-    /// Empty for a job that continues.
-    cautions: Vec<Caution>,
+
     /// With `--replace`, unless the collection is missing or the job continues.
     survey: Option<Survey>,
-    /// The collection that the alias of `--switch-alias` leads to now.
-    aliased: Option<CollectionName>,
 }
 
 impl ArchivePlan {
@@ -175,39 +159,29 @@ impl ArchivePlan {
             session,
             request: &self.request,
             archive: &self.archive,
-            client: &self.client,
-            name: &self.name,
-            definition: &self.fitted.definition,
+            client: &self.target.client,
+            name: &self.target.name,
+            definition: &self.target.fitted.definition,
             contents: &self.contents,
         }
-    }
-
-    fn rules(&self) -> Rules {
-        self.request.rules(&self.archive)
     }
 
     /// The label or the address of the server that the archive comes from, unless that is the address of the target.
     fn other_source(&self) -> Option<&str> {
         let source = self.archive.header().options.cluster.as_str();
-        Some(source).filter(|it| !["", self.client.address()].contains(it))
+        Some(source).filter(|it| !["", self.target.client.address()].contains(it))
     }
 
     /// Refuses if the server or the key does not allow this restore, or if the user has not confirmed its cost.
     async fn check(&self, session: &Session, earlier: Option<&Earlier>) -> Result<()> {
-        let (request, client, name) = (&self.request, &self.client, &self.name);
-        if let Some(earlier) = earlier {
-            self.check_not_in_use(session, earlier).await?;
-        }
-        let wishes = (self.rules(), request.moves_vectors(&self.archive));
-        check_lacks(session, (client, &self.version), &self.fitted, wishes)?;
-        warn_of_erased(session, &self.there, wishes)?;
+        let (request, client, name) = (&self.request, &self.target.client, &self.target.name);
         for warning in omissions::partitions(self)
             .into_iter()
             .chain(omissions::erased(self))
         {
             session.warn(&warning);
         }
-        self.cautions.iter().for_each(|it| it.tell(session));
+
         // A label may well be that of the target.
         if let Some(source) = self
             .other_source()
@@ -217,66 +191,74 @@ impl ArchivePlan {
                 "`{name}` is made equal to an archive of another server, {source}"
             ));
         }
-        if !matches!(self.there, Collection::Found(_)) {
-            check_modules(session, client, &self.fitted.definition, Wording::RESTORE).await?;
-        }
-        // With a key that cannot see all tenants or objects, the restore could not count what it has written.
-        if self.wanted.definition.has_tenants()? {
-            lookup::check_sees_all_tenants(session, client, name, &request.tenants).await?;
-        }
+        let writes = request.moves_objects(&self.archive);
+        let deletes = self.survey.as_ref().is_some_and(|it| it.extra > 0);
+        self.target
+            .check(session, &request.tenants, writes, deletes)
+            .await?;
         if !self.is_known_readable {
             let (policy, look) = (session.context().policy, || {
                 request.check_reads(client, name)
             });
             policy.run("check the permissions of the key", look).await?;
         }
-        let (writes, is_new) = (
-            request.moves_objects(&self.archive),
-            !matches!(self.there, Collection::Found(_)),
-        );
-        let creates_tenants = writes && is_new && self.wanted.definition.has_tenants()?;
-        let steps = [
-            writes.then_some(Step::WriteObjects),
-            creates_tenants.then_some(Step::CreateTenants),
-            self.survey
-                .as_ref()
-                .filter(|it| it.extra > 0)
-                .map(|_| Step::DeleteObjects),
-        ];
-        permissions::check(session, client, name.as_str(), &steps).await?;
-        questions::check_cost(session, self, earlier).await
+        if writes && self.target.rules.is_narrowed && !earlier.is_some_and(Earlier::continues) {
+            Box::pin(omissions::check(session, self)).await?;
+        }
+        check_cost(questions::cost(session, self, earlier).await?)
     }
 
-    /// What has the name of the target collection.
-    fn existing<'a>(&'a self, session: &'a Session) -> Existing<'a> {
-        let request = &self.request;
-        let entries = self.archive.trailer().into_iter();
-        let entries = entries.flat_map(|trailer| &trailer.integrity.tenants);
-        let is_filled = |entry: &&TenantEntry| {
-            request.moves_objects(&self.archive)
-                && entry.count > 0
-                && self.selection.has(&entry.tenant)
-        };
-        let mut filled = Vec::from_iter(entries.filter(is_filled).map(|it| it.tenant.clone()));
+    /// This part of the archive, for a comparison with the collection.
+    fn part(&self, selection: Selection) -> RestoredPart<'_> {
+        let target = &self.target;
+        RestoredPart {
+            archive: self.archive.clone(),
+            selection,
+            definition: target.fitted.definition.clone(),
+            client: &target.client,
+            renames: target.renames.clone(),
+            name: &target.name,
+            rejected: BTreeSet::new(),
+            merged: false,
+            keeps: false,
+        }
+    }
+
+    /// The tenants that get objects. Reads the archive only if its table of contents does not tell.
+    async fn filled(&self, session: &Session) -> Result<BTreeSet<Tenant>> {
+        let (request, archive, target) = (&self.request, &self.archive, &self.target);
+        if !request.has_work() || !target.fitted.definition.has_tenants()? {
+            return Ok(BTreeSet::new());
+        }
         if request.replace {
-            // An unreadable definition was refused earlier.
-            filled.extend(
-                selection::archived_tenants(&self.archive, &self.selection).unwrap_or_default(),
-            );
+            return selection::archived_tenants(archive, &self.selection);
         }
-        Existing {
-            session,
-            client: &self.client,
-            name: &self.name,
-            there: &self.there,
-            // The objects of a single archive are checked first, which gives more exact errors.
-            wanted: self.is_in_group.then_some(&self.fitted.definition),
-            rules: request.rules(&self.archive),
-            filled: filled
-                .iter()
-                .filter_map(|tenant| tenant.name().map(str::to_owned))
-                .collect(),
+        let entries = archive
+            .trailer()
+            .into_iter()
+            .flat_map(|it| &it.integrity.tenants);
+        let mut all = BTreeSet::from_iter(
+            entries
+                .filter(|it| it.count > 0)
+                .map(|it| it.tenant.clone()),
+        );
+        let (precheck, writes) = (self.precheck(session), request.moves_objects(archive));
+        // The job reports an archive that cannot be read, and continues with the others.
+        if writes
+            && (!archive.is_ours() || request.subset.selects_objects())
+            && let Ok(contents) = precheck.contents(target.merged_into()).await
+        {
+            all = contents.tenants.keys().cloned().collect();
         }
+        let is_chosen = |it: &Tenant| {
+            request.tenants.is_empty()
+                || request
+                    .tenants
+                    .iter()
+                    .any(|pattern| matches_glob(pattern, it.as_str()))
+        };
+        all.retain(|it| writes && self.selection.has(it) && is_chosen(it));
+        Ok(all)
     }
 
     /// The expected number of objects to restore.
@@ -291,6 +273,31 @@ impl ArchivePlan {
 /// The archives that the job reads. Those without rejected objects are only needed for the new names in references.
 fn at_work(group: &[ArchivePlan]) -> impl Iterator<Item = &ArchivePlan> {
     group.iter().filter(|planned| planned.request.has_work())
+}
+
+fn targets(group: &[ArchivePlan]) -> Vec<&TargetPlan> {
+    group.iter().map(|planned| &planned.target).collect()
+}
+
+/// Cancels an unfinished restore, and frees its `archives` for `backups prune`.
+pub(super) async fn cancel(
+    session: &Session,
+    server: &Server,
+    folder: JobFolder,
+    archives: &[PathBuf],
+    remove_target: bool,
+) -> Result<()> {
+    let identity = folder.state()?.spec.identity;
+    receiver::cancel(session, server, folder, remove_target).await?;
+    if !remove_target && identity.setting("replace").is_some() {
+        session.warn("what the job has replaced stays, so the collection may differ from the archive and from its earlier state; to make it equal to the archive, repeat the restore");
+    }
+    if let Err(error) = reading::forget(&identity, archives.iter().map(PathBuf::as_path)) {
+        session.warn(&format!(
+            "`backups prune` will keep the archives of this job for another week: {error}"
+        ));
+    }
+    Ok(())
 }
 
 /// Restores archives as one job: first all definitions, then all objects, then all references. Before anything is
@@ -415,19 +422,23 @@ impl<'a> RestoreOperation<'a> {
                 request: request.clone(),
                 selection: selection::selection(request, &part.archive, &fitted.definition)?,
                 contents: OnceCell::new(),
-                cautions: Vec::new(),
                 survey: None,
-                aliased: None,
-                fitted,
-                member,
-                is_in_group: group.identity.is_group(),
-                renames: group.renames.clone(),
+                target: TargetPlan {
+                    client: client.clone(),
+                    version: version.clone(),
+                    name: part.name,
+                    renames: group.renames.clone(),
+                    rules: request.rules(&part.archive),
+                    wanted: part.wanted,
+                    compares_schema: group.identity.is_group() || request.replace,
+                    filled: BTreeSet::new(),
+                    aliased: None,
+                    cautions: Vec::new(),
+                    member,
+                    fitted,
+                    there,
+                },
                 archive: part.archive,
-                client: client.clone(),
-                version: version.clone(),
-                name: part.name,
-                wanted: part.wanted,
-                there,
                 is_known_readable: readable.is_some(),
             });
         }
@@ -444,7 +455,7 @@ impl<'a> RestoreOperation<'a> {
         let mut is_confirmed = true;
         for planned in group.iter().filter(|it| it.request.replace) {
             is_confirmed =
-                is_confirmed && planned.existing(self.session).is_confirmed(earlier).await?;
+                is_confirmed && planned.target.is_confirmed(self.session, earlier).await?;
         }
         if is_confirmed || earlier.is_some_and(Earlier::is_refused) {
             return Ok(());
@@ -452,7 +463,7 @@ impl<'a> RestoreOperation<'a> {
         let new_job = || Some((self.driver?.new_job(self.work()), self.key().clone()));
         for planned in group.iter_mut().filter(|it| it.request.replace) {
             let taken = Box::pin(planned.take_survey(self.session, earlier, new_job())).await;
-            taken.map_err(|error| error.of_member(planned.member))?;
+            taken.map_err(|error| error.of_member(planned.target.member))?;
         }
         Ok(())
     }
@@ -471,20 +482,12 @@ impl Operation for RestoreOperation<'_> {
 
     async fn restart_questions(&self, earlier: &Earlier) -> Result<Vec<Question>> {
         self.check_may_restart(earlier)?;
-        let version = lookup::version(self.session, &self.client).await?;
-        receiver::restart_questions(
-            self.session,
-            &self.client,
-            &version,
-            earlier,
-            Wording::RESTORE,
-        )
-        .await
+        receiver::restart_questions(self.session, &self.client, earlier).await
     }
 
     async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
         replace::activation::put_back(self.session, &self.client, earlier).await?;
-        indexes::put_back(self.session, &self.client, &earlier.folder).await
+        receiver::put_back(self.session, &self.client, earlier).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<ArchivePlan>> {
@@ -495,9 +498,12 @@ impl Operation for RestoreOperation<'_> {
         group.iter().try_for_each(questions::check_flat)?;
         if !earlier.is_some_and(|it| it.continues() || it.is_refused()) {
             for planned in &mut group {
-                planned.cautions = planned.find_cautions(self.session).await?;
+                Box::pin(planned.add_cautions(self.session)).await?;
                 Box::pin(planned.plan_switch(self.session)).await?;
+                planned.target.filled = Box::pin(planned.filled(self.session)).await?;
             }
+            let targets = group.iter_mut().map(|it| &mut it.target).collect();
+            Box::pin(receiver::plan_tenants(self.session, targets)).await?;
         }
         self.take_surveys(&mut group, earlier).await?;
         Ok(group)
@@ -514,15 +520,16 @@ impl Operation for RestoreOperation<'_> {
         {
             return Ok(None);
         }
-        already_done::answer_again(self.session, &self.client, group, finished).await
+        already_done::answer_again(self.session, group, finished).await
     }
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
+        receiver::check_earlier(self.session, &self.client, earlier).await?;
         for planned in at_work(group) {
             let shown = dry_run::dry_run(self.session, self.key(), planned, earlier).await;
-            shown.map_err(|error| error.of_member(planned.member))?;
+            shown.map_err(|error| error.of_member(planned.target.member))?;
         }
-        check_references(self.session, group).await
+        check_references(self.session, &targets(group)).await
     }
 
     async fn questions(
@@ -548,7 +555,10 @@ impl Operation for RestoreOperation<'_> {
         }
         for planned in group.iter_mut().filter(|_| matches!(risk, Risk::Cost(_))) {
             // The question has included the vectors of an old model.
-            planned.cautions.retain(|it| it.topic != NewModel::TOPIC);
+            planned
+                .target
+                .cautions
+                .retain(|it| it.topic != NewModel::TOPIC);
         }
     }
 
@@ -559,11 +569,12 @@ impl Operation for RestoreOperation<'_> {
             .in_use
             .insert(ArchivesInUse::of_restore(&self.group.identity, archives)?);
         in_use.warnings.iter().for_each(|why| session.warn(why));
+        receiver::check_earlier(session, &self.client, earlier).await?;
         for planned in at_work(group) {
             session.show_plan(&plan(planned));
             planned.check(session, earlier).await?;
         }
-        check_references(session, group).await
+        check_references(session, &targets(group)).await
     }
 
     async fn recognise(&self, group: &Vec<ArchivePlan>, earlier: &Earlier) -> Result<Fate> {
@@ -595,16 +606,16 @@ impl Operation for RestoreOperation<'_> {
                 .iter_mut()
                 .for_each(|planned| drop(planned.contents.take()));
         }
-        let lacks_survey = |it: &ArchivePlan| {
-            it.request.replace && it.survey.is_none() && matches!(it.there, Collection::Found(_))
-        };
+        let lacks_survey =
+            |it: &ArchivePlan| it.request.replace && it.survey.is_none() && it.target.exists();
         if let Some(earlier) = earlier.filter(|_| group.iter().any(lacks_survey)) {
             return Err(earlier
                 .needs_confirmation()
                 .with_hint("pass --restart to see and confirm the plan"));
         }
-        let targets = at_work(group).map(|planned| planned.existing(self.session));
-        receiver::make_room(targets.collect(), earlier).await
+        let open = group.iter_mut().filter(|it| it.request.has_work());
+        let targets = open.map(|it| &mut it.target).collect();
+        receiver::make_room(self.session, &self.client, targets, earlier).await
     }
 
     fn work(&self) -> Work {
@@ -626,6 +637,7 @@ impl Operation for RestoreOperation<'_> {
                 Box::pin(Start::prepare(&driver, &self.server, self.key(), planned)).await?,
             );
         }
+        let note_targets = receiver::notes_of_new_job(self.session, targets(group)).await?;
         let fill = |folder: &JobFolder| {
             starts.iter().try_for_each(|start| start.save(folder))?;
             copied.iter().try_for_each(|copied| copied.save(folder))
@@ -638,11 +650,11 @@ impl Operation for RestoreOperation<'_> {
                 .iter()
                 .any(|request| request.subset.selects_objects());
             state.total = is_known.then(|| group.iter().map(ArchivePlan::expected).sum());
-            state.address = Some(self.client.address().to_owned());
+            note_targets(state);
             let archives = requests.iter().map(|request| request.archive.display());
             state.archives = archives.map(|archive| archive.to_string()).collect();
             starts.iter().for_each(|start| start.note(state));
-            group.iter().for_each(|planned| planned.note_switch(state));
+
             if let Some(copied) = &copied {
                 copied.note(state);
             }
@@ -650,9 +662,9 @@ impl Operation for RestoreOperation<'_> {
     }
 
     async fn run(&mut self, group: Vec<ArchivePlan>, claimed: Claimed) -> Result<Outcome> {
-        let (session, folder) = (self.session, claimed.folder.clone());
+        let session = self.session;
         let names: Vec<&str> = at_work(&group)
-            .map(|planned| planned.name.as_str())
+            .map(|planned| planned.target.name.as_str())
             .collect();
         let subject = subject_of(&names);
         let verb = verb(session, group, &claimed)?;
@@ -666,75 +678,38 @@ impl Operation for RestoreOperation<'_> {
             Err(error) => error,
         };
         self.damaged.clone_from(&verb.damaged.lock());
-        self.has_complete = verb.has_complete();
-        if self.has_complete {
-            if let Err(failed) = verb.report_failure(&error) {
-                session.warn(&format!("the report is missing: {failed}"));
-            }
-            return Err(verb.explain(error));
+        self.has_complete = !verb.receiver.finished.lock().is_empty();
+        if self.has_complete
+            && let Err(failed) = verb.report_failure(&error)
+        {
+            session.warn(&format!("the report is missing: {failed}"));
         }
-        take_back_all(verb.members.iter().map(|it| &it.target).collect(), &error).await;
-        drop(verb);
-        Err(session.forget_refused(folder, error, |folder, _| folder.remove()))
+        Err(verb.receiver.give_up(error).await)
     }
 }
 
 fn verb<'a>(
     session: &'a Session,
-    group: Vec<ArchivePlan>,
+    mut group: Vec<ArchivePlan>,
     claimed: &Claimed,
 ) -> Result<Restore<'a>> {
-    let folder = &claimed.folder;
-    let mut members = Vec::new();
-    for planned in group
+    group.retain(|planned| planned.request.has_work());
+    let targets = Target::open_all(session, &targets(&group), claimed)?;
+    let members = group
         .into_iter()
-        .filter(|planned| planned.request.has_work())
-    {
-        let (client, name, rules) = (
-            planned.client.clone(),
-            planned.name.clone(),
-            planned.rules(),
-        );
-        let guard = Arc::new(Guard::new(
-            client.clone(),
-            name,
-            folder.clone(),
-            &claimed.state,
-        )?);
-        members.push(Member {
+        .zip(targets)
+        .map(|(planned, target)| Member {
             session,
             request: planned.request,
             archive: Arc::new(planned.archive),
-            version: version_numbers(&planned.version).unwrap_or_default(),
             contents: planned.contents,
             selection: planned.selection,
-            number: planned.member,
-            renames: planned.renames,
-            is_resumed: claimed.is_resumed,
-            target: Target {
-                session,
-                client: planned.client,
-                folder: folder.clone(),
-                indexing: Indexing::open(
-                    &client,
-                    folder,
-                    &planned.fitted.definition,
-                    planned.member,
-                )?,
-                inactive: InactiveTenants::open(client, guard.clone(), folder.clone())?,
-                guard,
-                name: planned.name,
-                definition: planned.fitted.definition,
-                rules,
-                is_maker: AtomicBool::new(false),
-            },
+            number: target.member,
+            target,
         });
-    }
     Ok(Restore {
-        members,
-        folder: folder.clone(),
+        receiver: Receiver::new(session, claimed.folder.clone(), members.collect()),
         judged: Mutex::default(),
-        finished: Mutex::default(),
         damaged: Mutex::default(),
         has_made_room: OnceCell::new(),
     })

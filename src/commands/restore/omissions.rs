@@ -1,16 +1,18 @@
 //! What a file of another program lacks: values that a merge erases, and columns that only its path has.
 
 use crate::commands::restore::ArchivePlan;
+use crate::commands::session::Session;
+use crate::error::Result;
 use crate::model::stored_name;
 use crate::weaviate::Collection;
 
 /// What existing objects lose because a merge replaces them by rows with fewer columns.
 pub(super) fn erased(planned: &ArchivePlan) -> Option<String> {
     let (request, archive) = (&planned.request, &planned.archive);
-    let (columns, Collection::Found(there)) = (archive.columns()?, &planned.there) else {
+    let (columns, Collection::Found(there)) = (archive.columns()?, &planned.target.there) else {
         return None;
     };
-    let replaces = planned.rules().replaces();
+    let replaces = planned.target.rules.replaces() && !planned.target.rules.is_narrowed;
     let is_merged = request.merge && request.retry.is_none() && request.moves_objects(archive);
     if !(replaces && is_merged && archive.foreign()?.lacks_definition) {
         return None;
@@ -27,6 +29,18 @@ pub(super) fn erased(planned: &ArchivePlan) -> Option<String> {
             lost.join(", ")
         )
     })
+}
+
+/// Refuses a merge of some properties that would erase others, or vectors.
+pub(super) async fn check(session: &Session, planned: &ArchivePlan) -> Result<()> {
+    let (target, precheck) = (&planned.target, planned.precheck(session));
+    let Some(there) = target.merged_into() else {
+        return Ok(());
+    };
+    let contents = precheck.contents(Some(there)).await?;
+    let lacking = precheck.vectors_of_target(contents, Some(there))?;
+    let source = Some(planned.archive.source().only(planned.selection.clone()));
+    target.check_erases_nothing(session, source, lacking).await
 }
 
 /// One sentence for each column that only the name of a folder has, such as `year=2024` of a partitioned table.

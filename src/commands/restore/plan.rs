@@ -1,12 +1,10 @@
 //! The plan of a restore, as the user sees it.
 
 use crate::commands::live::lookup;
-use crate::commands::receiver::describe_existence;
 use crate::commands::restore::report::words_of_others;
 use crate::commands::restore::{ArchivePlan, RestoreOptions, omissions};
 use crate::count::grouped;
 use crate::event::Plan;
-use crate::weaviate::Collection;
 
 /// The plan for dry runs and questions.
 pub(super) fn plan(planned: &ArchivePlan) -> Plan {
@@ -15,17 +13,17 @@ pub(super) fn plan(planned: &ArchivePlan) -> Plan {
 
 /// The possible conflicts, as far as they are known without a comparison.
 pub(super) fn conflicts(planned: &ArchivePlan) -> &'static str {
-    let is_merged = planned.request.merge && matches!(planned.there, Collection::Found(_));
+    let is_merged = planned.target.merged_into().is_some();
     if is_merged && !planned.request.moves_objects(&planned.archive) {
         return "none: no objects are restored";
     }
-    planned.rules().conflicts(&planned.there)
+    planned.target.conflicts()
 }
 
 /// `selected` is the number of objects that match the selection, if they were counted.
 pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option<u64>) -> Plan {
     let request = &planned.request;
-    let (archive, name) = (&planned.archive, &planned.name);
+    let (archive, name) = (&planned.archive, &planned.target.name);
     let path = request.archive.display();
     let mut plan = Plan::new(match &request.retry {
         None if request.replace => format!("make collection `{name}` equal to `{path}`"),
@@ -36,8 +34,7 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
         ),
     });
     let header = archive.header();
-    plan.server(planned.client.address(), &planned.version);
-    describe_existence(&mut plan, &planned.there);
+    planned.target.describe_place(&mut plan);
     plan.field(
         "archive of",
         format!(
@@ -54,12 +51,7 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
     }
     let subset = &request.subset;
     subset.describe(&mut plan, planned.expected(), selected);
-    planned.rules().describe_definition(
-        &mut plan,
-        &planned.wanted,
-        &planned.fitted,
-        &planned.there,
-    );
+    planned.target.describe_definition(&mut plan);
     plan.typed("tenants", tenants(request, planned), tenant_count(planned));
     if request.skip_vectors {
         plan.field("vectors of objects", "left out");
@@ -90,10 +82,10 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
     if let Some(erased) = omissions::erased(planned) {
         plan.words("erased", erased);
     }
-    for caution in &planned.cautions {
+    for caution in &planned.target.cautions {
         caution.describe(&mut plan);
     }
-    plan.field("protocol", lookup::protocol(&planned.client));
+    plan.field("protocol", lookup::protocol(&planned.target.client));
     plan
 }
 

@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 use crate::commands::earlier::Earlier;
 use crate::commands::inventory::{Shrinkage, minute, quoted};
 use crate::commands::live::lookup;
-use crate::commands::receiver::{Computing, NewModel, reads_references};
+use crate::commands::receiver::{NewModel, cost_question, incompatible, reads_references};
 use crate::commands::restore::plan::plan;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
 use crate::commands::session::question::{Question, Risk};
 use crate::count::counted;
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::event::Plan;
 use crate::weaviate::Collection;
 
@@ -27,16 +27,21 @@ pub(in crate::commands) async fn merge_questions(
         .iter()
         .filter(|it| it.request.merge && !it.request.fills)
     {
-        let existing = planned.existing(session);
+        let existing = &planned.target;
         if planned.survey.is_some()
-            || !existing.is_confirmed(earlier).await? && existing.has_data().await?
+            || !existing.is_confirmed(session, earlier).await? && existing.has_data(session).await?
         {
             let mut plan = plan(planned);
             if planned.survey.as_ref().is_some_and(|it| it.extra > 0) {
-                lookup::describe_referring(session, &planned.client, &planned.name, &mut plan)
-                    .await?;
+                lookup::describe_referring(
+                    session,
+                    &planned.target.client,
+                    &planned.target.name,
+                    &mut plan,
+                )
+                .await?;
             }
-            questions.push(Risk::DataLoss(planned.name.clone()).of(plan));
+            questions.push(Risk::DataLoss(planned.target.name.clone()).of(plan));
         }
     }
     Ok(questions)
@@ -64,9 +69,9 @@ pub(super) fn switch_questions(group: &[ArchivePlan], earlier: Option<&Earlier>)
     // A new name that is taken is refused without a question.
     let possible = group
         .iter()
-        .filter(|it| earlier.is_some() || matches!(it.there, Collection::Missing));
+        .filter(|it| earlier.is_some() || matches!(it.target.there, Collection::Missing));
     possible
-        .filter_map(|it| Some(Risk::DataLoss(it.aliased.clone()?).of(plan(it))))
+        .filter_map(|it| Some(Risk::DataLoss(it.target.aliased.clone()?).of(plan(it))))
         .collect()
 }
 
@@ -79,38 +84,24 @@ pub(in crate::commands) async fn cost_questions(
     let mut questions = Vec::new();
     for planned in group {
         if let Some(cost) = cost(session, planned, earlier).await? {
-            let mut plan = plan(planned);
-            plan.field("vectors to be computed", &cost);
-            questions.push(Risk::Cost(cost).of(plan));
+            questions.push(cost_question(plan(planned), cost));
         }
     }
     Ok(questions)
 }
 
-/// Refuses objects without vectors in a collection with a vectorizer, unless the user has confirmed the cost.
-pub(super) async fn check_cost(
-    session: &Session,
-    planned: &ArchivePlan,
-    earlier: Option<&Earlier>,
-) -> Result<()> {
-    let Some(cost) = cost(session, planned, earlier).await? else {
-        return Ok(());
-    };
-    Err(Error::new(Kind::Declined, format!("not confirmed: {cost}"))
-        .with_kept("nothing was changed")
-        .with_hint("pass --revectorize to let the server compute them, or replace the vectorizer with --schema-patch"))
-}
-
 /// The vectors that the server would compute, unless the user has confirmed that.
-async fn cost(
+pub(super) async fn cost(
     session: &Session,
     planned: &ArchivePlan,
     earlier: Option<&Earlier>,
 ) -> Result<Option<String>> {
     let request = &planned.request;
-    let there = planned.rules().merged_into(&planned.there);
+    let there = planned.target.merged_into();
     // The server uses the modules of the target collection, whatever the archive says.
-    let mut modules = there.unwrap_or(&planned.fitted.definition).vectorizers()?;
+    let mut modules = there
+        .unwrap_or(&planned.target.fitted.definition)
+        .vectorizers()?;
     modules.retain(|(_, module)| !reads_references(module));
     let is_confirmed = request.revectorize || earlier.is_some_and(Earlier::continues);
     if modules.is_empty() || is_confirmed || !request.moves_objects(&planned.archive) {
@@ -118,13 +109,9 @@ async fn cost(
     }
     let precheck = planned.precheck(session);
     let contents = precheck.contents(there).await;
-    let contents = contents.map_err(|error| error.of_member(planned.member))?;
+    let contents = contents.map_err(|error| error.of_member(planned.target.member))?;
     let source = request.reshape.renamed(planned.archive.last_definition())?;
-    let computing = Computing {
-        source: &source,
-        wanted: &planned.fitted.definition,
-        there,
-    };
+    let computing = planned.target.computing(&source);
     let cost = |outdated| {
         computing.words("would compute", |names| {
             contents.to_be_computed(names, &outdated)
@@ -156,9 +143,7 @@ pub(super) fn check_flat(planned: &ArchivePlan) -> Result<()> {
         Some((hint, false)) => format!("{flat}; {hint}"),
         None => flat.to_owned(),
     };
-    Err(Error::new(Kind::Incompatible, objects)
-        .with_kept("nothing was written")
-        .with_hint(hint))
+    Err(incompatible(objects, hint))
 }
 
 impl RestoreOperation<'_> {

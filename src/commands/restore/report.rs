@@ -2,14 +2,15 @@
 
 use crate::archive::Archive;
 use crate::commands::compare::verify::stage;
-use crate::commands::inventory::quoted;
 use crate::commands::live::identity::replicas;
-use crate::commands::receiver::{FoundConflicts, STAYS_DELETED, dangling_note};
+use crate::commands::receiver::{
+    FoundConflicts, STAYS_DELETED, Supplier, TargetFacts, dangling_note,
+};
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::member::Member;
 use crate::commands::restore::precheck::selection::selection;
-use crate::commands::session::report::Account;
-use crate::commands::session::{rejects, report};
+use crate::commands::session::rejects;
+use crate::commands::session::report::{self, Account};
 use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::job::{Tally, Verdict};
@@ -47,11 +48,17 @@ impl Member<'_> {
             notes.push(missing);
             verdict = verdict.max(Verdict::Incomplete);
         }
-        notes.extend(self.remarks());
+        notes.extend(self.remarks()?);
+        notes.extend(self.missing_training(facts)?);
         let expired = self.target.rules.expired(facts.taken()?.expired);
         notes.extend(expired.map(|it| it.text));
         notes.extend(conflicts.sentence());
         verdict = verdict.max(self.judge_others(tally, conflicts, facts, notes));
+        let has_vectorizer = !facts.made()?.definition.vectorizers()?.is_empty();
+        if self.request.revectorize && has_vectorizer && conflicts.equal > 0 {
+            let objects = counted(conflicts.equal, "equal object");
+            notes.push(format!("no vectors were computed for {objects}; to get new ones, restore under another --name"));
+        }
         if self.request.retry.is_some() && conflicts.kept > 0 {
             notes.push(format!(
                 "not sent again, because others have written them since: {}",
@@ -65,11 +72,7 @@ impl Member<'_> {
         }
         verdict = verdict.max(replicas::note(&self.target.folder, notes)?);
         verdict = verdict.max(self.target.judge_searches(notes)?);
-        if self.is_to_be_verified()? {
-            let found = facts.verification()?;
-            notes.extend(found.findings.iter().cloned());
-            verdict = verdict.max(found.verdict);
-        }
+        verdict = verdict.max(facts.shared.judge(self.is_to_be_verified()?, notes)?);
         Ok(verdict.max(self.judge_switch(facts, notes)?))
     }
 
@@ -79,42 +82,13 @@ impl Member<'_> {
         if absent.count == 0 {
             return Ok(Verdict::Complete);
         }
-        let moved = self
-            .archive
-            .tenant_move()
-            .filter(|it| it.from != Tenant::NONE);
-        let mut flags = match moved {
-            Some(moved) => format!(" --tenant {}", moved.from),
-            None => String::from_iter(
-                request
-                    .tenants
-                    .iter()
-                    .map(|it| format!(" --tenant {}", quoted(it))),
-            ),
-        };
-        flags.extend(
-            request
-                .reading
-                .tenant_for_all
-                .iter()
-                .map(|it| format!(" --tenant-for-all {}", quoted(it))),
-        );
-        flags.extend(
-            request
-                .reshape
-                .patch
-                .iter()
-                .map(|_| " --schema-patch <FILE>"),
-        );
+
         let is_part = request.subset.selects_objects() || !request.subset.properties.is_empty();
         notes.push(format!(
-            "missing, probably because another program has deleted them: {}, such as {}; to bring them back, run `elysiactl col restore {} --name {}{} --merge --on-conflict skip --url {}`{}",
+            "missing, probably because another program has deleted them: {}, such as {}; to bring them back, run `{} --on-conflict skip`{}",
             counted(absent.count, "object"),
             absent.first.join(", "),
-            quoted(&request.archive.to_string_lossy()),
-            self.target.name,
-            flags,
-            self.target.client.address(),
+            self.merge_command(&Tenant::NONE),
             if is_part { " with the same selection" } else { "" }
         ));
         Ok(Verdict::Incomplete)
@@ -170,7 +144,8 @@ impl Member<'_> {
         notes: &mut Vec<String>,
     ) -> Result<Verdict> {
         let (accepted, rejected) = (tally.accepted, tally.rejected);
-        let (taken, before, after) = (facts.taken()?, facts.made()?.before, facts.counted()?);
+        let (taken, made, after) = (facts.taken()?, facts.made()?, facts.counted()?);
+        let was_empty = made.before == 0 && made.inactive.is_empty();
         let absent = self.target.absent()?.count;
         let stored = accepted.saturating_sub(taken.repeated + absent);
         let mut verdict = Verdict::Complete;
@@ -197,20 +172,23 @@ impl Member<'_> {
         if let Some(note) = shortfall_note(facts, rejected + absent) {
             notes.push(note);
             verdict = Verdict::Different;
-        } else if after < stored && facts.deactivated.is_empty() {
+        } else if after < stored
+            && facts.deactivated.is_empty()
+            && facts.shared.deleted_tenants.is_empty()
+        {
             notes.push(format!(
                 "the collection holds {}, expected at least {}",
                 counted(after, "object"),
                 grouped(stored)
             ));
             verdict = Verdict::Different;
-        } else if before == 0 && after > accepted + rejected && !self.request.replace {
+        } else if was_empty && after > accepted + rejected && !self.request.replace {
             notes.push(format!(
                 "the collection holds {} too many: another program writes to it",
                 counted(after - accepted - rejected, "object")
             ));
             verdict = verdict.max(Verdict::Incomplete);
-        } else if before == 0 && after > stored && rejected > 0 {
+        } else if was_empty && after > stored && rejected > 0 {
             notes.push(format!(
                 "in the collection anyway: {}",
                 counted((after - stored).min(rejected), "rejected object")
@@ -226,9 +204,9 @@ impl Member<'_> {
         // That command would bring deleted objects back.
         let has_deleted = sentences.iter().any(|it| it.contains(STAYS_DELETED));
         if !has_deleted
-            && self.request.keeps_existing()
+            && self.target.rules.keeps_existing()
             && self.request.retry.is_none()
-            && self.has_references()?
+            && self.has_references()
         {
             sentences.push(format!(
                 "to add missing references, run `elysiactl col restore --retry-rejects {}`",
@@ -239,24 +217,12 @@ impl Member<'_> {
     }
 
     /// Information for the report that does not mean a loss.
-    fn remarks(&self) -> Vec<String> {
-        let mut remarks = Vec::new();
+    fn remarks(&self) -> Result<Vec<String>> {
         if self.request.retry.is_some() {
             // The earlier job has reported everything else.
-            return remarks;
+            return Ok(Vec::new());
         }
-        if self.request.skip_references {
-            remarks.push("cross-references were left out because of --skip-references".to_owned());
-        }
-        let value = self.target.definition.value().unwrap_or_default();
-        let is_on = value.pointer("/objectTtlConfig/enabled") == Some(&true.into());
-        let field = value.pointer("/objectTtlConfig/deleteOn");
-        let field = field.and_then(|field| field.as_str()).unwrap_or_default();
-        if is_on && field.starts_with('_') {
-            remarks.push(format!(
-                "the time to live starts again with the restore, because it counts from `{field}`"
-            ));
-        }
+        let mut remarks = self.target.remarks()?;
         let unreadable = self
             .archive
             .trailer()
@@ -268,7 +234,7 @@ impl Member<'_> {
             ));
         }
         remarks.extend(words_of_others(&self.archive));
-        remarks
+        Ok(remarks)
     }
 
     /// Adds the parts of the report that depend on the archive.

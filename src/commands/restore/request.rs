@@ -3,7 +3,7 @@
 use crate::archive::{Archive, ColumnOptions, Selection};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
-use crate::commands::receiver::{Wanted, check_distances};
+use crate::commands::receiver::{Wanted, check_distances, incompatible};
 use crate::commands::request::{Everything, RestoreOptions, Retry};
 use crate::commands::restore::precheck::tenants::foreign_tenants;
 use crate::error::{Error, Kind, Result};
@@ -66,9 +66,10 @@ impl Part {
         let Collection::Found(definition) = there else {
             let path = request.archive.display();
             let message = format!("`{path}` has objects and no definition of their collection");
-            return Err(Error::new(Kind::Incompatible, message)
-                .with_kept("nothing was written")
-                .with_hint("pass the definition with --schema <FILE>"));
+            return Err(incompatible(
+                message,
+                "pass the definition with --schema <FILE>",
+            ));
         };
         if request.reshape.patch.is_some() {
             let message = format!(
@@ -86,7 +87,8 @@ impl Part {
         if let Some(moved) = self.archive.tenant_move() {
             part.archive = part.archive.moved(moved.clone());
         }
-        part.wanted.definition = definition.clone();
+        request.subset.check_properties(definition)?;
+        part.wanted.definition = request.subset.narrow(definition.clone())?;
         Ok(part)
     }
 }

@@ -150,7 +150,7 @@ pub(super) async fn recognise(
     planned: &ArchivePlan,
 ) -> Result<Marks> {
     let state = &folder.state()?;
-    let (client, name) = (&planned.client, &planned.name);
+    let (client, name) = (&planned.target.client, &planned.target.name);
     check_address(session, state, client)?;
     if identity.archive_hash != state.spec.identity.archive_hash {
         let what = format!(

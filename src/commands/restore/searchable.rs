@@ -9,24 +9,22 @@ use crate::commands::listing::pages::Pages;
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::identity::replicas;
-use crate::commands::live::indexes::TrainingSink;
-use crate::commands::receiver::Writer;
+use crate::commands::receiver::{Supplier, TargetFacts, Writer};
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::member::Member;
 use crate::commands::session::Running;
 use crate::error::{Error, Kind, Result};
 use crate::job::Job;
 use crate::model::{Key, Tenant};
-use crate::pipe::{Budget, Source};
+use crate::pipe::{Budget, Sink, Source};
+use crate::weaviate::Quantizers;
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 impl Member<'_> {
     /// What the archive says about the quantizers of its collection.
     fn source_training(&self) -> Result<Training> {
-        let (archive, options) = (&self.archive, &self.archive.header().options);
-        let is_selection =
-            self.selection.selects_objects() || options.filter.is_some() || !options.ids.is_empty();
+        let (archive, is_selection) = (&self.archive, self.target.rules.is_selection);
         let likeness = self
             .target
             .likeness(archive.last_definition(), is_selection)?;
@@ -39,22 +37,36 @@ impl Member<'_> {
         Ok(likeness.apply(recorded))
     }
 
-    /// Makes the sink of the first pass train.
-    pub(super) fn training<K>(
-        &self,
-        sink: K,
-        job: &Job,
-        facts: &MemberFacts,
-    ) -> Result<TrainingSink<K>> {
-        let (made, source) = (&facts.made()?.definition, self.source_training()?);
+    /// Says that a collection which an application has created is not compressed like the archived one.
+    pub(super) fn missing_training(&self, facts: &MemberFacts) -> Result<Option<String>> {
+        if !self.request.fills || Quantizers::of(&self.target.definition)?.is_none() {
+            return Ok(None);
+        }
+        let (source, mut tenants) = (self.source_training()?, self.filled(facts)?);
+        tenants.insert(Tenant::NONE);
+        let was_trained = tenants
+            .iter()
+            .any(|it| source.is_trained(it) != Some(false));
+        Ok(was_trained.then(|| "the vectors are not compressed as in the archive, because a restore trains only collections that it creates; to change that, delete the collection and restore it again".to_owned()))
+    }
+
+    pub(super) fn first_pass(&self, job: &Job, facts: &MemberFacts) -> Result<impl Sink + use<>> {
+        let (sinks, totals) = (self.sinks(facts)?, facts.objects_by_tenant()?);
+        let sink = sinks.first_pass(job, Some(facts.taken()?.expected), self.has_references())?;
+        let (sink, source) = (
+            sink.listing_in(self.stored_keys()?),
+            self.source_training()?,
+        );
         let source = Box::new(move || Ok(source.clone()));
-        self.target
-            .training(sink, job, made, source, facts.objects_by_tenant()?)
+        Ok(self
+            .target
+            .training(sink, job, sinks.made, source, totals)?
+            .expecting(totals))
     }
 
     /// Returns once every replica has the objects, and searches find them.
     pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
-        if self.is_without_objects() {
+        if !self.has_objects() || self.target.is_searched() {
             return Ok(());
         }
         let (target, keys) = (&self.target, OnceCell::new());
@@ -88,7 +100,7 @@ impl Member<'_> {
         let in_tenants: u64 = facts.shortfalls.iter().map(|it| it.1).sum();
         let is_short = in_tenants > tally.rejected + absent
             || facts.counted()? + facts.taken()?.repeated + absent < tally.accepted;
-        if !is_short || self.is_without_objects() {
+        if !is_short || !self.has_objects() {
             return Ok(());
         }
         let restored = Restored {
@@ -145,13 +157,11 @@ impl Writer for Restored<'_> {
                 objects: Some(keys.iter().cloned().collect()),
                 ..member.selection(self.facts)?
             });
-            let (objects, references) = (
-                member.object_sink(self.facts)?,
-                member.reference_sink(self.facts)?,
-            );
+            let sinks = member.sinks(self.facts)?;
+            let (objects, references) = (sinks.objects()?, sinks.references()?);
             // All objects come first, because they may refer to each other.
             let mut passes = vec![None];
-            passes.extend(member.has_references()?.then_some(Some(&references)));
+            passes.extend(member.has_references().then_some(Some(&references)));
             for references in passes {
                 let mut pages =
                     Pages::of(&policy, "read the archive", &source, source.lanes(), PAGE);

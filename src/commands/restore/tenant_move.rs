@@ -2,9 +2,10 @@
 
 use crate::archive::Archive;
 use crate::commands::live::lookup;
+use crate::commands::receiver::incompatible;
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::precheck::selection::archived_tenants;
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::model::Tenant;
 use crate::pipe::{Selection, TenantMove};
 
@@ -40,9 +41,10 @@ pub(super) fn moved(request: &RestoreOptions, archive: Archive) -> Result<Archiv
             "the archive lacks the objects of tenant `{}`, which was not active",
             moved.from
         );
-        return Err(Error::new(Kind::Incompatible, message)
-            .with_kept("nothing was written")
-            .with_hint("choose another archive from `elysiactl backups ls`"));
+        return Err(incompatible(
+            message,
+            "choose another archive from `elysiactl backups ls`",
+        ));
     }
     Ok(archive.moved(moved))
 }

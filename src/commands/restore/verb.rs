@@ -1,77 +1,67 @@
 //! The stages of a restore, and the source and sink of each pass.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use crate::commands::live::tenants::sink::ActivatingSink;
+use crate::archive::Contents;
+use crate::commands::compare::verify::stage;
+use crate::commands::inventory::quoted;
 use crate::commands::receiver::{
-    Finished, FoundConflicts, dependents, is_needed_later, with_complete,
+    Finished, FoundConflicts, Receiver, Stage, Supplier, Target, TargetFacts, create_all,
+    second_pass_ends,
 };
+use crate::commands::request::RestoreOptions;
 use crate::commands::restore::dangling::find_dangling;
-use crate::commands::restore::facts::{DAMAGED, MemberFacts, RestoreFacts, Stage};
+use crate::commands::restore::facts::{DAMAGED, MemberFacts, RestoreFacts};
 use crate::commands::restore::member::Member;
+use crate::commands::restore::precheck::selection::is_offloaded;
+use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
 use crate::commands::restore::replace::deletion::delete_surplus;
-use crate::commands::restore::second_pass;
-use crate::commands::session::add_to_report;
 use crate::commands::session::notes::SERVER_TIME;
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
 use crate::commands::session::shares::lanes_to_plan;
+use crate::commands::session::{Running, add_to_report};
 use crate::engine::{Ends, FarSource, Verb};
 use crate::error::{Error, Result};
-use crate::event::Event;
-use crate::job;
-use crate::job::{ConflictPolicy, Job, Pass, Summary, Verdict};
-use crate::journal::JobFolder;
+use crate::job::{self, Job, Pass, Summary, Verdict};
+use crate::model::Tenant;
 use crate::pipe::Group;
 use crate::sync::Mutex;
+use crate::weaviate::{TenantState, TenantStatus};
 
 /// The collections that one job restores.
 pub(super) struct Restore<'a> {
-    pub members: Vec<Member<'a>>,
-    pub folder: Arc<JobFolder>,
+    pub receiver: Receiver<'a, Member<'a>>,
     /// The results for each collection, for the report.
     pub judged: Mutex<Vec<Value>>,
-    /// The collections that are handed over to the user.
-    pub finished: Mutex<Vec<Finished>>,
+
     /// The collections whose archives have failed their check in this run.
     pub damaged: Mutex<Vec<job::Member>>,
     /// Set once this run has deleted the surplus early: true if there was any.
     pub has_made_room: OnceCell<bool>,
 }
 
-impl<'a> Restore<'a> {
-    /// True if some collections are complete, which is told apart only where others are not.
-    pub fn has_complete(&self) -> bool {
-        !self.finished.lock().is_empty()
+impl Restore<'_> {
+    fn stages(&self) -> Result<(Vec<Stage>, Vec<Stage>)> {
+        let any = |is: fn(&RestoreOptions) -> bool| {
+            self.receiver.members.iter().any(|it| is(&it.request))
+        };
+        let verifies = stage::WANTED.is_in(&self.receiver.folder.state()?);
+        Ok(self.receiver.stages(&[
+            (Stage::Delete, any(|it| it.replace)),
+            (Stage::Count, true),
+            (Stage::Verify, verifies && any(|it| !it.skip_data)),
+            (Stage::Switch, any(|it| it.switch_alias.is_some())),
+        ]))
     }
 
-    fn is_to_be_verified(&self) -> Result<bool> {
-        self.members.iter().try_fold(
-            false,
-            |some, member| Ok(some || member.is_to_be_verified()?),
-        )
-    }
-
-    /// The members that have something left to do in this run, with their results.
-    fn open<'b>(
-        &'b self,
-        job: &'b Job,
-        facts: &'b RestoreFacts,
-    ) -> impl Iterator<Item = (&'b Member<'a>, &'b MemberFacts)> {
-        let all = self.members.iter().zip(&facts.members);
-        all.filter(move |(member, facts)| {
-            !facts.is_released && !job.set_aside.contains_key(&member.number)
-        })
-    }
-
-    /// Checks every archive before the first collection is created. Collections that refer to each other are created in
-    /// two steps.
+    /// Checks every archive before the first collection is created.
     async fn create(&self, job: &Job, facts: &mut RestoreFacts) -> Result<()> {
         self.note_time().await?;
-        let (mut all, mut expected) = (Vec::new(), 0);
-        for (member, facts) in self.members.iter().zip(&mut facts.members) {
+        let (mut all, mut targets, mut expected) = (Vec::new(), Vec::new(), 0);
+        for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
             if facts.made().is_ok() {
                 expected += facts.taken()?.expected;
             } else if !job.set_aside.contains_key(&member.number) {
@@ -79,20 +69,15 @@ impl<'a> Restore<'a> {
                 self.note_damage(member, taken.as_ref().err())?;
                 let taken = taken.map_err(|error| of(member, error))?;
                 expected += taken.expected;
-                all.push((member, facts, taken));
+                targets.push((&member.target, member.filled_by(&taken)?));
+                all.push((facts, taken));
             }
         }
-        self.folder
+        self.receiver
+            .folder
             .update_state(|state| state.total = Some(expected))?;
-        for (member, ..) in &all {
-            let made = member.target.make_without_references().await;
-            made.map_err(|error| of(member, error))?;
-        }
-        // Those without references first: the others exist by now, and their last properties may refer to these.
-        all.sort_by_key(|(member, ..)| member.refers_to_any().unwrap_or(true));
-        for (member, facts, taken) in all {
-            let made = member.target.make().await;
-            facts.create(taken, made.map_err(|error| of(member, error))?);
+        for ((facts, taken), made) in all.into_iter().zip(create_all(targets).await?) {
+            facts.created = Some((taken, made));
         }
         Ok(())
     }
@@ -104,8 +89,9 @@ impl<'a> Restore<'a> {
         if is_damaged {
             self.damaged.lock().push(member.number);
         }
-        if is_damaged || error.is_none() && note.is_in(&self.folder.state()?) {
-            self.folder
+        if is_damaged || error.is_none() && note.is_in(&self.receiver.folder.state()?) {
+            self.receiver
+                .folder
                 .update_state(|state| note.set(state, &is_damaged))?;
         }
         Ok(())
@@ -113,13 +99,19 @@ impl<'a> Restore<'a> {
 
     /// Records the server's time before a merge. If its rejects are sent again, it tells which objects were changed since.
     async fn note_time(&self) -> Result<()> {
-        let Some(member) = self.members.first().filter(|member| member.request.merge) else {
+        let Some(member) = self
+            .receiver
+            .members
+            .first()
+            .filter(|member| member.request.merge)
+        else {
             return Ok(());
         };
-        if !SERVER_TIME.is_in(&self.folder.state()?)
+        if !SERVER_TIME.is_in(&self.receiver.folder.state()?)
             && let Some(time) = member.target.client.server_time().await?
         {
-            self.folder
+            self.receiver
+                .folder
                 .update_state(|state| SERVER_TIME.set(state, &time))?;
         }
         Ok(())
@@ -128,7 +120,7 @@ impl<'a> Restore<'a> {
     /// Judges the collections that were not set aside, and makes the entries of all for the report.
     fn judge(&self, job: &Job, facts: &RestoreFacts) -> Result<()> {
         let (mut finished, mut judged) = (Vec::new(), Vec::new());
-        for (member, facts) in self.members.iter().zip(&facts.members) {
+        for (member, facts) in self.receiver.members.iter().zip(&facts.members) {
             let (name, tally) = (member.target.name.clone(), job.tally_of(member.number));
             let references = job
                 .references
@@ -138,7 +130,7 @@ impl<'a> Restore<'a> {
             let error = job
                 .set_aside
                 .get(&member.number)
-                .filter(|_| !facts.is_released);
+                .filter(|_| !facts.shared.is_released);
             let mut notes = Vec::from_iter(error.cloned());
             let conflicts = FoundConflicts::of(job, member.number);
             let verdict = error
@@ -153,7 +145,7 @@ impl<'a> Restore<'a> {
                 "accepted": tally.accepted,
                 "rejected": tally.rejected,
                 "references_rejected": references.rejected,
-                "digests": facts.verification().ok().map(|found| &found.digests),
+                "digests": facts.shared.digests(),
                 "notes": notes,
             }));
             finished.extend(verdict.map(|verdict| Finished {
@@ -162,7 +154,7 @@ impl<'a> Restore<'a> {
                 notes,
             }));
         }
-        *self.finished.lock() = finished;
+        *self.receiver.finished.lock() = finished;
         *self.judged.lock() = judged;
         Ok(())
     }
@@ -174,28 +166,25 @@ impl<'a> Restore<'a> {
         }
         self.judge(job, facts)?;
         // Until the aliases have moved, no error may call a collection complete.
-        let finished = std::mem::take(&mut *self.finished.lock());
+        let finished = std::mem::take(&mut *self.receiver.finished.lock());
         let mut is_due = finished.iter().all(|it| it.verdict == Verdict::Complete);
-        let mut has_begun = false;
-        for member in &self.members {
+        let (policy, mut has_begun) = (self.receiver.session.context().policy, false);
+        for member in &self.receiver.members {
             is_due &= member.target.is_searchable()?;
-            has_begun |= member.is_switched().await?;
+            has_begun |= member.target.is_switched(&policy).await?;
         }
         if is_due && !has_begun {
-            for member in &self.members {
+            for member in &self.receiver.members {
                 member.target.guard.check().await?;
                 member.activate_used_tenants().await?;
             }
         }
-        for (member, facts) in self.members.iter().zip(&mut facts.members) {
-            if let Some(alias) = &member.request.switch_alias {
+        for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
+            if member.request.switch_alias.is_some() {
                 if is_due {
-                    member
-                        .target
-                        .switch_alias(&member.session.context().policy, alias)
-                        .await?;
+                    member.target.switch_alias(&policy).await?;
                 }
-                facts.is_switched = Some(is_due || member.is_switched().await?);
+                facts.is_switched = Some(is_due || member.target.is_switched(&policy).await?);
             }
         }
         Ok(())
@@ -207,27 +196,21 @@ impl<'a> Restore<'a> {
         for failed in judged.iter_mut().filter(|it| it["exit_code"].is_null()) {
             failed["exit_code"] = error.kind().exit_code().into();
         }
-        report::write_unfinished(&self.folder, error, judged.into())
+        report::write_unfinished(&self.receiver.folder, error, judged.into())
     }
 
     /// Adds the results for the archives and their collections to the report.
     pub fn complete_report(&self, summary: &Summary) -> Result<()> {
-        if let [member] = &self.members[..] {
+        if let [member] = &self.receiver.members[..] {
             return member.complete_report(&summary.notes);
         }
         let judged = self.judged.lock().clone();
-        add_to_report(&self.folder, "not_restored", json!([TIMES_NOT_RESTORED]))?;
-        add_to_report(&self.folder, "collections", judged.into())
-    }
-
-    /// Adds to an error which collections are complete and how to restore the others.
-    pub fn explain(&self, error: Error) -> Error {
-        let finished = self.finished.lock();
-        with_complete(
-            error,
-            (&finished, self.members.len()),
-            ("restore", &self.folder),
-        )
+        add_to_report(
+            &self.receiver.folder,
+            "not_restored",
+            json!([TIMES_NOT_RESTORED]),
+        )?;
+        add_to_report(&self.receiver.folder, "collections", judged.into())
     }
 }
 
@@ -236,152 +219,58 @@ fn of(member: &Member<'_>, error: Error) -> Error {
     error.of_member(member.number)
 }
 
-async fn run_one(
-    member: &Member<'_>,
-    stage: Stage,
-    job: &Job,
-    facts: &mut MemberFacts,
-    is_needed_later: bool,
-) -> Result<()> {
-    match stage {
-        Stage::Delete if member.request.replace => {
-            facts.deleted = Box::pin(delete_surplus(
-                &member.target,
-                &facts.made()?.definition,
-                member.number,
-            ))
-            .await?;
-        }
-        Stage::Create | Stage::Delete | Stage::Switch => {}
-        Stage::CheckConflicts => member.refuse_conflicts(facts).await?,
-        Stage::CreateTenants => {
-            member
-                .target
-                .prepare_tenants(facts.made()?, member.tenants(facts)?)
-                .await?;
-        }
-        Stage::MakeSearchable => Box::pin(member.make_searchable(job, facts)).await?,
-        Stage::Count => {
-            member.count(facts).await?;
-            Box::pin(member.explain_shortfall(job, facts)).await?;
-        }
-        Stage::Verify if member.is_to_be_verified()? => {
-            if member.target.doubts_earlier_writes()? {
-                Box::pin(member.make_searchable(job, facts)).await?;
-            }
-            facts.verify(member.verify(facts).await?);
-        }
-        Stage::Verify => {}
-        Stage::Settle => member.settle(facts, is_needed_later).await?,
-        Stage::Release => {
-            member.target.hand_over(facts.is_kept_active).await?;
-            facts.is_released = true;
-        }
-    }
-    Ok(())
-}
-
 impl Verb for Restore<'_> {
     type Stage = Stage;
     type Facts = RestoreFacts;
 
     fn before(&self, _: &RestoreFacts) -> Result<Vec<Stage>> {
-        let fails = |member: &Member<'_>| {
-            member.request.merge && member.request.on_conflict == ConflictPolicy::Fail
-        };
-        Ok(match self.members.iter().any(fails) {
-            true => vec![Stage::Create, Stage::CheckConflicts, Stage::CreateTenants],
-            false => vec![Stage::Create, Stage::CreateTenants],
-        })
+        Ok(self.stages()?.0)
     }
 
     fn after(&self, _: &RestoreFacts) -> Result<Vec<Stage>> {
-        let mut stages = vec![
-            Stage::MakeSearchable,
-            Stage::Count,
-            Stage::Settle,
-            Stage::Release,
-        ];
-        if self.is_to_be_verified()? {
-            // Also if a later run is the first to ask for it, after all other stages.
-            stages.insert(2, Stage::Verify);
-        }
-        if self.members.iter().any(|it| it.request.replace) {
-            stages.insert(0, Stage::Delete);
-        }
-        if self
-            .members
-            .iter()
-            .any(|it| it.request.switch_alias.is_some())
-        {
-            stages.push(Stage::Switch);
-        }
-        Ok(stages)
+        Ok(self.stages()?.1)
     }
 
     fn passes(&self) -> Vec<Pass> {
-        // An unreadable definition was refused earlier.
-        let has_references = |member: &Member<'_>| member.has_references().unwrap_or(true);
-        match self.members.iter().any(has_references) {
-            true => vec![Pass::Objects, Pass::References],
-            false => vec![Pass::Objects],
-        }
+        self.receiver.passes()
     }
 
     fn members(&self) -> u32 {
-        self.members.len() as u32
+        self.receiver.members.len() as u32
     }
 
     fn dependents(&self, member: job::Member) -> Vec<job::Member> {
-        let group = self.members.iter().map(|it| (it.number, &it.target));
-        dependents(&group.collect::<Vec<_>>(), member)
+        self.receiver.dependents(member)
     }
 
-    async fn run(&self, stage: Stage, job: &Job, facts: RestoreFacts) -> Result<RestoreFacts> {
-        let mut facts = facts.of_members(self.members.len());
-        if matches!(stage, Stage::Create) {
-            self.create(job, &mut facts).await?;
-            return Ok(facts);
+    async fn run(&self, stage: Stage, job: &Job, mut facts: RestoreFacts) -> Result<RestoreFacts> {
+        let (receiver, all) = (&self.receiver, &mut facts.members);
+        all.resize_with(receiver.members.len(), MemberFacts::default);
+        let due = receiver.begin_stage(stage, job, all).await?;
+        match stage {
+            Stage::Create => self.create(job, &mut facts).await?,
+            Stage::Switch => Box::pin(self.switch_aliases(job, &mut facts)).await?,
+            _ => receiver.run_each(stage, job, due).await?,
         }
-        if matches!(stage, Stage::Switch) {
-            Box::pin(self.switch_aliases(job, &mut facts)).await?;
-            return Ok(facts);
-        }
-        if matches!(stage, Stage::Count) {
-            Box::pin(find_dangling(&self.members, job, &mut facts.members)).await?;
-        }
-        for (member, facts) in self.members.iter().zip(&mut facts.members) {
-            // A later run may be the first to ask for the comparison. What was compared belongs to the user since.
-            let is_late = match stage {
-                Stage::Verify => facts.verification().is_err(),
-                Stage::Settle => facts.is_kept_active,
-                _ => false,
-            };
-            let is_over = facts.is_released && !is_late;
-            if !job.set_aside.contains_key(&member.number) && !is_over {
-                let group = self.members.iter().map(|it| (it.number, &it.target));
-                let is_needed = is_needed_later(group, job, &member.target.name);
-                let outcome = run_one(member, stage, job, facts, is_needed).await;
-                outcome.map_err(|error| of(member, error))?;
-            }
-        }
-        if matches!(stage, Stage::Release) {
+        if stage == Stage::Release {
             self.judge(job, &facts)?;
         }
         Ok(facts)
     }
 
     async fn ends(&self, pass: Pass, job: &Job, facts: &RestoreFacts) -> Result<Ends> {
+        let open = self.receiver.begin_pass(pass, job, &facts.members).await?;
         let (mut expected, mut sources, mut sinks) = (0, Vec::new(), Vec::new());
         if pass == Pass::References {
-            if let Some(member) = self.members.first() {
-                let doing = "write the references";
-                member.session.reporter.event(&Event::Stage { doing });
+            let mut all = Vec::new();
+            for (member, facts) in open {
+                expected += facts.taken()?.expected;
+                all.push(member.second_pass(job, facts)?);
             }
-            return second_pass::ends(&self.members, self.open(job, facts).collect(), job).await;
+            return Ok(second_pass_ends(all).await?.expecting(Some(expected)));
         }
-        let (state, mut of_shares) = (self.folder.state()?, None::<Vec<_>>);
-        for (member, facts) in self.open(job, facts) {
+        let (state, mut of_shares) = (self.receiver.folder.state()?, None::<Vec<_>>);
+        for (member, facts) in open {
             let source = member.source(facts).await;
             let (source, objects) = (
                 source.map_err(|it| of(member, it))?,
@@ -393,20 +282,26 @@ impl Verb for Restore<'_> {
                 of_shares.get_or_insert_default().extend(lanes);
             }
             sources.push((member.number, source));
-            let sink = member.sink(job, facts)?;
-            let sink = member.training(sink, job, facts)?;
-            let sink = ActivatingSink::new(sink, vec![member.target.inactive.clone()]);
-            sinks.push((member.number, sink.expecting(facts.objects_by_tenant()?)));
+            sinks.push((member.number, member.first_pass(job, facts)?));
             expected += objects;
         }
         let ends = Ends::new(Group::of(sources), Group::of(sinks));
-        let is_far = self.members.iter().any(|it| it.target.client.is_far());
-        let units = self.members.iter().map(|it| it.archive.bytes_per_lane());
+        let is_far = self
+            .receiver
+            .members
+            .iter()
+            .any(|it| it.target.client.is_far());
+        let units = self
+            .receiver
+            .members
+            .iter()
+            .map(|it| it.archive.bytes_per_lane());
         let ends = ends.across(
             is_far,
             FarSource {
                 bytes_per_lane: units.max().unwrap_or(0),
                 is_decimal: self
+                    .receiver
                     .members
                     .iter()
                     .all(|it| it.archive.has_decimal_vectors()),
@@ -418,8 +313,7 @@ impl Verb for Restore<'_> {
     async fn make_room(&self, job: &Job, facts: &RestoreFacts) -> Result<bool> {
         let delete = Box::pin(async {
             let mut gone = 0;
-            let open = Vec::from_iter(self.open(job, facts));
-            for (member, facts) in open {
+            for (member, facts) in self.receiver.open(job, &facts.members) {
                 if member.request.replace {
                     let made = &facts.made()?.definition;
                     gone += delete_surplus(&member.target, made, member.number)
@@ -434,18 +328,134 @@ impl Verb for Restore<'_> {
 
     fn summary(&self, job: &Job, facts: &RestoreFacts) -> Result<Summary> {
         self.judge(job, facts)?;
-        let (mut verdict, mut notes) = (Verdict::Complete, Vec::new());
-        for one in &*self.finished.lock() {
-            verdict = verdict.max(one.verdict);
-            notes.extend(one.notes.iter().map(|note| match self.members.len() {
-                1 => note.clone(),
-                _ => format!("`{}`: {note}", one.name),
-            }));
+        Ok(self.receiver.summary(job.tally))
+    }
+}
+
+impl Supplier for Member<'_> {
+    type Facts = MemberFacts;
+
+    fn target(&self) -> &Target<'_> {
+        &self.target
+    }
+
+    fn has_objects(&self) -> bool {
+        !self.request.skip_data && self.archive.header().contents != Contents::SchemaOnly
+    }
+
+    fn tenants(&self, facts: &MemberFacts) -> Result<Vec<TenantState>> {
+        if !self.target.definition.has_tenants()? || self.request.retry.is_some() {
+            return Ok(Vec::new());
         }
-        Ok(Summary {
-            verdict,
-            tally: job.tally,
-            notes,
+        let selection = &facts.taken()?.selection;
+        if !self.archive.is_ours() {
+            return foreign_tenants(&self.archive, selection);
+        }
+        let skipped = self.archive.skipped_tenants();
+        let mut tenants = Vec::new();
+        for tenant in self
+            .archive
+            .tenants()
+            .iter()
+            .filter(|it| !skipped.contains(&it.name))
+        {
+            let is_chosen = selection
+                .tenants
+                .as_ref()
+                .is_none_or(|chosen| chosen.contains(&Tenant::named(&tenant.name)));
+            let mut status = status_of(&tenant.status)?;
+            if is_chosen && !is_offloaded(status) {
+                if self
+                    .target
+                    .inactive
+                    .has_created(&Tenant::named(&tenant.name))
+                {
+                    status = TenantStatus::Cold;
+                }
+                tenants.push(TenantState {
+                    name: tenant.name.clone(),
+                    status,
+                });
+            }
+        }
+        Ok(tenants)
+    }
+
+    fn filled(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
+        self.filled_by(facts.taken()?)
+    }
+
+    fn merge_command(&self, tenant: &Tenant) -> String {
+        let request = &self.request;
+        let moved = self
+            .archive
+            .tenant_move()
+            .filter(|it| it.from != Tenant::NONE);
+        let mut flags = match moved {
+            Some(moved) => format!(" --tenant {}", moved.from),
+            None if *tenant != Tenant::NONE => format!(" --tenant {tenant}"),
+            None => String::from_iter(
+                request
+                    .tenants
+                    .iter()
+                    .map(|it| format!(" --tenant {}", quoted(it))),
+            ),
+        };
+        flags.extend(
+            request
+                .reading
+                .tenant_for_all
+                .iter()
+                .map(|it| format!(" --tenant-for-all {}", quoted(it))),
+        );
+        flags.extend(
+            request
+                .reshape
+                .patch
+                .iter()
+                .map(|_| " --schema-patch <FILE>"),
+        );
+        let (archive, name) = (
+            quoted(&request.archive.to_string_lossy()),
+            &self.target.name,
+        );
+        format!(
+            "elysiactl col restore {archive} --name {name}{flags} --url {} --merge",
+            self.target.client.address()
+        )
+    }
+
+    fn run<'s>(
+        &'s self,
+        stage: Stage,
+        job: &'s Job,
+        facts: &'s mut MemberFacts,
+        group: &'s [Self],
+    ) -> Running<'s, ()> {
+        Box::pin(async move {
+            let (request, target) = (&self.request, &self.target);
+            match stage {
+                Stage::CheckConflicts => self.refuse_conflicts(facts).await?,
+                Stage::Delete if request.replace => {
+                    let made = &facts.made()?.definition;
+                    facts.deleted = Box::pin(delete_surplus(target, made, self.number)).await?;
+                }
+                Stage::MakeSearchable => Box::pin(self.make_searchable(job, facts)).await?,
+                Stage::Count => {
+                    facts.dangling = Box::pin(find_dangling(self, job, facts, group)).await?;
+                    self.count(facts).await?;
+                    Box::pin(self.explain_shortfall(job, facts)).await?;
+                }
+                Stage::Verify if self.is_to_be_verified()? => {
+                    facts.shared.verification = Some(self.verify(facts).await?);
+                }
+                Stage::Settle => {
+                    let aliases = request.created_aliases(&self.archive);
+                    facts.aliases = Some(target.make_aliases(&aliases).await?);
+                }
+                _ => {}
+            }
+            Ok(())
         })
     }
 }

@@ -7,8 +7,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::archive::{Format, Reading};
+use crate::commands::copy::decode_definitions;
 use crate::commands::live::source::Inactive;
-use crate::commands::receiver::{Reshape, decode_definitions};
+use crate::commands::receiver::Reshape;
 use crate::commands::request::{
     BackupOptions, BlockedUntil, ClearInactive, ClearMethod, ClearOptions, CopyOptions, Labels,
     RestoreOptions, Work,

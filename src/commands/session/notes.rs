@@ -42,3 +42,17 @@ pub(in crate::commands) fn began(state: &State) -> Result<i64> {
 pub(in crate::commands) fn age(started: Timestamp) -> Duration {
     Timestamp::now().duration_since(started).unsigned_abs()
 }
+
+/// Set if `--catch-up` was given to any run.
+pub(in crate::commands) const CATCH_UP: Flag = Flag::named("catch up");
+
+/// A setting of the identity of a copy, set by `--sync`.
+pub(in crate::commands) const SYNC: &str = "sync";
+
+/// True if the targets of the job are standbys.
+pub(in crate::commands) fn is_sync(state: &State) -> bool {
+    state.spec.identity.setting(SYNC).is_some()
+}
+
+/// The job has recorded each object that it has merged, in all its attempts.
+pub(in crate::commands) const RECORDS_WRITES: Flag = Flag::named("records writes");

@@ -236,6 +236,41 @@ pub struct SettingDifference {
     pub two: Value,
 }
 
+impl SettingDifference {
+    /// The property that only the second definition has. The name of a nested one is its path, such as `meta.source`.
+    pub(crate) fn added_property(&self) -> Option<String> {
+        let path = self
+            .path
+            .strip_prefix("/properties/")?
+            .replace("/nestedProperties/", ".");
+        (self.one.is_null() && !path.contains('/')).then_some(path)
+    }
+
+    /// True if queries get other results with the second value, and the server does not allow changing it later.
+    pub(crate) fn changes_results_for_good(&self) -> bool {
+        const MEANINGS: [&str; 6] = [
+            "distance",
+            "dataType",
+            "vectorIndexType",
+            "tokenization",
+            "textAnalyzer",
+            "skip",
+        ];
+        // A query that needs one of these indexes fails without it. A further index does no harm.
+        const INDEXES: [&str; 5] = [
+            "indexFilterable",
+            "indexSearchable",
+            "indexNullState",
+            "indexPropertyLength",
+            "indexTimestamps",
+        ];
+        let is_serious =
+            |name| MEANINGS.contains(&name) || INDEXES.contains(&name) && self.one == true;
+        self.added_property().is_none()
+            && (self.path.ends_with("/multivector/enabled") || self.path.split('/').any(is_serious))
+    }
+}
+
 impl fmt::Display for SettingDifference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let SettingDifference { path, one, two } = self;

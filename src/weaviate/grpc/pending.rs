@@ -111,7 +111,7 @@ mod tests {
         let sandbox = Sandbox::start(Settings::default()).await.unwrap();
         sandbox.store().fill("Article", 3, 2, 1);
         let (grpc, late) = begin(&sandbox).await;
-        until(|| late.answer.is_finished()).await;
+        until(|| late.answer.request.as_ref().unwrap().is_finished()).await;
         let (_, behind) = late
             .reply(grpc.network.thread(), once_more())
             .await

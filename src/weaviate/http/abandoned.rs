@@ -51,7 +51,7 @@ impl Abandoned {
 /// See [`Abandoned::track`].
 pub(in crate::weaviate) struct Tracked<F: Future + Send + Unpin + 'static> {
     /// `None` after its end.
-    request: Option<F>,
+    pub request: Option<F>,
     abandoned: Arc<Abandoned>,
 }
 

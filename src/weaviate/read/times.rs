@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 
 use crate::error::{Reaction, Result};
-use crate::model::{CollectionName, Tenant};
+use crate::model::{CollectionName, Key, Tenant};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::search_page::Parts;
@@ -16,6 +16,9 @@ const PAGE: u32 = 960;
 /// The clocks of the nodes of one server may differ by this, in milliseconds.
 pub(crate) const SKEW: i64 = 60_000;
 
+/// Gets sorted keys with their update times, and moves back those times that the caller's own writes explain.
+type Excuse<'a> = dyn Fn(&[Key], &mut [i64]) -> Result<()> + Sync + 'a;
+
 impl Client {
     /// True if an object of an active tenant was stored after this time of our own clock, in Unix milliseconds.
     pub(crate) async fn is_written_since(
@@ -23,10 +26,11 @@ impl Client {
         name: &CollectionName,
         tenant: &Tenant,
         since: i64,
+        excuse: &Excuse<'_>,
     ) -> Result<bool> {
         let mut until = i64::MAX;
         loop {
-            let Some(newest) = self.newest_update(name, tenant, until).await? else {
+            let Some(newest) = self.newest_update(name, tenant, until, excuse).await? else {
                 return Ok(false);
             };
             if !self.is_later(newest, since).await? {
@@ -68,6 +72,7 @@ impl Client {
         collection: &CollectionName,
         tenant: &Tenant,
         until: i64,
+        excuse: &Excuse<'_>,
     ) -> Result<Option<i64>> {
         let fitting = (16 << 20) / self.usual_object().max(1);
         let (mut newest, limit) = (None, fitting.clamp(1, PAGE as usize) as u32);
@@ -81,25 +86,21 @@ impl Client {
             let page = match self.grpc() {
                 Some(grpc) => self.find(grpc, &request, Parts::Keys).await.map(|page| {
                     let times = (0..page.len()).map(|at| page.times(at).updated);
-                    (
-                        page.keys().last().map(|key| key.id),
-                        times.filter(|it| *it <= until).max(),
-                    )
+                    (Vec::from_iter(page.keys().cloned()), Vec::from_iter(times))
                 }),
                 None => self.list_page(&request, false).await.map(|page| {
                     let times = (0..page.len()).map(|at| page.times(at).updated);
-                    (
-                        page.keys().last().map(|key| key.id),
-                        times.filter(|it| *it <= until).max(),
-                    )
+                    (Vec::from_iter(page.keys().cloned()), Vec::from_iter(times))
                 }),
             };
             match page {
                 Err(error) if error.reaction() == Reaction::TooLarge && request.limit > 1 => {
                     request.limit /= 2
                 }
-                Ok((last, time)) if last > request.after => {
-                    (request.after, newest) = (last, newest.max(time))
+                Ok((keys, mut times)) if keys.last().map(|it| it.id) > request.after => {
+                    excuse(&keys, &mut times)?;
+                    request.after = keys.last().map(|it| it.id);
+                    newest = newest.max(times.into_iter().filter(|it| *it <= until).max());
                 }
                 end => return end.map(|_| newest),
             }

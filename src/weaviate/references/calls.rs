@@ -26,9 +26,14 @@ pub(super) enum Answer {
     Refused(String),
 }
 
-/// True if a refusal concerns a tenant, and so more than one object. No call writes a reference into such a tenant.
-pub(crate) fn is_about_tenant(words: &str) -> bool {
-    words.contains("tenant not found") || words.contains("tenant not active")
+/// True if a refusal is about an inactive tenant. No call writes a reference into such a tenant.
+pub(crate) fn is_inactive_tenant(words: &str) -> bool {
+    words.contains("tenant not active")
+}
+
+/// True if a refusal is about a deleted tenant. It does not say in which collection.
+pub(super) fn is_deleted_tenant(words: &str) -> bool {
+    words.contains("tenant not found")
 }
 
 fn body(value: &Value) -> Option<Bytes> {
@@ -79,7 +84,13 @@ impl Client {
         let reply = self
             .send(Method::PATCH, &path, body(&object), Patience::Write)
             .await?;
-        self.answer("remove references", &reply, StatusCode::NO_CONTENT)
+        Ok(
+            match self.answer("remove references", &reply, StatusCode::NO_CONTENT)? {
+                // This request names no other object, so the tenant of this one is deleted.
+                Answer::Dangling if is_deleted_tenant(&reply.words()) => Answer::Missing,
+                answer => answer,
+            },
+        )
     }
 
     /// Replaces a whole object.
@@ -106,7 +117,8 @@ impl Client {
             status if status == done => Ok(Answer::Done),
             status if status.is_success() => Err(self.unexpected(doing, reply)),
             StatusCode::NOT_FOUND => Ok(Answer::Missing),
-            _ if is_about_tenant(&words) => Err(self.unexpected(doing, reply)),
+            _ if is_inactive_tenant(&words) => Err(self.unexpected(doing, reply)),
+            _ if is_deleted_tenant(&words) => Ok(Answer::Dangling),
             _ if is_passing(&words) => Err(Error::transient(format!(
                 "the server cannot {doing} now: {words}"
             ))),

@@ -17,7 +17,7 @@ mod sink;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use calls::is_about_tenant;
+pub(crate) use calls::is_inactive_tenant;
 pub(crate) use definition::with_tenants;
 pub use definition::{
     referring, split_references, with_name, with_names, with_properties, without_references,

@@ -32,7 +32,18 @@ impl ReferenceSink {
             let beside = rest
                 .iter()
                 .take_while(|object| object.links.key.tenant == key.tenant);
-            let shown = self.shown_from(&key, beside.count().max(least)).await?;
+            let count = beside.count();
+            let shown = match self.shown_from(&key, count.max(least)).await {
+                Err(error) if super::calls::is_deleted_tenant(error.message()) => {
+                    let (deleted, left) = rest.split_at_mut(count);
+                    deleted
+                        .iter_mut()
+                        .for_each(|it| it.give_up(super::sink::DELETED));
+                    rest = left;
+                    continue;
+                }
+                shown => shown?,
+            };
             // Every object up to the last one in the listing was returned or does not exist. The first one is
             // finished in any case.
             let last = shown.last().map_or(&key, |last| &last.key).max(&key);

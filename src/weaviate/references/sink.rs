@@ -306,7 +306,7 @@ impl ReferenceSink {
     async fn replace_lists(
         &self,
         object: &mut Object,
-        lookout: Option<&dyn Lookout>,
+        mut lookout: Option<&dyn Lookout>,
     ) -> Result<()> {
         let mut next = match object.state {
             State::Unseen | State::New => 0,
@@ -320,6 +320,7 @@ impl ReferenceSink {
                 object.give_up(REWRITTEN);
                 return Ok(());
             }
+            let faults = object.links.faults.len();
             let replaced = self
                 .client
                 .replace_references(&self.name, &object.links.key, list);
@@ -335,7 +336,13 @@ impl ReferenceSink {
                 return Ok(());
             };
             match answer {
-                Answer::Done => next += 1,
+                Answer::Done => {
+                    if object.links.faults.len() > faults {
+                        // The server took only a part of the list, which the lookout would take for an application's write.
+                        (lookout, later) = (None, None);
+                    }
+                    next += 1;
+                }
                 Answer::Missing => {
                     object.give_up(DELETED);
                     return Ok(());

@@ -45,13 +45,14 @@ struct StoredError {
 /// Texts for failures that are caused by the state of the server and not by the object, so the batch is retried. Up
 /// to 1.39, a read-only shard reports only its first object as failed, although it stores none. The last five texts
 /// concern a node that cannot be reached or has just restarted.
-const PASSING: [&str; 11] = [
+const PASSING: [&str; 12] = [
     "too many open files",
     "store is read-only",
     "cannot reach enough replicas",
     "cannot achieve consistency level",
     "context deadline exceeded",
     "not enough memory",
+    "no valid entrypoint available",
     "connect: Post \"http",
     "resolve node name \"",
     "local index \"",

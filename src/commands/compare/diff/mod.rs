@@ -188,8 +188,13 @@ async fn plan_and_compare(
         found.left_out.extend(end.check_identity(session).await?);
     }
     check_digests(&found)?;
+    let selection = &wanted.selection;
+    let may_match_nothing =
+        selection.selects_objects() || selection.tenants.as_ref().is_some_and(|it| it.is_empty());
     for (seen, read) in [(&ends.one, &found.one), (&ends.two, &found.two)] {
-        found.left_out.extend(ends.scope.unread(seen, read));
+        found
+            .left_out
+            .extend(ends.scope.unread(seen, read).filter(|_| !may_match_nothing));
     }
     let replicas = [&ends.one, &ends.two]
         .into_iter()

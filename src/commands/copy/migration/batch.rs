@@ -36,10 +36,11 @@ impl Copier {
     pub fn new(member: &Member<'_>, now: &Definitions, comparison: Comparison) -> Result<Self> {
         let has_references =
             !member.request.skip_references && !now.target.references()?.is_empty();
-        let references = has_references.then(|| member.reference_sink(&now.target));
+        let sinks = member.sinks(&now.source, &now.target)?;
+        let references = has_references.then(|| sinks.references());
         Ok(Copier {
             comparison,
-            objects: member.object_sink(&now.source, &now.target)?,
+            objects: sinks.objects()?,
             references: references.transpose()?,
             verifies: member.request.verify || member.is_to_be_verified()?,
             has_ttl: now.target.has_ttl()?,

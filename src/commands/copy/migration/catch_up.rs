@@ -16,7 +16,6 @@ use crate::commands::copy::changes::{Change, Changes, Comparison};
 use crate::commands::copy::facts::{CaughtUp, MemberFacts, PassResult};
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
-use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::block_writes;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
@@ -24,6 +23,7 @@ use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::assurance::{ReadCounts, ReplicaCheck};
 use crate::commands::live::handle::Fields;
+use crate::commands::receiver::alias_in_use;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::Bounds;
@@ -111,7 +111,7 @@ impl<'a> CatchUp<'a> {
                 .run("find the alias", || self.member.alias_leads_to_target())
                 .await?
         {
-            return Err(alias::in_use(&name, &self.member.target.name));
+            return Err(alias_in_use(&name, &self.member.target.name));
         }
         self.current.writes_blocked = writes_blocked;
         let (began, mut restarts) = (Instant::now(), 0);

@@ -14,7 +14,6 @@ use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::catch_up::{CatchUp, millis};
 use crate::commands::copy::migration::left_blocked;
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
-use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::{block_writes, switches_aliases};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::blocked_writes::{WriteBlock, is_block};
@@ -23,7 +22,7 @@ use crate::commands::live::server::ServerHandle;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, Verdict};
 use crate::journal::Note;
-use crate::model::{CollectionName, Tenant};
+use crate::model::Tenant;
 use crate::retry::Policy;
 use crate::weaviate::{TenantState, TenantStatus, version_numbers};
 
@@ -220,7 +219,10 @@ async fn copy_last_changes(
     }
     if results.iter().all(CutOver::is_complete) {
         for member in &members {
-            member.check_alias(&member.policy_for(at_most)).await?;
+            member
+                .target
+                .is_switched(&member.policy_for(at_most))
+                .await?;
         }
         for passes in &rounds.members {
             passes
@@ -328,7 +330,10 @@ async fn switch_if_complete(
     }
     if is_complete {
         for member in members {
-            member.switch_alias(&member.policy_for(at_most)).await?;
+            member
+                .target
+                .switch_alias(&member.policy_for(at_most))
+                .await?;
         }
     }
     Ok(())
@@ -341,19 +346,22 @@ pub(in crate::commands::copy) async fn switch_aliases(
 ) -> Result<()> {
     let mut is_complete = true;
     for (member, facts) in &*group {
-        member.check_alias(&member.session.context().policy).await?;
+        member
+            .target
+            .is_switched(&member.session.context().policy)
+            .await?;
         let changes = facts.changes()?;
         is_complete &= changes.are_none() && member.rejected(facts)?.len() as u64 <= changes.gone;
         is_complete &= member.lost_anyway(job, facts)?.is_empty();
         is_complete &= member.target.is_searchable()?;
         is_complete &= member.assurance().verdict()? == Verdict::Complete;
-        if member.is_to_be_verified()? {
-            is_complete &= facts.verification()?.verdict == Verdict::Complete;
-        }
+        let verifies = member.is_to_be_verified()?;
+        is_complete &= facts.shared.judge(verifies, &mut Vec::new())? == Verdict::Complete;
     }
     for (member, facts) in group {
         if is_complete {
             member
+                .target
                 .switch_alias(&member.session.context().policy)
                 .await?;
         }
@@ -508,30 +516,6 @@ impl Member<'_> {
         let folder = &self.target.folder;
         folder.update_state(|state| PASSED.of_member(self.number).set(state, &text))?;
         Ok(())
-    }
-
-    /// Refuses if another move has switched the alias in the meantime.
-    async fn check_alias(&self, policy: &Policy) -> Result<()> {
-        let Some(name) = self.alias()? else {
-            return Ok(());
-        };
-        let (name, target) = (CollectionName::parse(&name)?, &self.target);
-        let found = ServerHandle::new(policy, &target.client)
-            .alias_target(&name)
-            .await?;
-        alias::check_not_taken(
-            &target.folder.state()?,
-            (self.number, &self.request),
-            found.as_ref(),
-        )
-    }
-
-    /// Points the alias at the target, if there is one.
-    async fn switch_alias(&self, policy: &Policy) -> Result<()> {
-        let Some(alias) = self.alias()? else {
-            return Ok(());
-        };
-        self.target.switch_alias(policy, &alias).await
     }
 }
 

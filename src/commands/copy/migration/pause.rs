@@ -2,7 +2,6 @@
 //!
 //! Catching up would undo their writes, and on another server no alias shows that they have moved. So a running job keeps
 //! recording the time, and a later run looks for objects that are clearly younger. Only the target's clock is compared.
-//! An alias that somebody has pointed at the target is a sign of use, too, however short the interruption was.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -11,11 +10,13 @@ use jiff::Timestamp;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::member::Member;
-use crate::commands::copy::request::{CATCH_UP, COPIES_ALIASES, first};
+use crate::commands::copy::request::first;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::keys::Keys;
+use crate::commands::live::handle::Fields;
 use crate::commands::receiver::Target;
 use crate::commands::session::Session;
+use crate::commands::session::notes::CATCH_UP;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{Note, State};
@@ -82,7 +83,7 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     state: &State,
 ) -> Result<()> {
     // After the switch of an alias, the job expects such writes and keeps them.
-    let is_switched = group.iter().any(|it| it.check_not_in_use().is_err());
+    let is_switched = group.iter().any(|it| it.target.is_aliased());
     let Some(last) = RUNNING_AT
         .of(state)?
         .filter(|_| !is_switched && !session.is_moved)
@@ -91,13 +92,6 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     };
     // The record of a standby tells exactly what others have written.
     let watched = || group.iter().filter(|it| !it.is_standby);
-    // The collection of a merge is in use anyway.
-    for planned in watched().filter(|it| !it.request.merge) {
-        if let Some(alias) = alias_of_others(session, planned, state).await? {
-            let what = format!("applications may have written through alias `{alias}`");
-            return Err(in_use(planned, state, &what));
-        }
-    }
     let since = last.saturating_add(MARGIN);
     let now = server_time(session, &first(group)?.ends.target).await?;
     if now.is_some_and(|now| now < since) {
@@ -113,34 +107,15 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     Ok(())
 }
 
-/// An alias of the target, unless the job may have copied it from the source.
-async fn alias_of_others(
-    session: &Session,
-    planned: &CollectionPlan,
-    state: &State,
-) -> Result<Option<String>> {
-    let (ends, request) = (&planned.ends, &planned.request);
-    let (of_target, _) = session
-        .at(&ends.target)
-        .visible_aliases(&request.name)
-        .await?;
-    if !COPIES_ALIASES.is_in(state) {
-        return Ok(of_target.into_iter().next());
-    }
-    let (copied, _) = session
-        .at(&ends.source)
-        .visible_aliases(&request.collection)
-        .await?;
-    Ok(of_target.into_iter().find(|alias| !copied.contains(alias)))
-}
-
 /// The number of objects in active tenants of the target that were created or changed after this time.
 async fn count_written(session: &Session, planned: &CollectionPlan, since: i64) -> Result<u64> {
-    let Collection::Found(found) = &planned.there else {
+    let Collection::Found(found) = &planned.target.there else {
         return Ok(0);
     };
     let policy = session.context().policy;
-    let source = planned.target_keys(session, found).await?;
+    let tenants = planned.active_in_target(session, found).await?;
+    let live = planned.target.handle(session, found);
+    let source = live.source(Fields::Keys, tenants);
     let (mut keys, mut count) = (Keys::of(&policy, &source), 0);
     while let Some((_, times)) = keys.next().await? {
         count += u64::from(times.updated > since);

@@ -64,13 +64,15 @@ pub(super) fn describe(plan: &mut Plan, planned: &CollectionPlan) {
     }
 }
 
-/// Refuses an estimate above the limit.
-pub(in crate::commands::copy) fn check_estimate(planned: &CollectionPlan) -> Result<()> {
-    let request = &planned.request;
-    let (Some(block), Some(time)) = (&request.block_writes, planned.blocked_for) else {
-        return Ok(());
-    };
-    check_block(&request.collection, time, block.at_most).map_err(|error| {
-        error.with_hint("pass a higher --block-writes-at-most, or copy with --catch-up alone")
-    })
+impl CollectionPlan {
+    /// Refuses an estimate above the limit.
+    pub(in crate::commands::copy) fn check_estimate(&self) -> Result<()> {
+        let request = &self.request;
+        let (Some(block), Some(time)) = (&request.block_writes, self.blocked_for) else {
+            return Ok(());
+        };
+        check_block(&request.collection, time, block.at_most).map_err(|error| {
+            error.with_hint("pass a higher --block-writes-at-most, or copy with --catch-up alone")
+        })
+    }
 }

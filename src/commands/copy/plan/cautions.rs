@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::expiry::alive;
 use crate::commands::receiver::{Computing, Expiry, NewModel, undefined_vectors, vector_names};
 use crate::commands::session::Session;
 use crate::count::counted;
@@ -13,25 +12,26 @@ use crate::error::Result;
 
 impl CollectionPlan {
     /// Leaves out the vectors of an old model if the server may compute new ones, and those that only the target has. A
-    /// job that continues leaves out the `recorded` ones, so that a collection never gets vectors of two models.
-    pub fn choose_vectors(&mut self, recorded: Option<BTreeSet<String>>) -> Result<()> {
+    /// job that continues leaves out the `recorded` ones, so that a collection never gets vectors of two models. Returns the
+    /// vectors that only the target has, each with the objects that lack it.
+    pub fn choose_vectors(
+        &mut self,
+        recorded: Option<BTreeSet<String>>,
+    ) -> Result<Vec<(String, String)>> {
         if self.request.skip_vectors {
-            return self.describe_computed(&[]);
+            return self.describe_computed(&[]).map(|()| Vec::new());
         }
         let (source, rules) = (
             &self.request.reshape.renamed(&self.ends.found.definition)?,
             self.request.rules(),
         );
-        let there = rules.merged_into(&self.there);
-        let target = there.unwrap_or(&self.fitted.definition);
-        self.cautions.extend(rules.lost_centroids(target)?);
-        let models = NewModel::all(source, &self.fitted.definition, there)?;
-        let mut left_out = BTreeSet::new();
-        for vector in there.map_or(Ok(Vec::new()), |it| undefined_vectors(source, it))? {
-            self.cautions
-                .extend(rules.lost_vector(&vector, "any object"));
-            left_out.insert(vector);
-        }
+        let there = self.target.merged_into();
+        let target = there.unwrap_or(&self.target.fitted.definition);
+        let centroids = rules.lost_centroids(target)?;
+        let models = NewModel::all(source, &self.target.fitted.definition, there, false)?;
+        let lacking = there.map_or(Ok(Vec::new()), |it| undefined_vectors(source, it))?;
+        let mut left_out = BTreeSet::from_iter(lacking.clone());
+        self.target.cautions.extend(centroids);
         // All syncs of a standby must agree, and its record holds only --skip-vectors.
         let (flags, computes) = match self.request.sync {
             Some(_) => ("--skip-vectors --revectorize", false),
@@ -45,10 +45,14 @@ impl CollectionPlan {
             if self.selection.left_out.contains(&model.vector) {
                 self.request.revectorize = true;
             } else {
-                self.cautions.push(model.kept(flags));
+                self.target.cautions.push(model.kept(flags));
             }
         }
-        self.describe_computed(&models)
+        self.describe_computed(&models)?;
+        Ok(lacking
+            .into_iter()
+            .map(|it| (it, "any object".to_owned()))
+            .collect())
     }
 
     /// Says what `--revectorize` does. Only the first sync of a standby says it.
@@ -57,9 +61,17 @@ impl CollectionPlan {
             let keeps_vectors = !self.request.skip_vectors;
             let said =
                 self.computing(|it, objects| it.confirmed(models, keeps_vectors, objects))?;
-            self.cautions.extend(said);
+            self.target.cautions.extend(said);
         }
         Ok(())
+    }
+
+    /// The vectors that the target's server would compute for every object, unless the user has confirmed that.
+    pub fn cost(&self) -> Result<Option<String>> {
+        if self.request.revectorize || self.is_standby && !self.request.skip_vectors {
+            return Ok(None);
+        }
+        self.computing(|it, objects| it.words("would compute", objects))
     }
 
     /// Calls `ask` with the vectors that the target computes for every object: those that are left out, and those that
@@ -79,11 +91,7 @@ impl CollectionPlan {
         let is_kept = |name: &String| {
             !request.skip_vectors && known.contains(name) && !self.selection.left_out.contains(name)
         };
-        let computing = Computing {
-            source: &source,
-            wanted: &self.fitted.definition,
-            there: request.rules().merged_into(&self.there),
-        };
+        let computing = self.target.computing(&source);
         ask(&computing, &|names| {
             (!names.iter().any(is_kept)).then(|| objects.clone())
         })
@@ -92,8 +100,8 @@ impl CollectionPlan {
     /// Counts the objects of active tenants that are alive in the source and have expired by the rule of the target.
     pub async fn find_expired(&mut self, session: &Session) -> Result<()> {
         let (source, rules) = (&self.ends.found.definition, self.request.rules());
-        let there = rules.merged_into(&self.there);
-        let target = there.unwrap_or(&self.fitted.definition);
+        let there = self.target.merged_into();
+        let target = there.unwrap_or(&self.target.fitted.definition);
         let target = &self.request.reshape.with_old_names(source, target)?;
         let is_same = source.value()?["objectTtlConfig"] == target.value()?["objectTtlConfig"];
         if is_same || self.is_standby {
@@ -101,10 +109,11 @@ impl CollectionPlan {
         }
         let own_time = Timestamp::now().as_millisecond();
         let now = self.seen.server_time.unwrap_or(own_time);
-        let copied = alive(self.selection.clone(), source, now)?;
+        let copied = Expiry::alive(self.selection.clone(), source, now)?;
         if let Some(expired) = Expiry::on_arrival(copied, target, now)? {
             let count = self.seen.count_selected(session, &expired);
-            self.cautions
+            self.target
+                .cautions
                 .extend(count.await?.and_then(|it| rules.expired(it)));
         }
         Ok(())

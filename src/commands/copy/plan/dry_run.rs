@@ -4,35 +4,31 @@ use std::collections::HashSet;
 
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::plan::blocked_writes::check_estimate;
-use crate::commands::copy::plan::questions::check_cost;
 use crate::commands::copy::plan::{plan, plan_with};
 use crate::commands::copy::sync;
-use crate::commands::live::obligations::definition::active;
+use crate::commands::earlier::Earlier;
 use crate::commands::live::source::describe_aliases;
-use crate::commands::receiver::{ConflictCounts, refuse_conflicts};
-use crate::commands::session::estimate::{Cost, JSON, SAMPLED_TENANTS};
-use crate::commands::session::{Session, estimate};
+use crate::commands::receiver::{ConflictCounts, TargetPlan};
+use crate::commands::session::Session;
+use crate::commands::session::estimate::{self, Cost, JSON, SAMPLED_TENANTS};
 use crate::error::Result;
-use crate::job::ConflictPolicy;
 use crate::model::{Definition, Tenant};
 use crate::pipe::Sink;
 use crate::weaviate::{Collection, CollectionSink};
 
-/// Makes the same decisions as the real run and shows the plan. Changes nothing. `has_earlier` is true if there is
-/// an unfinished job.
+/// Makes the same decisions as the real run and shows the plan. Changes nothing.
 pub(in crate::commands::copy) async fn dry_run(
     session: &Session,
     planned: &CollectionPlan,
     group: &[CollectionPlan],
-    has_earlier: bool,
+    earlier: Option<&Earlier>,
 ) -> Result<()> {
     let request = &planned.request;
     if planned.is_standby {
         let mut plan = plan(planned);
         let decided = async {
-            planned.check(session, group).await?;
-            check_cost(planned)?;
+            planned.check(session, group, earlier).await?;
+
             sync::describe(session, planned, &mut plan).await
         };
         let decided = decided.await;
@@ -43,10 +39,10 @@ pub(in crate::commands::copy) async fn dry_run(
         .seen
         .count_selected(session, &planned.selection)
         .await?;
-    let decided = decide(session, planned, group, has_earlier, selected).await;
+    let decided = decide(session, planned, group, earlier, selected).await;
     let conflicts = match &decided {
         Ok(Some(conflicts)) => conflicts.clone(),
-        _ => request.rules().conflicts(&planned.there).to_owned(),
+        _ => planned.target.conflicts().to_owned(),
     };
     let mut plan = plan_with(planned, &conflicts, selected);
     let (ends, seen) = (&planned.ends, &planned.seen);
@@ -80,28 +76,25 @@ async fn decide(
     session: &Session,
     planned: &CollectionPlan,
     group: &[CollectionPlan],
-    has_earlier: bool,
+    earlier: Option<&Earlier>,
     selected: Option<u64>,
 ) -> Result<Option<String>> {
     let request = &planned.request;
-    check_estimate(planned)?;
-    planned.check(session, group).await?;
-    if has_earlier {
+
+    planned.check(session, group, earlier).await?;
+    if earlier.is_some() {
         return Ok(Some(
             "not counted: an unfinished job writes to this collection".to_owned(),
         ));
     }
-    planned.check_not_in_use()?;
-    check_cost(planned)?;
-    planned.existing(session).check(None).await?;
-    let Collection::Found(found) = &planned.there else {
+
+    planned.target.check_writable(session, None).await?;
+    let Collection::Found(found) = &planned.target.there else {
         return Ok(None);
     };
-    let (rules, name) = (request.rules(), &request.name);
+
     let changes = count_conflicts(session, planned, found).await?;
-    if changes.changed > 0 && request.on_conflict == ConflictPolicy::Fail {
-        return Err(refuse_conflicts(name, rules.words, changes.changed));
-    }
+
     let new = changes.added + changes.lost;
     let all = selected.unwrap_or(planned.seen.count);
     let counts = ConflictCounts {
@@ -109,6 +102,7 @@ async fn decide(
         equal: all.saturating_sub(changes.changed + new),
         new,
     };
+    counts.check(&planned.target)?;
     Ok(Some(counts.words(request.on_conflict)))
 }
 
@@ -120,23 +114,24 @@ async fn count_conflicts(
 ) -> Result<Changes> {
     let request = &planned.request;
     let (ends, seen) = (&planned.ends, &planned.seen);
-    let there = match found.has_tenants()? {
-        true => active(&ends.target.tenants(&request.name).await?),
-        false => vec![Tenant::NONE],
-    };
+    let there = planned.active_in_target(session, found).await?;
     let active = seen.counts.iter().map(|(tenant, _)| tenant);
     let there: HashSet<Tenant> = there.into_iter().collect();
     let active: Vec<Tenant> = active
         .filter(|tenant| there.contains(&request.tenant_in_target(tenant)))
         .cloned()
         .collect();
-    let comparison = Comparison::new(
+    let mut comparison = Comparison::new(
         session,
         request,
         planned.seen.live.clone(),
         (&ends.target, found),
-        (&active, planned.renames.clone()),
+        (&active, planned.target.renames.clone()),
     )?
     .only(&planned.selection);
+    let TargetPlan { rules, fitted, .. } = &planned.target;
+    comparison
+        .hidden
+        .extend(rules.unwritten(&fitted.definition, found)?);
     session.stop.cuts_short(comparison.count()).await
 }

@@ -1,26 +1,20 @@
 //! The plan of a copy, as the user sees it.
 
-pub(super) mod alias;
 pub(super) mod blocked_writes;
 mod cautions;
 pub(super) mod dry_run;
 pub(super) mod questions;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::expiry::restart_of_lifetimes;
 use crate::commands::live::lookup;
 use crate::commands::live::source::Inactive;
-use crate::commands::receiver::describe_existence;
+use crate::commands::receiver::Expiry;
 use crate::count::grouped;
 use crate::event::Plan;
 
 /// The plan for dry runs and questions.
 pub(in crate::commands::copy) fn plan(planned: &CollectionPlan) -> Plan {
-    plan_with(
-        planned,
-        planned.request.rules().conflicts(&planned.there),
-        None,
-    )
+    plan_with(planned, planned.target.conflicts(), None)
 }
 
 /// `selected` is the number of objects that match the selection, if they were counted.
@@ -41,16 +35,10 @@ pub(in crate::commands::copy) fn plan_with(
         ends.source.address(),
         ends.found.version
     );
-    plan.field("source", source)
-        .server(ends.target.address(), &ends.version);
-    describe_existence(&mut plan, &planned.there);
+    plan.field("source", source);
+    planned.target.describe_place(&mut plan);
     request.subset.describe(&mut plan, seen.count, selected);
-    request.rules().describe_definition(
-        &mut plan,
-        &planned.wanted,
-        &planned.fitted,
-        &planned.there,
-    );
+    planned.target.describe_definition(&mut plan);
     describe_tenants(&mut plan, planned);
     if request.skip_vectors {
         plan.field("vectors of objects", "left out");
@@ -58,7 +46,7 @@ pub(in crate::commands::copy) fn plan_with(
     if request.skip_references {
         plan.field("cross-references", "left out");
     }
-    if let Ok(Some(words)) = restart_of_lifetimes(&planned.fitted.definition) {
+    if let Ok(Some(words)) = Expiry::restart(&planned.target.fitted.definition) {
         plan.field(
             "time to live",
             format!("expired objects are left out; {words}"),
@@ -66,7 +54,7 @@ pub(in crate::commands::copy) fn plan_with(
     } else if ends.found.definition.has_ttl().is_ok_and(|has| has) {
         plan.field("time to live", "expired objects are left out");
     }
-    for caution in &planned.cautions {
+    for caution in &planned.target.cautions {
         caution.describe(&mut plan);
     }
     match request.sync {
@@ -81,7 +69,7 @@ pub(in crate::commands::copy) fn plan_with(
             format!("`{alias}` will point to `{}` after the copy", request.name),
         );
     }
-    if let Some(now) = &planned.aliased {
+    if let Some(now) = &planned.target.aliased {
         plan.field("alias leads now to", now);
     }
     blocked_writes::describe(&mut plan, planned);

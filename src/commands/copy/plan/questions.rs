@@ -3,9 +3,10 @@
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::plan::plan;
 use crate::commands::earlier::Earlier;
+use crate::commands::receiver::cost_question;
 use crate::commands::session::Session;
 use crate::commands::session::question::{Question, Risk};
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::weaviate::reports_refused_batches;
 
 /// The questions before a copy: a merge into a collection with data, an alias that leads to a third collection, writes
@@ -18,7 +19,7 @@ pub(in crate::commands::copy) async fn questions(
 ) -> Result<Vec<Question>> {
     let mut is_confirmed = earlier.is_some_and(Earlier::continues);
     for planned in group.iter().filter(|planned| planned.request.merge) {
-        is_confirmed = is_confirmed && planned.existing(session).is_confirmed(earlier).await?;
+        is_confirmed = is_confirmed && planned.target.is_confirmed(session, earlier).await?;
     }
     let mut questions = Vec::new();
     for planned in group.iter().filter(|_| !is_confirmed) {
@@ -32,7 +33,12 @@ async fn about_collection(session: &Session, planned: &CollectionPlan) -> Result
     if request.merge {
         planned.check_not_in_use()?;
     }
-    if let Some(third) = planned.aliased.as_ref().filter(|it| request.is_third(it)) {
+    if let Some(third) = planned
+        .target
+        .aliased
+        .as_ref()
+        .filter(|it| request.is_third(it))
+    {
         let mut plan = plan(planned);
         plan.field(
             "applications that use the alias",
@@ -40,10 +46,8 @@ async fn about_collection(session: &Session, planned: &CollectionPlan) -> Result
         );
         questions.push(Risk::DataLoss(third.clone()).of(plan));
     }
-    if let Some(cost) = cost(planned)? {
-        let mut plan = plan(planned);
-        plan.field("vectors to be computed", &cost);
-        questions.push(Risk::Cost(cost).of(plan));
+    if let Some(cost) = planned.cost()? {
+        questions.push(cost_question(plan(planned), cost));
     }
     let version = &planned.ends.found.version;
     if request.block_writes.is_some() && !reports_refused_batches(version) {
@@ -53,26 +57,8 @@ async fn about_collection(session: &Session, planned: &CollectionPlan) -> Result
         ));
         questions.push(Risk::DataLoss(request.collection.clone()).of(plan));
     }
-    if request.merge && planned.existing(session).has_data().await? {
+    if request.merge && planned.target.has_data(session).await? {
         questions.push(Risk::DataLoss(request.name.clone()).of(plan(planned)));
     }
     Ok(questions)
-}
-
-/// The vectors that the target's server would compute for every object, unless the user has confirmed that.
-fn cost(planned: &CollectionPlan) -> Result<Option<String>> {
-    if planned.request.revectorize || planned.is_standby && !planned.request.skip_vectors {
-        return Ok(None);
-    }
-    planned.computing(|it, objects| it.words("would compute", objects))
-}
-
-/// Refuses a copy without vectors into a collection with a vectorizer, unless the user has confirmed the cost.
-pub(in crate::commands::copy) fn check_cost(planned: &CollectionPlan) -> Result<()> {
-    let Some(cost) = cost(planned)? else {
-        return Ok(());
-    };
-    Err(Error::new(Kind::Declined, format!("not confirmed: {cost}"))
-        .with_kept("nothing was changed")
-        .with_hint("pass --revectorize to let the server compute them, or replace the vectorizer with --schema-patch"))
 }

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::commands::copy::changes::Contents;
 use crate::commands::copy::facts::Synced;
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
@@ -22,7 +21,7 @@ use crate::commands::listing::versions::{Version, VersionReader};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants::inactive::CREATED_AT_ONCE;
-use crate::commands::receiver::{Dangling, lost_blobs};
+use crate::commands::receiver::{Contents, Dangling, lost_blobs};
 use crate::count::{counted, some_of};
 use crate::error::{Kind, Result};
 use crate::event::Event;
@@ -30,7 +29,7 @@ use crate::job::Verdict;
 use crate::model::{CollectionName, Key, Renames, Tenant};
 use crate::pipe::{Page, Reject, Selection};
 use crate::sync::Mutex;
-use crate::weaviate::{Effect, TenantState, TenantStatus, version_numbers};
+use crate::weaviate::{Effect, TenantState, TenantStatus};
 
 /// Brings one standby to the state of its source.
 pub(super) struct Follower<'a> {
@@ -349,15 +348,11 @@ impl<'a> Follower<'a> {
     /// The objects that the standby has but for references to objects that the source lacks, too.
     async fn only_dangling(&self, ours: &Contents, theirs: &Contents) -> Result<Vec<Key>> {
         let policy = &self.copier.comparison.policy;
-        let mut dangling = Dangling::at(&self.member.source, policy, Renames::default());
-        let mut found = Vec::new();
-        for (key, content) in ours {
-            if let Some(copy) = theirs.get(key).filter(|it| !content.equals(it))
-                && dangling.explains(key, content, copy).await?
-            {
-                found.push(key.clone());
-            }
-        }
+        let mut dangling =
+            Dangling::at(&self.member.source, policy, Renames::default(), &|_, _| {
+                true
+            });
+        let found = dangling.among(ours, theirs).await?;
         self.standby.record.source.set(&found, Version::Uncertain)?;
         self.dangling.lock().extend(found.iter().cloned());
         Ok(found)
@@ -519,8 +514,8 @@ impl<'a> Follower<'a> {
             .at(&member.source)
             .visible_aliases(name)
             .await?;
-        let version = version_numbers(&member.version).unwrap_or_default();
-        let make = || member.target.make_aliases(&aliases, version);
+
+        let make = || member.target.make_aliases(&aliases);
         let mut left = policy.run("create aliases", make).await?;
         for alias in std::mem::take(&mut left.taken) {
             match policy

@@ -3,11 +3,11 @@
 
 use crate::commands::copy::cancel::cancel;
 use crate::commands::copy::collection_plan::Ends;
-use crate::commands::copy::request::{CHANGES_STANDBYS, is_sync};
+use crate::commands::copy::request::CHANGES_STANDBYS;
 use crate::commands::live::identity::as_source;
 use crate::commands::receiver::Created;
 use crate::commands::session::Session;
-use crate::commands::session::notes::{REPLACES, RESUMED};
+use crate::commands::session::notes::{REPLACES, RESUMED, is_sync};
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
 use crate::job::Identity;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use crate::commands::copy::changes::Comparison;
-use crate::commands::copy::expiry::Expiry;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::listing::versions::Version;
+use crate::commands::receiver::Expiry;
 use crate::error::Result;
 use crate::model::Key;
 use crate::pipe::Selection;
@@ -32,9 +32,11 @@ impl Standby<'_> {
         };
         let record = &self.record;
         if Expiry::is_by_property(&record.about.source_definition)? {
-            let alive = Arc::new(expiry.alive(Selection::default())?);
-            let alive = alive.of(comparison.target.read(keys).await?)?;
-            return Ok(keys.len().saturating_sub(alive.keys.len()) as u64);
+            let expired = Arc::new(expiry.expired(Selection::default())?);
+            let page = comparison.target.read(keys).await?;
+            // The standby may have deleted some of them already.
+            let gone = keys.len().saturating_sub(page.keys.len());
+            return Ok((gone + expired.of(page)?.keys.len()) as u64);
         }
         let (mut starts, mut copied) = (record.lifetimes.around(keys), record.source.around(keys));
         let mut expired = 0;

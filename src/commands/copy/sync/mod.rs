@@ -76,7 +76,7 @@ pub(super) async fn check_not_promoted(
         format!("if applications use it now, stop the syncs and run `elysiactl jobs cancel {job}`");
     for (member, planned) in (0..).zip(group) {
         let (request, target) = (&planned.request, &planned.ends.target);
-        let Collection::Found(found) = &planned.there else {
+        let Collection::Found(found) = &planned.target.there else {
             continue;
         };
         if planned.is_standby {
@@ -89,7 +89,7 @@ pub(super) async fn check_not_promoted(
         let active = planned.active_in_target(session, found).await?;
         let (source, tenants) = (
             planned.seen.live.clone(),
-            (&active[..], planned.renames.clone()),
+            (&active[..], planned.target.renames.clone()),
         );
         let comparison = Comparison::new(session, request, source, (target, found), tenants)?
             .only(&planned.selection);

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use crate::commands::copy::CopyOptions;
-use crate::commands::copy::changes::{Comparison, Contents, End, computed_vectors};
+use crate::commands::copy::changes::{Comparison, End, computed_vectors};
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::expiry;
 use crate::commands::copy::member::{Definitions, Member};
 use crate::commands::copy::sync::record::{About, Record, START_OVER};
 use crate::commands::copy::sync::tenants::{self, TenantPair, Treatment};
@@ -16,7 +15,7 @@ use crate::commands::listing::versions::Version;
 use crate::commands::live::handle::Handle;
 use crate::commands::live::lookup;
 use crate::commands::live::tenants::presence;
-use crate::commands::receiver::{Additions, ContentHasher};
+use crate::commands::receiver::{Additions, ContentHasher, Contents, Expiry};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::journal::JobFolder;
@@ -62,7 +61,7 @@ impl<'a> Standby<'a> {
             member.session,
             &member.request,
             ends,
-            &member.renames,
+            &member.target.renames,
             Some(folder),
         )
         .await?;
@@ -77,7 +76,14 @@ impl<'a> Standby<'a> {
     /// For a dry run.
     pub async fn of_plan(session: &'a Session, planned: &'a CollectionPlan) -> Result<Self> {
         let ends = [&planned.ends.source, &planned.ends.target];
-        Standby::open(session, &planned.request, ends, &planned.renames, None).await
+        Standby::open(
+            session,
+            &planned.request,
+            ends,
+            &planned.target.renames,
+            None,
+        )
+        .await
     }
 
     async fn open(
@@ -108,7 +114,7 @@ impl<'a> Standby<'a> {
         let mut standby = Standby {
             opposite: Record::opposite(session, request, [source, target])?,
             has_silent_changes: false,
-            selection: expiry::alive(selection, &one.definition, source_time)?,
+            selection: Expiry::alive(selection, &one.definition, source_time)?,
             tenants: tenants::pair(request, [one.tenants, two.tenants], folder.is_some()),
             is_source_new: are_different(&record.about.source_shards, &one.shards),
             shards: [one.shards, two.shards],

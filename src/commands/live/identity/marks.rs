@@ -60,6 +60,9 @@ pub(crate) struct Marks {
     /// collection.
     #[serde(default)]
     pub renewals: u32,
+    /// True if the job is not harmed by properties that applications add to the `definition`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_gain_properties: bool,
 }
 
 /// The definition and tenants when the last objects of a clear by id are about to be deleted.
@@ -88,6 +91,7 @@ impl Marks {
             of: None,
             last_deletion: None,
             renewals: 0,
+            may_gain_properties: false,
         }
     }
 

@@ -13,6 +13,7 @@
 mod activation;
 mod age;
 mod guard;
+mod intended;
 mod marks;
 mod place;
 pub(crate) mod replicas;
@@ -33,6 +34,7 @@ use crate::weaviate::{Client, Collection, Incarnation, TenantStatus, definitions
 pub(crate) use activation::ask_activating;
 pub(crate) use age::{Age, age, age_of};
 pub(crate) use guard::Guard;
+pub(crate) use intended::holds_only_intended;
 pub(crate) use marks::{LastDeletion, Left, Marks, Witness};
 pub(crate) use place::{are_different_clusters, check_address};
 pub(crate) use rewritten::Renewal;
@@ -98,6 +100,15 @@ impl Same {
         matches!(self, Same::Yes(_))
     }
 
+    /// Why the identity is not proven; empty if it is.
+    pub fn why_not(&self) -> String {
+        match self {
+            Same::Yes(_) => String::new(),
+            Same::No(why) => why.clone(),
+            Same::Unknown(doubt) => doubt.to_string(),
+        }
+    }
+
     /// True if no object could be compared: the job has recorded none, or only some in inactive tenants.
     pub fn is_untested(&self) -> bool {
         matches!(self, Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)))
@@ -144,7 +155,9 @@ pub(crate) async fn look_at(
         )));
     }
     if let Some(left) = &marks.definition
-        && let Some(first) = definitions_match(left, found)?.first()
+        && let Some(first) = definitions_match(left, found)?
+            .iter()
+            .find(|it| !(marks.may_gain_properties && it.added_property().is_some()))
     {
         return Ok(Same::No(format!(
             "the definition of collection `{name}` was changed: {first}"

@@ -256,12 +256,7 @@ pub(crate) async fn settle_by(
             Ok(())
         }
         same => {
-            let why = match same {
-                Same::No(why) => why.clone(),
-                Same::Unknown(doubt) => doubt.to_string(),
-                Same::Yes(_) => String::new(),
-            };
-            let error = cannot_undo(state, folder, &why);
+            let error = cannot_undo(state, folder, &same.why_not());
             Err(match &state.address {
                 Some(home) if !is_home => error.with_hint(format!("pass --url {home}")),
                 _ => error,

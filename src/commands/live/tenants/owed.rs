@@ -1,34 +1,26 @@
 //! Activates inactive tenants for a while, and undoes only that: a tenant that an application has activated before, or
 //! has written to since, stays active. No call retries, and each may be repeated.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 
+use crate::commands::live::tenants::borrowed;
 use crate::commands::live::tenants::change::{deactivate, switch};
 use crate::commands::live::tenants::presence::with_status;
 use crate::commands::live::tenants::record::TenantRecord;
+use crate::commands::live::tenants::writes::{Activation, counts, written_to};
 use crate::error::Result;
 use crate::job::JobKind;
 use crate::journal::{JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Tenant};
-use crate::weaviate::{Client, Collection, Role, TenantStatus};
+use crate::weaviate::{Client, Role, TenantStatus};
 
 /// In the state of a job that only reads: its [`Activations`], as JSON.
 const ACTIVATIONS: Note<String> = Note::named("activations");
 
 /// The tenants that the job must still deactivate, by [`key`].
 type Activations = BTreeMap<String, Activation>;
-
-/// What shows whether others have written to a tenant since the job has activated it.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-struct Activation {
-    /// Before the tenant was seen inactive, in Unix milliseconds.
-    time: i64,
-    /// Its objects right after the activation. A deletion leaves no time, and a slow batch an early one.
-    count: Option<u64>,
-}
 
 /// Activates those of these tenants that are inactive now. The job records them first, so that the next run or
 /// `jobs cancel` deactivates them after a crash.
@@ -53,13 +45,12 @@ pub(crate) async fn activate(
     }
     let (_, owed) = split_created(folder, client, name, &inactive)?;
     let is_watched = !owed.is_empty() && only_reads(folder, client)?;
+    let is_borrowed = !owed.is_empty() && borrowed::applies(folder, client)?;
     if is_watched {
         note_activations(folder, name, &inactive, time, &[])?;
     }
-    if !owed.is_empty() && is_target_of_copy(folder, client)? {
-        let mut all = in_target_of_copy(folder, name)?;
-        all.extend(owed);
-        save_in_target_of_copy(folder, name, all)?;
+    if is_borrowed {
+        borrowed::note(folder, name, &owed, time)?;
     } else if !owed.is_empty() {
         folder.save_obligation(&obligation(client, name, owed))?;
     }
@@ -90,15 +81,8 @@ pub(crate) async fn deactivate_own(
     if !created.is_empty() {
         deactivate(client, name, &created).await?;
     }
-    if is_target_of_copy(folder, client)? {
-        let (own, others): (BTreeSet<String>, _) = in_target_of_copy(folder, name)?
-            .into_iter()
-            .partition(|it| tenants.contains(it));
-        if !own.is_empty() {
-            deactivate(client, name, &Vec::from_iter(own)).await?;
-            save_in_target_of_copy(folder, name, others)?;
-        }
-        return Ok(());
+    if borrowed::applies(folder, client)? {
+        borrowed::give_back(folder, client, name, tenants, None).await?;
     }
     for all in recorded(folder, client, name)? {
         let (own, others): (Vec<String>, Vec<String>) =
@@ -136,7 +120,8 @@ pub(in crate::commands::live) async fn deactivate_unused(
         let activations = activations(folder)?;
         // It can take a second to date a write, so the other tenants get another look.
         while !unused.is_empty() {
-            let written = Box::pin(written_to(client, name, &unused, &activations)).await;
+            let activation = |tenant: &str| activations.get(&key(name.as_str(), tenant)).copied();
+            let written = Box::pin(written_to(client, name, &unused, &activation)).await;
             if written.is_empty() {
                 break;
             }
@@ -146,83 +131,6 @@ pub(in crate::commands::live) async fn deactivate_unused(
     let count = unused.len();
     switch(client, name, unused, TenantStatus::Hot, TenantStatus::Cold).await?;
     Ok(count)
-}
-
-/// Those of these active tenants that were written to since their activation. A request that fails shows none: the job
-/// may be ending because objects cannot be read, and that must not leave its tenants active.
-async fn written_to(
-    client: &Client,
-    name: &CollectionName,
-    tenants: &[String],
-    activations: &Activations,
-) -> Vec<String> {
-    let activation = |tenant: &str| activations.get(&key(name.as_str(), tenant)).copied();
-    let first: Option<Vec<u64>> = tenants.iter().map(|it| activation(it)?.count).collect();
-    let (is_exact, before) = match first {
-        Some(first) => (true, first),
-        None => (false, counts(client, name, tenants).await),
-    };
-    let mut written = Vec::new();
-    for tenant in tenants {
-        if let Some(Activation { time, .. }) = activation(tenant)
-            && matches!(
-                client
-                    .is_written_since(name, &Tenant::named(tenant), time)
-                    .await,
-                Ok(true)
-            )
-        {
-            written.push(tenant.clone());
-        }
-    }
-    // The listings take a while, so the one request for all tenants comes last.
-    let after = counts(client, name, tenants).await;
-    for (tenant, (before, after)) in tenants.iter().zip(before.into_iter().zip(after)) {
-        if after > before || after < before && is_exact && keeps_objects(client, name).await {
-            written.push(tenant.clone());
-        }
-    }
-    written
-}
-
-/// The number of objects in each of these tenants; empty after a failure.
-async fn counts(client: &Client, name: &CollectionName, tenants: &[String]) -> Vec<u64> {
-    let tenants = Vec::from_iter(tenants.iter().map(|it| Tenant::named(it)));
-    client.counts_of(name, &tenants).await.unwrap_or_default()
-}
-
-/// False if the server itself may delete objects, at the end of their time to live.
-async fn keeps_objects(client: &Client, name: &CollectionName) -> bool {
-    let found = client.collection(name).await;
-    matches!(found, Ok(Collection::Found(it)) if matches!(it.has_ttl(), Ok(false)))
-}
-
-/// The tenants that a copy has activated in a target. Its obligations concern the source, so a file names them.
-pub(crate) fn in_target_of_copy(
-    folder: &JobFolder,
-    name: &CollectionName,
-) -> Result<BTreeSet<String>> {
-    let text = folder.text(&file_of(name))?.unwrap_or_default();
-    Ok(text.lines().map(str::to_owned).collect())
-}
-
-fn save_in_target_of_copy(
-    folder: &JobFolder,
-    name: &CollectionName,
-    tenants: BTreeSet<String>,
-) -> Result<()> {
-    folder.save(
-        &file_of(name),
-        Vec::from_iter(tenants).join("\n").as_bytes(),
-    )
-}
-
-fn file_of(name: &CollectionName) -> String {
-    format!("activated-{name}")
-}
-
-fn is_target_of_copy(folder: &JobFolder, client: &Client) -> Result<bool> {
-    Ok(client.role() == Role::Target && folder.state()?.spec.identity.kind == JobKind::Copy)
 }
 
 /// Splits tenants into those that the job has created as inactive, which have their own record, and all others.

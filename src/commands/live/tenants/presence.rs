@@ -12,7 +12,7 @@ use crate::commands::live::handle::Handle;
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Tenant};
 use crate::sync::Mutex;
-use crate::weaviate::{Client, Collection, TenantStatus};
+use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
 
 /// How often a refused request is repeated although no tenant is seen to have changed. One may have been inactive for a
 /// moment, and a node learns of an activation later than the leader.
@@ -41,6 +41,34 @@ pub(crate) async fn deleted(
     Err(Error::new(client.role().refused(), message))
 }
 
+/// The outcome of a request about one tenant; `None` if it has failed because the tenant is deleted.
+pub(crate) async fn unless_deleted<T>(
+    live: &Handle,
+    tenant: &Tenant,
+    outcome: Result<T>,
+) -> Result<Option<T>> {
+    let error = match outcome {
+        Err(error)
+            if error.kind() == live.client.role().refused()
+                || error.reaction() == Reaction::Suspect =>
+        {
+            error
+        }
+        outcome => return outcome.map(Some),
+    };
+    let found = Box::pin(deleted(
+        &live.client,
+        &live.name,
+        std::slice::from_ref(tenant),
+    ))
+    .await;
+    if found.is_ok_and(|it| !it.is_empty()) {
+        Ok(None)
+    } else {
+        Err(error)
+    }
+}
+
 /// Those of these tenants that have this status now.
 pub(crate) async fn with_status(
     client: &Client,
@@ -53,6 +81,21 @@ pub(crate) async fn with_status(
         .filter(|it| it.status == status)
         .map(|it| it.name)
         .collect())
+}
+
+/// The tenants of a collection. There are none if it has no tenants, does not exist, or is hidden from the key.
+pub(crate) async fn visible_tenants(
+    client: &Client,
+    name: &CollectionName,
+) -> Result<Vec<TenantState>> {
+    let listed = match client.collection(name).await {
+        Ok(Collection::Found(found)) if found.has_tenants()? => client.tenants(name).await,
+        other => other.map(|_| Vec::new()),
+    };
+    match listed {
+        Err(error) if error.reaction() == Reaction::Forbidden => Ok(Vec::new()),
+        listed => listed,
+    }
 }
 
 /// Why a tenant cannot be read as it is.

@@ -9,8 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Kind, Result};
-use crate::job::JobId;
-use crate::journal::{JobFolder, StateDir};
+use crate::journal::JobFolder;
 use crate::model::{CollectionName, Tenant};
 use crate::sync::Mutex;
 
@@ -37,12 +36,6 @@ impl TenantRecord {
 
     pub fn read(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         Ok(Self::all(folder)?.remove(name.as_str()).unwrap_or_default())
-    }
-
-    /// Like [`TenantRecord::read`], whoever works on the job.
-    pub fn of_job(jobs: &StateDir, job: &JobId, name: &CollectionName) -> Result<Self> {
-        let mut all = parse(jobs.read_about(job, FILE)?)?;
-        Ok(all.remove(name.as_str()).unwrap_or_default())
     }
 
     pub fn save(&self, folder: &JobFolder, name: &CollectionName) -> Result<()> {

@@ -7,6 +7,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use crate::commands::live::tenants::inactive::{InactiveTenants, TenantsInUse, divide};
+use crate::commands::live::tenants::writes::OwnWrites;
 use crate::error::{Error, Kind, Result};
 use crate::job::Lane;
 use crate::model::{Key, Tenant};
@@ -16,6 +17,8 @@ use crate::sync::Mutex;
 /// A sink whose inactive tenants are activated while they are written.
 pub(crate) struct ActivatingSink<K> {
     sink: K,
+    /// The collection that is written.
+    target: Arc<InactiveTenants>,
     /// The collections in which the tenant of an object must be active.
     collections: Vec<Arc<InactiveTenants>>,
     /// For each tenant, the number of objects that this run has not written.
@@ -38,14 +41,30 @@ pub(crate) struct WindowedBatch<B> {
 }
 
 impl<K: Sink> ActivatingSink<K> {
-    /// All sinks of a job must list collections in the same order, so that their lanes cannot block each other.
-    pub fn new(sink: K, mut collections: Vec<Arc<InactiveTenants>>) -> Self {
+    /// `referred` are the other collections that the written references lead to.
+    pub fn new(sink: K, target: &Arc<InactiveTenants>, referred: &[Arc<InactiveTenants>]) -> Self {
+        let mut collections = Vec::from_iter(referred.iter().chain([target]).cloned());
         collections.retain(|inactive| !inactive.is_empty());
+        // All sinks of a job wait for room in the same order, so that their lanes cannot block each other.
+        collections.sort_by(|one, two| one.name.cmp(&two.name));
         ActivatingSink {
             sink,
+            target: target.clone(),
             collections,
             unwritten: Mutex::default(),
         }
+    }
+
+    /// Records the start or the end of a write for the objects in borrowed tenants that the merge has decided to write.
+    fn note(&self, page: &Page, record: fn(&OwnWrites, &[Key]) -> Result<()>) -> Result<()> {
+        let keys = page
+            .keys
+            .iter()
+            .filter(|it| self.target.borrows(&it.tenant));
+        self.target
+            .own_writes
+            .as_ref()
+            .map_or(Ok(()), |own| record(own, &own.among(keys)?))
     }
 
     /// With the number of objects in each tenant. A share of a partitioned job deactivates a tenant only after it has
@@ -116,6 +135,7 @@ impl<K: Sink> Sink for ActivatingSink<K> {
                     None => batch.applied = Some(applied),
                 }
                 if let Some((window, page)) = batch.windows.pop_front() {
+                    self.note(&page, OwnWrites::finish)?;
                     batch.to_deactivate = self.finished(window, &page, batch.last.as_ref());
                 }
             }
@@ -130,6 +150,7 @@ impl<K: Sink> Sink for ActivatingSink<K> {
             for inactive in &self.collections {
                 in_use.extend(Box::pin(inactive.activate(window)).await?);
             }
+            self.note(page, OwnWrites::intend)?;
             let mut next = self.sink.begin(&batch.lane);
             self.sink.append(&mut next, page)?;
             (batch.current, batch.in_use) = (Some(next), in_use);

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::live::identity::{Marks, ask};
+use crate::commands::live::identity::{Marks, Same, ask, is_home};
 use crate::commands::live::obligations::may_undo;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::record::TenantRecord;
 use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::live::tenants::{owed, paused};
+use crate::commands::live::tenants::{borrowed, paused};
 use crate::commands::session::Session;
+use crate::count::some_of;
 use crate::error::Result;
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Tenant};
@@ -16,7 +17,7 @@ use crate::weaviate::{Client, TenantStatus};
 
 /// True if [`in_targets`] needs the server.
 pub(crate) fn is_due(folder: &JobFolder, state: &State) -> Result<bool> {
-    Ok(!changed_targets(folder, state)?.is_empty())
+    Ok(!changed_targets(folder, state)?.is_empty() || !borrowed::all(folder)?.is_empty())
 }
 
 /// For a job that ends. Changes only the collections in which it [may undo](may_undo) its changes.
@@ -35,10 +36,7 @@ pub(crate) async fn in_targets(
         }
         let end_pause = || Box::pin(paused::end(folder, client, &name));
         policy.run("activate tenants", end_pause).await?;
-        let (record, mut left) = (
-            TenantRecord::read(folder, &name)?,
-            owed::in_target_of_copy(folder, &name)?,
-        );
+        let record = TenantRecord::read(folder, &name)?;
         let listed = ServerHandle::new(&policy, client)
             .tenants(&name)
             .await?
@@ -46,10 +44,44 @@ pub(crate) async fn in_targets(
         let active = listed
             .filter(|it| it.status == TenantStatus::Hot)
             .map(|it| it.name);
-        left.extend(active.filter(|it| record.tenants.contains(&Tenant::named(it))));
+        let left = Vec::from_iter(active.filter(|it| record.tenants.contains(&Tenant::named(it))));
         TenantScope::new(&policy, folder, client, &name)
-            .leave(&Vec::from_iter(left))
+            .leave(&left)
             .await?;
+    }
+    give_back(session, client, folder).await
+}
+
+/// Deactivates the existing tenants that a restore or a copy has activated, and names those that stay active.
+pub(crate) async fn give_back(
+    session: &Session,
+    client: &Client,
+    folder: &JobFolder,
+) -> Result<()> {
+    let policy = session.first_contact();
+    for (name, entry) in borrowed::all(folder)? {
+        let (name, state) = (CollectionName::parse(&name)?, folder.state()?);
+        let mut marks = Marks::default();
+        if state.spec.identity.targets().any(|it| it == name.as_str()) {
+            marks = Marks::read(folder, &state, &name)?;
+            marks.definition = None;
+        }
+        // A collection that was created again since has only new objects, and these keep their tenants active.
+        let same = ask(&policy, client, &name, &marks).await?;
+        if same.is_yes() || is_home(&state, client) && !matches!(same, Same::No(_)) {
+            let tenants = Vec::from_iter(entry.active.into_keys());
+            TenantScope::new(&policy, folder, client, &name)
+                .leave(&tenants)
+                .await?;
+        } else if !is_home(&state, client) {
+            continue;
+        }
+        let mut in_use = BTreeSet::new();
+        borrowed::change(folder, &name, |entry| in_use = std::mem::take(entry).in_use)?;
+        if !in_use.is_empty() {
+            let names = some_of(&Vec::from_iter(in_use.iter().map(String::as_str)));
+            session.warn(&format!("these tenants of `{name}` stay active, because another program has written to them since the job activated them: {names}"));
+        }
     }
     Ok(())
 }
@@ -61,9 +93,7 @@ fn changed_targets(folder: &JobFolder, state: &State) -> Result<BTreeSet<Collect
         .collect::<Result<_>>()?;
     for name in state.spec.identity.targets() {
         let name = CollectionName::parse(name)?;
-        if !owed::in_target_of_copy(folder, &name)?.is_empty()
-            || !paused::recorded(folder, &name)?.is_empty()
-        {
+        if !paused::recorded(folder, &name)?.is_empty() {
             all.insert(name);
         }
     }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-use super::ExistingObjects;
 use crate::commands::receiver::Content;
+use crate::commands::receiver::conflicts::lookup::ExistingObjects;
 use crate::error::Result;
 use crate::model::Key;
 use crate::pipe::{Mask, Masked, Page};

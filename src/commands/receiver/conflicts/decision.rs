@@ -4,6 +4,7 @@
 //! job has seen and that is gone was deleted by an application. `--on-conflict overwrite` alone writes it all the same.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -11,11 +12,14 @@ use std::time::{Duration, Instant};
 use futures_util::future::BoxFuture;
 
 use super::ages::Ages;
-use super::{ExistingObjects, refuse_conflict};
 use crate::commands::listing::versions::{Version, Versions};
+use crate::commands::live::tenants::inactive::InactiveTenants;
+use crate::commands::receiver::conflicts::lookup::ExistingObjects;
+use crate::commands::receiver::conflicts::policy::{self, Decision, Past, STAYS_DELETED};
+use crate::commands::receiver::conflicts::refuse_conflicts;
 use crate::commands::receiver::contents::{Content, Match};
 use crate::commands::receiver::{Rules, Target};
-use crate::commands::session::notes;
+use crate::commands::session::notes::{self, RECORDS_WRITES};
 use crate::error::Result;
 use crate::job::ConflictPolicy;
 use crate::model::Key;
@@ -30,28 +34,9 @@ const FRESH: Duration = Duration::from_secs(1);
 /// The server tells its time in whole seconds.
 const CLOCK_STEP: i64 = 1_000;
 
-/// What happens to an object that exists, or that did.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Decision {
-    /// It is equal; nothing is written.
-    Leave,
-    /// It counts as written by this job; only its references are written.
-    Adopt,
-    /// It is overwritten, for which only its references must be written.
-    Complete,
-    Overwrite,
-    Keep,
-    /// It is kept and reported.
-    Reject,
-    /// It stays deleted, and is reported.
-    Deleted,
-    /// The second pass decides.
-    Later,
-}
-
 /// Which objects a pass writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Scope {
+pub(in crate::commands::receiver) enum Scope {
     All,
     /// The first pass of a merge with references.
     Missing,
@@ -59,17 +44,8 @@ pub(super) enum Scope {
     Existing,
 }
 
-impl Decision {
-    fn is_for_others(self) -> bool {
-        matches!(
-            self,
-            Decision::Keep | Decision::Reject | Decision::Deleted | Decision::Later
-        )
-    }
-}
-
 /// The rules of one merge.
-pub(super) struct Resolver {
+pub(in crate::commands::receiver) struct Resolver {
     rules: Rules,
     scope: Scope,
     existing: ExistingObjects,
@@ -86,6 +62,13 @@ pub(super) struct Resolver {
     /// The objects that the job has seen in the target; `None` if it overwrites whatever applications do.
     seen: Option<Arc<Versions>>,
     is_contended: AtomicBool,
+    tenants: Arc<InactiveTenants>,
+    /// True if the job's own writes are recorded for all tenants and all attempts.
+    knows_own_writes: bool,
+    /// The times in which other jobs may have left objects without references.
+    unlinked_periods: Vec<RangeInclusive<i64>>,
+    /// Gets the objects that are kept although they lack references.
+    unlinked: Option<Versions>,
 }
 
 /// The past of an existing object.
@@ -101,8 +84,7 @@ struct History {
 pub(super) struct Decisions {
     resolver: Arc<Resolver>,
     ours: BTreeMap<Key, Content>,
-    /// True if an earlier run may have sent the batch.
-    is_repeated: bool,
+
     /// Objects that are not written, and that an interrupted or failed write may have stored without indexing them.
     pub doubted: Vec<Key>,
     state: Mutex<State>,
@@ -131,10 +113,16 @@ impl Resolver {
         let ages = is_by_age.then(|| Ages::open(&target.session.state, &target.name));
         let spares = rules.on_conflict != ConflictPolicy::Overwrite
             || rules.retried_since.or(updated_until).is_some();
-        let seen = || Versions::open(&super::seen_path(&target.folder, target.indexing.member)?);
+        let seen = || Versions::open(&super::seen_path(&target.folder, target.member)?);
         let seen = spares.then(seen).transpose()?.map(Arc::new);
-        let compared = super::compared_path(&target.folder, target.indexing.member)?;
+        let compared = super::compared_path(&target.folder, target.member)?;
+        let state = target.folder.state()?;
+        let unlinked = target.session.state.unlinked(target.name.as_str());
         Ok(Resolver {
+            tenants: target.inactive.clone(),
+            knows_own_writes: RECORDS_WRITES.is_in(&state) && target.has_references(),
+            unlinked_periods: unlinked.periods(target.client.address(), &state.job)?,
+            unlinked: target.unlinked_keys()?,
             compared: compared
                 .exists()
                 .then(|| Versions::open(&compared))
@@ -143,7 +131,7 @@ impl Resolver {
             rules,
             scope,
             existing: existing.noting_in(seen.clone()),
-            began: notes::began(&target.folder.state()?)?,
+            began: notes::began(&state)?,
             updated_until,
             failed_since: rules.retried_since.filter(|_| target.has_replicas()),
             seen,
@@ -152,17 +140,31 @@ impl Resolver {
     }
 
     /// The first look at a batch. `is_repeated` if an earlier run may have sent it.
-    pub async fn resolve(self: &Arc<Self>, pages: &[Page], is_repeated: bool) -> Result<Decisions> {
+    pub(super) async fn resolve(
+        self: &Arc<Self>,
+        pages: &[Page],
+        is_repeated: bool,
+    ) -> Result<Decisions> {
         let ours = self.existing.contents(pages)?;
         let (keys, began) = (Vec::from_iter(ours.keys().cloned()), Instant::now());
-        let stored = if self.scope == Scope::Missing && !is_repeated {
+        let is_unread = self.scope == Scope::Missing && !is_repeated;
+        let own_writes = self
+            .tenants
+            .own_writes
+            .as_ref()
+            .filter(|_| self.knows_own_writes);
+        let sent: HashSet<Key> = match own_writes {
+            Some(own) if !is_unread => own.among(keys.iter())?.into_iter().collect(),
+            _ => keys.iter().filter(|_| is_repeated).cloned().collect(),
+        };
+        let stored = if is_unread {
             self.existing.unread(&keys).await?
         } else {
             self.existing.stored(&keys).await?
         };
         let mut absent = keys;
         absent.retain(|key| !stored.contains_key(key));
-        let mut decided = BTreeMap::new();
+        let mut decided = self.in_deleted_tenants(&absent);
         // The first pass, an earlier attempt or the comparison of `--replace` may have seen them.
         let were_seen = self.scope == Scope::Existing;
         if let Some(seen) = &self.seen
@@ -172,7 +174,7 @@ impl Resolver {
             for key in &absent {
                 if were_seen || seen.of(key)?.is_some() {
                     self.is_contended.store(true, Ordering::Relaxed);
-                    decided.insert(key.clone(), Decision::Deleted);
+                    decided.insert(key.clone(), Decision::Reject(STAYS_DELETED));
                 }
             }
         }
@@ -182,7 +184,7 @@ impl Resolver {
         let since = self.failed_since.or(is_repeated.then_some(self.began));
         for ((key, theirs), history) in stored.iter().zip(self.histories(&stored)?) {
             let ours = &ours[key];
-            let decision = self.decide(key, ours, theirs, history, is_repeated)?;
+            let decision = self.decide(key, ours, theirs, history, sent.contains(key))?;
             let is_renewed = decision == Decision::Leave
                 && history.original.is_some_and(|it| it < ours.times.updated);
             if is_renewed || matches!(decision, Decision::Overwrite | Decision::Complete) {
@@ -201,17 +203,21 @@ impl Resolver {
         if let Some(ages) = &self.ages {
             ages.record(&written)?;
         }
+        let written = Vec::from_iter(written.into_iter().map(|it| it.0.clone()));
+        match own_writes {
+            Some(own) => own.intend(&written)?,
+            None => self.tenants.intend(&written)?,
+        }
         let updated = stored.into_iter().map(|(key, it)| (key, it.times.updated));
         Ok(Decisions {
             resolver: self.clone(),
             state: Mutex::new(State {
                 decided,
                 updated: updated.collect(),
-                sent: HashSet::new(),
+                sent,
                 first_look: Some(began),
             }),
             ours,
-            is_repeated,
             doubted,
         })
     }
@@ -242,58 +248,59 @@ impl Resolver {
         Ok(all)
     }
 
-    /// `is_repeated` if the job may have written the existing object.
+    /// A write would create a deleted tenant again if the collection allows that, so its objects are not sent.
+    fn in_deleted_tenants(&self, keys: &[Key]) -> BTreeMap<Key, Decision> {
+        let deleted = self.existing.deleted.lock();
+        let keys = keys.iter().filter(|key| deleted.contains(&key.tenant));
+        keys.map(|key| (key.clone(), Decision::Reject(STAYS_DELETED)))
+            .collect()
+    }
+
+    /// `is_sent` if the job may have written the existing object.
     fn decide(
         &self,
         key: &Key,
         ours: &Content,
         theirs: &Content,
         history: History,
-        is_repeated: bool,
+        is_sent: bool,
     ) -> Result<Decision> {
-        if self.scope == Scope::Missing && !is_repeated {
+        if self.scope == Scope::Missing && !is_sent {
             return Ok(Decision::Later);
         }
-        let (found, retried_since) = (ours.compare(theirs), self.rules.retried_since);
+        let found = ours.compare(theirs);
+        let retried_since = self.rules.retried_since;
+        let stamp = theirs.times.updated;
         let is_lacking = found == Match::LacksReferences;
-        if found == Match::Equal {
-            return Ok(Decision::Leave);
-        }
-        // The earlier job may have written a part of a list.
-        let is_retried = retried_since.is_some() && ours.equals_without_references(theirs);
-        if is_retried || is_lacking && is_repeated {
-            return Ok(Decision::Adopt);
-        }
-        let updated = history.original.unwrap_or(theirs.times.updated);
-        let keeps = match self.rules.on_conflict {
-            // Another program has written it since.
-            _ if retried_since.is_some_and(|since| theirs.times.updated >= since) => true,
-            ConflictPolicy::Overwrite => {
-                !is_lacking
-                    && self
-                        .updated_until
-                        .is_some_and(|until| updated > until || history.is_changed)
-            }
-            ConflictPolicy::Skip => true,
-            ConflictPolicy::Newer => ours.times.updated <= updated,
-            ConflictPolicy::Fail => {
-                return Err(refuse_conflict(&self.existing.name, self.rules.words, key));
-            }
-        };
-        if keeps && updated > self.updated_until.unwrap_or(self.began + CLOCK_STEP) {
-            self.is_contended.store(true, Ordering::Relaxed);
-        }
-        // An application may have changed it after the job had written it without its references.
-        let may_be_stripped = is_repeated
+        let updated = history.original.unwrap_or(stamp);
+        let may_be_stripped = is_sent
             && updated >= self.began
             && ours.has_references()
             && (!theirs.has_references() || ours.lacking_beacons(theirs).is_some());
-        Ok(match (keeps, is_lacking || keeps && may_be_stripped) {
-            (true, true) => Decision::Reject,
+        let past = Past {
+            // The earlier job may have written a part of a list.
+            is_own: is_lacking && is_sent
+                || retried_since.is_some() && ours.equals_without_references(theirs),
+            is_left_unlinked: may_be_stripped
+                || is_lacking && self.unlinked_periods.iter().any(|it| it.contains(&stamp)),
+            is_protected: retried_since.is_some_and(|since| stamp >= since)
+                || self
+                    .updated_until
+                    .is_some_and(|until| updated > until || history.is_changed),
+            is_older: updated < ours.times.updated,
+            has_other_values: ours.erases(theirs),
+        };
+        let refusal = || refuse_conflicts(&self.existing.name, self.rules.words, 1, Some(key));
+        let decision = policy::decide(self.rules.on_conflict, found, past).ok_or_else(refusal)?;
+        if decision.is_for_others()
+            && updated > self.updated_until.unwrap_or(self.began + CLOCK_STEP)
+        {
+            self.is_contended.store(true, Ordering::Relaxed);
+        }
+        Ok(match decision {
+            Decision::Leave | Decision::Adopt | Decision::Reject(_) => decision,
             _ if self.scope == Scope::Missing => Decision::Later,
-            (true, false) => Decision::Keep,
-            (false, true) => Decision::Complete,
-            (false, false) => Decision::Overwrite,
+            _ => decision,
         })
     }
 }
@@ -303,30 +310,49 @@ impl Decisions {
         self.state.lock().decided.clone()
     }
 
+    /// The final decisions, once the batch is written.
+    pub fn finish(&self) -> Result<BTreeMap<Key, Decision>> {
+        let decided = self.decided();
+        if let Some(file) = &self.resolver.unlinked {
+            let unlinked = decided.iter().filter(|it| *it.1 == Decision::KeepUnlinked);
+            file.add(unlinked.map(|it| (it.0.clone(), Version::Uncertain)))?;
+        }
+        Ok(decided)
+    }
+
     /// Decides again about these objects, which are sorted and were to be written.
     async fn look_again(&self, keys: &[Key]) -> Result<()> {
         let resolver = &self.resolver;
         if resolver.seen.is_none() {
-            // A write would create a deleted tenant again if the collection allows that. A read fails instead.
+            // Only a deleted tenant matters, and one read in each tenant shows that.
             let mut firsts = keys.to_vec();
             firsts.dedup_by(|one, two| one.tenant == two.tenant);
             firsts.retain(|key| key.tenant.name().is_some());
-            return resolver.existing.update_times(&firsts).await.map(drop);
+            resolver.existing.update_times(&firsts).await?;
+            self.state
+                .lock()
+                .decided
+                .extend(resolver.in_deleted_tenants(keys));
+            return Ok(());
         }
         let (now, mut changed) = (resolver.existing.update_times(keys).await?, keys.to_vec());
         changed.retain(|key| self.state.lock().updated.get(key) != now.get(key));
         let stored = resolver.existing.stored(&changed).await?;
         let (histories, mut state) = (resolver.histories(&stored)?, self.state.lock());
-        let mut spared = Vec::new();
+        let mut spared = Vec::from_iter(resolver.in_deleted_tenants(keys));
         for ((key, theirs), history) in stored.iter().zip(histories) {
-            let is_sent = self.is_repeated || state.sent.contains(key);
+            let is_sent = state.sent.contains(key);
             let decision = resolver.decide(key, &self.ours[key], theirs, history, is_sent)?;
             // An equal object may come from our own last request, whose outcome is unknown. That request is repeated.
             spared.extend(decision.is_for_others().then(|| (key.clone(), decision)));
             state.updated.insert(key.clone(), theirs.times.updated);
         }
         changed.retain(|key| !stored.contains_key(key));
-        spared.extend(changed.into_iter().map(|key| (key, Decision::Deleted)));
+        spared.extend(
+            changed
+                .into_iter()
+                .map(|key| (key, Decision::Reject(STAYS_DELETED))),
+        );
         resolver
             .is_contended
             .fetch_or(!spared.is_empty(), Ordering::Relaxed);

@@ -1,18 +1,18 @@
 //! Finds the objects of the target that have the keys of a batch.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::tenants::inactive::InactiveTenants;
-use crate::commands::receiver::Target;
-use crate::commands::receiver::contents::{Content, ContentHasher, Match};
+use crate::commands::live::tenants::presence::unless_deleted;
+use crate::commands::receiver::contents::{Content, ContentHasher, Contents, Match};
 use crate::error::Result;
 use crate::format::Shape;
 use crate::job::{Bounds, Cursor, Lane};
-use crate::model::{CollectionName, Definition, Key, ObjectId};
+use crate::model::{CollectionName, Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Page, Source};
+use crate::sync::Mutex;
 use crate::weaviate::{CollectionSource, Mender};
 
 /// The maximum size of a page of existing objects.
@@ -24,8 +24,10 @@ const MAX_DENSITY: usize = 4;
 /// How existing objects are found and compared.
 pub(in crate::commands) struct ExistingObjects {
     live: Handle,
-    inactive: Arc<InactiveTenants>,
-    mender: Arc<Mender>,
+    /// `None` before the job, when no object has a nudge.
+    mender: Option<Arc<Mender>>,
+    /// The tenants that a look has found deleted.
+    pub(super) deleted: Mutex<BTreeSet<Tenant>>,
     pub(super) name: CollectionName,
     fields: Fields,
     /// The contents of the objects that are written.
@@ -36,60 +38,36 @@ pub(in crate::commands) struct ExistingObjects {
     seen: Option<Arc<Versions>>,
 }
 
-/// An object to write, and the existing one with its key.
-pub(in crate::commands) struct Pair {
-    pub key: Key,
-    pub ours: Content,
-    pub theirs: Content,
-}
-
 impl ExistingObjects {
-    /// The objects of a target that has the definition `made`. `ours` hashes the objects to write.
-    pub fn of(
-        target: &Target<'_>,
-        made: &Definition,
-        mut ours: ContentHasher,
+    /// `ours` hashes the objects to write.
+    pub fn new(
+        live: Handle,
+        ours: ContentHasher,
         with_vectors: bool,
+        mender: Option<Arc<Mender>>,
     ) -> Result<Self> {
-        // References that the job does not write do not count.
-        ours.hidden.extend(made.reference_names()?);
-        ours.references = target.definition.reference_names()?;
         Ok(ExistingObjects {
-            live: target.handle(made),
-            inactive: target.inactive.clone(),
-            mender: target.indexing.mender.clone(),
-            name: target.name.clone(),
+            name: live.name.clone(),
             fields: Fields::of_objects(with_vectors),
             theirs: ContentHasher {
-                shape: Shape::of(made)?,
+                shape: Shape::of(&live.definition)?,
                 ..ours.clone()
             },
-            ours,
+            deleted: Mutex::default(),
             seen: None,
+            live,
+            mender,
+            ours,
         })
     }
 
-    /// The objects of a collection without their vectors, for comparisons with contents that a job has recorded.
-    pub(super) fn without_vectors(
-        live: Handle,
-        inactive: Arc<InactiveTenants>,
-        mender: Arc<Mender>,
-    ) -> Result<Self> {
-        let references = live.definition.reference_names()?;
-        let hasher = ContentHasher {
-            references: references.clone(),
-            ..ContentHasher::without(Shape::of(&live.definition)?, references)
-        };
-        Ok(ExistingObjects {
-            name: live.name.clone(),
-            fields: Fields::of_objects(false),
-            ours: hasher.clone(),
-            theirs: hasher,
-            live,
-            inactive,
-            mender,
-            seen: None,
-        })
+    /// A deleted tenant has no objects.
+    async fn or_none(&self, keys: &[Key], read: Result<Vec<Page>>) -> Result<Vec<Page>> {
+        let pages = unless_deleted(&self.live, &keys[0].tenant, read).await?;
+        self.deleted
+            .lock()
+            .extend(pages.is_none().then(|| keys[0].tenant.clone()));
+        Ok(pages.unwrap_or_default())
     }
 
     pub(super) fn noting_in(self, seen: Option<Arc<Versions>>) -> Self {
@@ -110,22 +88,16 @@ impl ExistingObjects {
 
     /// The objects of a page that the target has without some of their references.
     pub async fn lacking_references(&self, page: &Page) -> Result<HashSet<Key>> {
-        let tenants: Vec<_> = page.keys.iter().map(|key| key.tenant.clone()).collect();
-        let _in_use = Box::pin(self.inactive.activate(&tenants)).await?;
-        let mut pairs = self.pairs(std::slice::from_ref(page)).await?;
-        pairs.retain(|pair| pair.ours.compare(&pair.theirs) == Match::LacksReferences);
-        Ok(pairs.into_iter().map(|pair| pair.key).collect())
+        let (ours, mut stored) = self.both(page).await?;
+        stored.retain(|key, theirs| ours[key].compare(theirs) == Match::LacksReferences);
+        Ok(stored.into_keys().collect())
     }
 
-    /// The objects of these pages that the target has, sorted by key.
-    pub async fn pairs(&self, pages: &[Page]) -> Result<Vec<Pair>> {
-        let mut ours = self.contents(pages)?;
+    /// The contents of the objects of a page, and those of the existing objects with their keys.
+    pub async fn both(&self, page: &Page) -> Result<(Contents, Contents)> {
+        let ours = self.contents(std::slice::from_ref(page))?;
         let stored = self.stored(&Vec::from_iter(ours.keys().cloned())).await?;
-        let pair = |(key, theirs)| {
-            let ours = ours.remove(&key)?;
-            Some(Pair { key, ours, theirs })
-        };
-        Ok(stored.into_iter().filter_map(pair).collect())
+        Ok((ours.into_iter().collect(), stored.into_iter().collect()))
     }
 
     /// The contents of the objects to write.
@@ -138,13 +110,15 @@ impl ExistingObjects {
     }
 
     /// The contents of the existing objects among these, which are sorted.
-    pub(super) async fn stored(&self, keys: &[Key]) -> Result<BTreeMap<Key, Content>> {
+    pub async fn stored(&self, keys: &[Key]) -> Result<BTreeMap<Key, Content>> {
         let mut stored = BTreeMap::new();
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
-            for page in self.existing(of_tenant).await? {
-                let readable = self
-                    .theirs
-                    .of(&*self.mender.without_nudges(page.objects)?)?;
+            let read = self.existing(of_tenant).await;
+            for mut page in self.or_none(of_tenant, read).await? {
+                if let Some(mender) = &self.mender {
+                    page.objects = mender.without_nudges(page.objects)?;
+                }
+                let readable = self.theirs.of(&*page.objects)?;
                 // One that cannot be read cannot be compared, so it differs.
                 let unreadable = page.unreadable.into_iter();
                 let unreadable = unreadable.map(|reject| (reject.key, Content::default()));
@@ -174,14 +148,14 @@ impl ExistingObjects {
                 .live
                 .source(Fields::Keys, [of_tenant[0].tenant.clone()]);
             let most = (of_tenant.len() * MAX_DENSITY).max(PAGE.objects as usize);
-            let pages = match self.pages_of(&ids, of_tenant, most).await? {
-                Some(mut pages) => {
-                    pages.extend(self.unlisted(&ids, of_tenant, &pages).await?);
-                    pages
-                }
-                None => vec![self.note(of_tenant, ids.these(of_tenant).await?)?],
+            let read = async {
+                let Some(mut pages) = self.pages_of(&ids, of_tenant, most).await? else {
+                    return Ok(vec![self.note(of_tenant, ids.these(of_tenant).await?)?]);
+                };
+                pages.extend(self.unlisted(&ids, of_tenant, &pages).await?);
+                Ok(pages)
             };
-            for page in pages {
+            for page in self.or_none(of_tenant, read.await).await? {
                 times.extend(page.times()?.into_iter().map(|(key, it)| (key, it.updated)));
                 times.extend(page.unreadable.into_iter().map(|it| (it.key, 0)));
             }
@@ -227,7 +201,8 @@ impl ExistingObjects {
         keys: &[Key],
         listed: &[Page],
     ) -> Result<Option<Page>> {
-        if !self.live.client.checks_replicas(&self.name) || self.mender.outages() == Some(0) {
+        let outages = self.mender.as_ref().and_then(|it| it.outages());
+        if !self.live.client.checks_replicas(&self.name) || outages == Some(0) {
             return Ok(None);
         }
         let there: HashSet<&Key> = listed.iter().flat_map(|page| &page.keys).collect();

@@ -8,17 +8,17 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::between_passes::WithoutVectors;
-use super::decision::{Decision, Scope};
+use super::decision::Scope;
 use super::owed::OwedReferences;
-use super::{ConflictBatch, ConflictSink, ExistingObjects};
-use crate::commands::receiver::Target;
+use super::{ConflictBatch, ConflictSink};
+use crate::commands::receiver::conflicts::policy::Decision;
 use crate::commands::receiver::contents::ContentHasher;
+use crate::commands::receiver::sinks::Sinks;
 use crate::error::{Error, Kind, Result};
-use crate::format::Shape;
 use crate::job::Lane;
-use crate::model::{Definition, Key, Renames};
+use crate::model::Key;
 use crate::pipe::{Appetite, Applied, Masked, Page, Sink};
-use crate::weaviate::{CollectionSink, ReferenceSink, Renaming, is_about_tenant};
+use crate::weaviate::{ReferenceSink, Renaming, is_inactive_tenant};
 
 /// The maximum number of objects of a batch that lack their references at the same time.
 const AT_ONCE: usize = 32;
@@ -33,43 +33,19 @@ pub(in crate::commands) struct OverwriteSink {
     owed: OwedReferences,
 }
 
-/// The sinks of a target that do not look at existing objects.
-pub(in crate::commands) struct PlainSinks {
-    /// Like `objects`, but it does not leave references out.
-    pub whole: CollectionSink,
-    pub objects: CollectionSink,
-    pub references: ReferenceSink,
-}
-
-impl Target<'_> {
-    /// The counterpart of [`Target::creating`], for a target that has the definition `made`.
-    pub fn overwriting(
-        &self,
-        made: &Definition,
-        renames: &Renames,
-        plain: PlainSinks,
-        existing: ExistingObjects,
-        updated_until: Option<i64>,
-    ) -> Result<OverwriteSink> {
-        let renaming = Renaming::new(made, renames.clone())?;
-        let sink = plain.whole.with_references(renaming.clone());
-        let whole = self.resolving_in(Scope::Existing, sink, existing, updated_until)?;
-        let references = made.reference_names()?;
+impl Sinks<'_> {
+    /// The sink for the existing objects that the first pass has left.
+    pub(in crate::commands::receiver) fn overwriting(&self) -> Result<OverwriteSink> {
+        let (target, resolver) = (self.target, self.resolver(Scope::Existing)?);
+        let renaming = Renaming::new(self.made, target.renames.clone())?;
+        let whole = self.without(&self.references - &target.definition.reference_names()?)?;
         Ok(OverwriteSink {
-            without_references: ConflictSink {
-                sink: plain.objects,
-                resolver: whole.resolver.clone(),
-                stored: None,
-                on_left: None,
-            },
-            whole,
-            references: plain.references,
+            whole: ConflictSink::new(whole.with_references(renaming.clone()), resolver.clone()),
+            without_references: ConflictSink::new(self.objects()?, resolver),
+            references: self.second_pass()?,
             renaming,
-            hasher: ContentHasher {
-                references: references.clone(),
-                ..ContentHasher::without(Shape::of(made)?, references)
-            },
-            owed: OwedReferences::open(&self.folder, &self.name)?,
+            hasher: ContentHasher::with_lists(self.made)?,
+            owed: OwedReferences::open(&target.folder, &target.name)?,
         })
     }
 }
@@ -111,7 +87,7 @@ impl OverwriteSink {
             }
             let overwritten = &mut receipt.conflicts.overwritten;
             *overwritten = overwritten.saturating_sub(decided.contains_key(&reject.key).into());
-            if is_about_tenant(&reject.reason) {
+            if is_inactive_tenant(&reject.reason) {
                 return true;
             }
             receipt.rejected -= 1;

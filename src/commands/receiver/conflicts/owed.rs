@@ -6,16 +6,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::ExistingObjects;
 use super::between_passes::Archived;
 use crate::commands::live::handle::Handle;
-use crate::commands::live::identity::{Guard, Marks, ask, check_address};
+use crate::commands::live::identity::{Guard, Marks, ask_activating, check_address};
 use crate::commands::live::indexes::mender_of;
 use crate::commands::live::server::ServerHandle;
-use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::batch::apply_page;
-use crate::commands::receiver::contents::Content;
+use crate::commands::receiver::conflicts::lookup::ExistingObjects;
+use crate::commands::receiver::contents::{Content, ContentHasher};
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::count::counted;
@@ -95,15 +94,9 @@ pub(in crate::commands) async fn add_owed_references(
             continue;
         };
         let mut failed = ours.len();
-        if ask(
-            &policy,
-            &client,
-            &name,
-            &Marks::read(folder, &state, &name)?,
-        )
-        .await?
-        .is_yes()
-        {
+        let marks = Marks::read(folder, &state, &name)?;
+        let same = ask_activating(&policy, &client, &name, &marks, folder);
+        if same.await?.is_yes() {
             let guard = Arc::new(Guard::new(
                 client.clone(),
                 name.clone(),
@@ -140,11 +133,12 @@ async fn add(
 ) -> Result<usize> {
     let client = &live.client;
     let mender = mender_of(client, folder, &live.definition)?;
-    let inactive = InactiveTenants::open(client.clone(), guard.clone(), folder.clone())?;
-    let existing = Arc::new(ExistingObjects::without_vectors(
+    let hasher = ContentHasher::with_lists(&live.definition)?;
+    let existing = Arc::new(ExistingObjects::new(
         live.clone(),
-        inactive,
-        mender,
+        hasher,
+        false,
+        Some(mender),
     )?);
     let mut tenants = Vec::from_iter(
         ours.keys()

@@ -163,7 +163,7 @@ impl DrillOperation<'_> {
     /// Shows the plan, and refuses a server or a key that cannot be used for a drill.
     async fn check_drill(&self, group: &[ArchivePlan], earlier: Option<&Earlier>) -> Result<()> {
         let (session, client) = (self.restore.session, &self.restore.client);
-        let scratch: Vec<&str> = group.iter().map(|it| it.name.as_str()).collect();
+        let scratch: Vec<&str> = group.iter().map(|it| it.target.name.as_str()).collect();
         let mut plan = Plan::new(format!("drill `{}`", subject(group)));
         plan.typed("scratch collections", scratch.join(", "), scratch.clone());
         session.show_plan(&plan);
@@ -180,7 +180,7 @@ impl DrillOperation<'_> {
                     .with_kept("nothing was changed")
                     .with_hint("name another server with --url, or pass --same-cluster"));
             }
-            let references = planned.fitted.definition.references()?;
+            let references = planned.target.fitted.definition.references()?;
             let mut targets = references.iter().flat_map(|it| it.targets());
             if let Some(target) = targets.find(|it| !scratch.contains(&it.as_str())) {
                 let message = format!("`{name}` refers to `{target}`, which has no usable archive");
@@ -189,7 +189,7 @@ impl DrillOperation<'_> {
                     .with_hint(format!("back up `{target}`, or pass --skip-references")));
             }
             let steps = [Some(Step::DeleteCollection), Some(Step::ListShards)];
-            permissions::check(session, client, planned.name.as_str(), &steps).await?;
+            permissions::check(session, client, planned.target.name.as_str(), &steps).await?;
         }
         Ok(())
     }
@@ -273,7 +273,7 @@ impl Operation for DrillOperation<'_> {
             scratch::remove(self.restore.session, &self.restore.client, &earlier.folder).await?;
         }
         for planned in &*group {
-            self.free_name(&planned.name).await?;
+            self.free_name(&planned.target.name).await?;
         }
         Ok(Vec::new())
     }
@@ -289,7 +289,7 @@ impl Operation for DrillOperation<'_> {
     async fn run(&mut self, group: Vec<ArchivePlan>, claimed: Claimed) -> Result<Outcome> {
         let (session, client) = (self.restore.session, &self.restore.client);
         for planned in &group {
-            scratch::claim(client, &claimed.folder, &planned.name)?;
+            scratch::claim(client, &claimed.folder, &planned.target.name)?;
         }
         let now = Timestamp::now();
         claimed
@@ -333,7 +333,7 @@ fn seconds_spent(job: &State, until: Option<Timestamp>) -> Result<f64> {
 /// True if the archive has this server's address, or if the server has the collection that was archived. A restored
 /// collection has other shards, and its objects have other creation times.
 async fn is_own_cluster(session: &Session, planned: &ArchivePlan) -> Result<bool> {
-    let (header, client) = (planned.archive.header(), &planned.client);
+    let (header, client) = (planned.archive.header(), &planned.target.client);
     if header.options.cluster == client.address() {
         return Ok(true);
     }

@@ -10,11 +10,12 @@ use crate::archive::Archive;
 use crate::catalog::DrillMark;
 use crate::commands::inventory::record;
 use crate::commands::live::indexes::UNREACHED;
+use crate::commands::receiver::{self, TargetFacts};
 use crate::commands::restore::dangling::count_dangling;
 use crate::commands::restore::drill::recall::{self, Recall};
 use crate::commands::restore::drill::unproven::unproven;
 use crate::commands::restore::drill::{ABANDONED, RECORDED, RESULTS, scratch, seconds_spent};
-use crate::commands::restore::facts::{self, RestoreFacts};
+use crate::commands::restore::facts::RestoreFacts;
 use crate::commands::restore::verb::Restore;
 use crate::commands::session::facts::learned_by;
 use crate::commands::session::{Session, add_to_report};
@@ -22,11 +23,12 @@ use crate::engine::{self, Ends, Verb};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Job, Pass, Summary, Verdict};
+use crate::model::{CollectionName, Tenant};
 use crate::weaviate::Client;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stage {
-    Restore(facts::Stage),
+    Restore(receiver::Stage),
     /// Take the time, now that every vector is in its index.
     Index,
     /// Look for the targets of refused references, and measure the recall of each vector index.
@@ -79,12 +81,15 @@ pub(super) struct Drill<'a> {
 
 impl Drill<'_> {
     fn seconds(&self) -> Result<f64> {
-        seconds_spent(&self.restore.folder.state()?, Some(Timestamp::now()))
+        seconds_spent(
+            &self.restore.receiver.folder.state()?,
+            Some(Timestamp::now()),
+        )
     }
 
     async fn search(&self, facts: &RestoreFacts) -> Result<Vec<Vec<Recall>>> {
         let mut all = Vec::new();
-        for (member, facts) in self.restore.members.iter().zip(&facts.members) {
+        for (member, facts) in self.restore.receiver.members.iter().zip(&facts.members) {
             let name = &member.archive.header().collection;
             let doing = &format!("measure the recall of `{name}`");
             self.session.reporter.event(&Event::Stage { doing });
@@ -100,8 +105,8 @@ impl Drill<'_> {
         let mut summary = self.restore.summary(job, &facts.restore)?;
         summary.notes.clear();
         let recalls = learned_by(Stage::Search, facts.recalls.as_ref())?;
-        let (finished, mut results) = (self.restore.finished.lock(), Vec::new());
-        let members = self.restore.members.iter().zip(&*finished);
+        let (finished, mut results) = (self.restore.receiver.finished.lock(), Vec::new());
+        let members = self.restore.receiver.members.iter().zip(&*finished);
         for (((member, restored), vectors), own) in members.zip(recalls).zip(&facts.restore.members)
         {
             let (mut verdict, mut notes) = (restored.verdict, restored.notes.clone());
@@ -145,9 +150,9 @@ impl Drill<'_> {
     }
 
     fn record(&self, job: &Job, facts: &DrillFacts) -> Result<()> {
-        let ((results, _), folder) = (self.judge(job, facts)?, &self.restore.folder);
+        let ((results, _), folder) = (self.judge(job, facts)?, &self.restore.receiver.folder);
         folder.save(RESULTS, format!("{:#}\n", json!(results)).as_bytes())?;
-        for (member, result) in self.restore.members.iter().zip(&results) {
+        for (member, result) in self.restore.receiver.members.iter().zip(&results) {
             self.leave(&member.archive, &result.mark);
         }
         folder.update_state(|state| RECORDED.set(state)).map(drop)
@@ -171,7 +176,7 @@ impl Drill<'_> {
 
     pub fn complete_report(&self, summary: &Summary) -> Result<()> {
         self.restore.complete_report(summary)?;
-        let folder = &self.restore.folder;
+        let folder = &self.restore.receiver.folder;
         let results = self.session.state.read_about(folder.id(), RESULTS)?;
         let results = results.and_then(|bytes| serde_json::from_slice(&bytes).ok());
         results.map_or(Ok(()), |it| add_to_report(folder, "drill", it))
@@ -179,7 +184,7 @@ impl Drill<'_> {
 
     /// Deletes the scratch collections after an error. If the server is away they stay, and a resume continues with them.
     pub async fn abandon(&self, error: Error) -> Error {
-        let mut members = self.restore.members.iter();
+        let mut members = self.restore.receiver.members.iter();
         if error.kind() == Kind::Difference
             && let Some(member) = members.find(|it| Some(it.number) == error.member())
         {
@@ -198,7 +203,7 @@ impl Drill<'_> {
                 Err(failed) => self.session.warn(&failed.to_string()),
             }
         }
-        let job = self.restore.folder.id();
+        let job = self.restore.receiver.folder.id();
         error.with_kept(format!(
             "the scratch collections still exist; `elysiactl jobs cancel {job}` deletes them"
         ))
@@ -206,7 +211,7 @@ impl Drill<'_> {
 
     /// A job that a resume cannot help is closed, so that it does not stop the next drill.
     async fn clean_up(&self, error: &Error) -> Result<()> {
-        let folder = &self.restore.folder;
+        let folder = &self.restore.receiver.folder;
         folder.update_state(|state| ABANDONED.set(state))?;
         scratch::remove(self.session, &self.client, folder).await?;
         if matches!(error.kind(), Kind::Interrupted | Kind::Exhausted) {
@@ -249,12 +254,12 @@ impl Verb for Drill<'_> {
     /// deactivated. Nothing is released, because the collections never belong to the user.
     fn after(&self, _: &DrillFacts) -> Result<Vec<Stage>> {
         Ok(vec![
-            Stage::Restore(facts::Stage::MakeSearchable),
-            Stage::Restore(facts::Stage::Count),
+            Stage::Restore(receiver::Stage::MakeSearchable),
+            Stage::Restore(receiver::Stage::Count),
             Stage::Index,
-            Stage::Restore(facts::Stage::Verify),
+            Stage::Restore(receiver::Stage::Verify),
             Stage::Search,
-            Stage::Restore(facts::Stage::Settle),
+            Stage::Restore(receiver::Stage::Settle),
             Stage::Record,
             Stage::Remove,
         ])
@@ -267,7 +272,7 @@ impl Verb for Drill<'_> {
     async fn run(&self, stage: Stage, job: &Job, mut facts: DrillFacts) -> Result<DrillFacts> {
         match stage {
             // A job of an earlier release may be deleting its collections already.
-            Stage::Restore(_) if RECORDED.is_in(&self.restore.folder.state()?) => {}
+            Stage::Restore(_) if RECORDED.is_in(&self.restore.receiver.folder.state()?) => {}
             Stage::Restore(stage) => {
                 facts.restore = self.restore.run(stage, job, facts.restore).await?;
             }
@@ -275,15 +280,27 @@ impl Verb for Drill<'_> {
                 facts.restore_seconds = Some((self.seconds()? * 1e3).round() / 1e3);
             }
             Stage::Search => {
-                let group = Vec::from_iter(self.restore.members.iter().map(|it| &it.target));
-                for (member, own) in self.restore.members.iter().zip(&mut facts.restore.members) {
-                    own.dangling = Box::pin(count_dangling(member, own, &group, None)).await?;
+                for (member, own) in self
+                    .restore
+                    .receiver
+                    .members
+                    .iter()
+                    .zip(&mut facts.restore.members)
+                {
+                    let is_whole = |name: &CollectionName, tenant: &Tenant| {
+                        let mut group = self.restore.receiver.members.iter();
+                        !group.any(|it| {
+                            it.target.name == *name
+                                && it.archive.skipped_tenants().contains(&tenant.to_string())
+                        })
+                    };
+                    own.dangling = Box::pin(count_dangling(member, own, &is_whole)).await?;
                 }
                 facts.recalls = Some(self.search(&facts.restore).await?);
             }
             Stage::Record => self.record(job, &facts)?,
             Stage::Remove => {
-                scratch::remove(self.session, &self.client, &self.restore.folder).await?;
+                scratch::remove(self.session, &self.client, &self.restore.receiver.folder).await?;
             }
         }
         Ok(facts)

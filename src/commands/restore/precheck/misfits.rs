@@ -1,9 +1,10 @@
 //! Refuses objects that do not match the definition.
 
 use crate::archive::Archive;
+use crate::commands::receiver::incompatible;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::model::Definition;
 use crate::pipe::HINT_FOR_TYPES;
 
@@ -83,13 +84,11 @@ pub(super) fn check_fit(
         .reshape
         .hint_for_list(archive.last_definition(), &omitted)
         .unwrap_or(hint);
-    Err(Error::new(
-        Kind::Incompatible,
+    Err(incompatible(
         format!(
             "the objects do not match the definition: {}",
             misfits.join("; ")
         ),
-    )
-    .with_kept("nothing was written")
-    .with_hint(hint))
+        hint,
+    ))
 }

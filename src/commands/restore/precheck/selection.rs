@@ -5,19 +5,16 @@ use std::collections::BTreeSet;
 use crate::archive::{Archive, Selection};
 use crate::commands::live::handle::Handle;
 use crate::commands::live::lookup;
-use crate::commands::live::obligations::definition::active;
-use crate::commands::receiver::lost_blobs;
+use crate::commands::receiver::{incompatible, lost_blobs};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
-use crate::commands::restore::precheck::dimensions;
-use crate::commands::restore::precheck::dimensions::{Known, There};
+use crate::commands::restore::precheck::dimensions::{self, Known, There};
 use crate::commands::restore::precheck::duplicates::Repeated;
 use crate::commands::restore::precheck::misfits::{check_fit, vector_words};
 use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::retry::check_found;
-use crate::count::some_of;
-use crate::count::{counted, grouped};
-use crate::error::{Error, Kind, Result};
+use crate::count::{counted, grouped, some_of};
+use crate::error::Result;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{TenantStatus, creatable, dropped_vectors};
 
@@ -114,17 +111,12 @@ impl Precheck<'_> {
             let unindexed = dimensions::unindexed(self.definition)?;
             return Ok(contents.lengths.wanted(&Known::new(), &unindexed));
         };
-        let tenants = match definition.has_tenants()? {
-            true => active(&self.client.tenants(self.name).await?),
-            false => vec![Tenant::NONE],
-        };
+        let live = Handle::new(self.session, self.client, self.name, &definition);
+        let tenants = live.active_tenants().await?;
         if let Some(tenant) = tenants.first() {
             lookup::confirm_grpc(self.session, self.client, self.name, tenant).await?;
         }
-        let there = There {
-            live: Handle::new(self.session, self.client, self.name, &definition),
-            tenants,
-        };
+        let there = There { live, tenants };
         let policy = self.session.context().policy;
         let known = there.lengths(&policy, &contents.lengths).await?;
         let unindexed = dimensions::unindexed(&definition)?;
@@ -139,16 +131,12 @@ impl Precheck<'_> {
         let stop = || self.session.stop.check();
         let (words, count) = dimensions::misfits(self.archive, selection, stop).await?;
         if count == contents.count {
-            return Err(Error::new(
-                Kind::Incompatible,
+            return Err(incompatible(
                 format!(
                     "no object matches the vector dimensions of `{}`: {}",
                     self.name,
                     words.join("; ")
                 ),
-            )
-            .with_kept("nothing was written")
-            .with_hint(
                 "restore into a new collection with --name <NEW>, or leave out the vectors with --skip-vectors",
             ));
         }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::archive::{Archive, Selection, is_tenant_name};
 use crate::commands::live::lookup;
+use crate::commands::receiver::incompatible;
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::{Error, Kind, Result};
@@ -59,7 +60,7 @@ impl Precheck<'_> {
         match self.archive.tenant_move().filter(|_| is_empty) {
             Some(moved) => {
                 let message = format!("the file has no object of tenant `{}`", moved.from);
-                Err(self.refusal(message, "correct the name after --tenant"))
+                Err(incompatible(message, "correct the name after --tenant"))
             }
             None => Ok(()),
         }
@@ -75,11 +76,15 @@ impl Precheck<'_> {
                 "collection `{}` would have no tenants, but objects of the archive have tenants, such as `{first}`",
                 self.name
             );
-            return Err(self.refusal(message, "name exactly one tenant with --tenant <NAME>"));
+            return Err(incompatible(
+                message,
+                "name exactly one tenant with --tenant <NAME>",
+            ));
         }
-        Err(self.refusal(
+        Err(incompatible(
             format!(
-                "collection `{}` has no tenants, but objects of the archive have tenants, such as `{first}`",self.name
+                "collection `{}` has no tenants, but objects of the archive have tenants, such as `{first}`",
+                self.name
             ),
             "pass --schema-patch <FILE> with a file that holds {\"multiTenancyConfig\":{\"enabled\":true}} to restore them as tenants, or remove `tenant` from the objects",
         ))
@@ -93,24 +98,18 @@ impl Precheck<'_> {
         }
         let first = contents.tenants.keys().find_map(Tenant::name);
         Err(match first {
-            None => self.refusal(
+            None => incompatible(
                 format!(
                     "collection `{}` has tenants, but no object of the archive has one",
                     self.name
                 ),
                 "pass --tenant-for-all NAME, give each object a member `tenant`, or pass --schema-patch <FILE> with a file that holds {\"multiTenancyConfig\":{\"enabled\":false}} to restore them without tenants",
             ),
-            Some(first) => self.refusal(
+            Some(first) => incompatible(
                 format!("no object has a valid tenant name: `{first}` is invalid"),
                 "use letters, digits, `_` and `-`, at most 64 characters",
             ),
         })
-    }
-
-    fn refusal(&self, words: String, hint: &str) -> Error {
-        Error::new(Kind::Incompatible, words)
-            .with_kept("nothing was written")
-            .with_hint(hint)
     }
 }
 

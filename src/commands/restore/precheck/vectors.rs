@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::archive::Trailer;
 use crate::commands::receiver::{NewModel, spellings, undefined_vectors, vector_names};
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
@@ -20,7 +21,9 @@ impl Precheck<'_> {
             .request
             .reshape
             .renamed(self.archive.last_definition())?;
-        NewModel::all(&source, self.definition, there)
+        let mut notes = self.archive.trailer().into_iter().flat_map(|it| &it.notes);
+        let is_edited = notes.any(|it| it == Trailer::EDITED);
+        NewModel::all(&source, self.definition, there, is_edited)
     }
 
     /// The vectors that the server computes with its new model.
@@ -59,7 +62,7 @@ impl Precheck<'_> {
     }
 
     /// The vectors that the server computes again, and those that no object of the archive has.
-    pub(super) fn vectors_of_target(
+    pub fn vectors_of_target(
         &self,
         contents: &Contents,
         there: Option<&Definition>,

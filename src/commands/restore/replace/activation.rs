@@ -12,6 +12,8 @@ use crate::commands::live::identity::{Guard, Marks, spread_witnesses};
 use crate::commands::live::obligations;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::scope::TenantScope;
+use crate::commands::live::tenants::undo;
+use crate::commands::live::tenants::writes::OwnWrites;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::job::Identity;
@@ -50,6 +52,8 @@ impl<'a> Activation<'a> {
                 state.address = Some(live.client.address().to_owned());
             };
             let claimed = new.create(job, |folder| marks.save(folder), note)?;
+            // The comparison writes nothing, so every write that it meets comes from others.
+            OwnWrites::open(&claimed.folder, &live.name)?;
             (claimed.folder, Some(marks))
         };
         Ok(Activation {
@@ -80,8 +84,9 @@ impl<'a> Activation<'a> {
     }
 
     /// Deactivates the tenants, however the comparison has ended.
-    pub async fn end(self) -> Result<()> {
+    pub async fn end(self, session: &Session) -> Result<()> {
         self.scope().leave(&names(self.tenants)).await?;
+        undo::give_back(session, &self.live.client, &self.folder).await?;
         if self.marks.is_some() {
             sole(self.folder)?.remove()?;
         }

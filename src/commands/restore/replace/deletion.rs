@@ -9,6 +9,7 @@ use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::{LastDeletion, MAX_FIRST_WITNESSES, Witness};
 use crate::commands::live::obligations::definition::active;
+use crate::commands::live::tenants::presence::unless_deleted;
 use crate::commands::receiver::{Target, apply_page};
 use crate::commands::restore::facts::Deleted;
 use crate::commands::restore::replace::surplus_path;
@@ -54,7 +55,8 @@ pub(in crate::commands::restore) async fn delete_surplus(
         some.insert(key, version);
         if is_last || some.len() == IN_MEMORY {
             let delete = Box::pin(deletion.delete_unchanged(std::mem::take(&mut some)));
-            target.with_active(&tenant, delete).await?;
+            let outcome = target.with_active(&tenant, delete).await;
+            unless_deleted(&deletion.live, &tenant[0], outcome).await?;
         }
     }
     Ok(deletion.done)

@@ -7,9 +7,7 @@ use crate::commands::backup::safety::SafetyBackup;
 use crate::commands::driver::Driver;
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::{Marks, Same, ask};
-use crate::commands::live::obligations::definition::active;
 use crate::commands::live::source::Inactive;
-use crate::commands::live::tenants::record::TenantRecord;
 use crate::commands::receiver::{compared_path, seen_path};
 use crate::commands::request::BackupOptions;
 use crate::commands::restore::ArchivePlan;
@@ -29,8 +27,6 @@ pub(in crate::commands::restore) struct Start<'a> {
     live: Handle,
     marks: Marks,
     overwrite_until: i64,
-    /// The replaced tenants that are inactive after the question.
-    inactive: BTreeSet<Tenant>,
 }
 
 impl<'a> Start<'a> {
@@ -41,39 +37,32 @@ impl<'a> Start<'a> {
         job: &Identity,
         planned: &'a ArchivePlan,
     ) -> Result<Option<Self>> {
-        let (Some(survey), Collection::Found(found)) = (&planned.survey, &planned.there) else {
+        let (Some(survey), Collection::Found(found)) = (&planned.survey, &planned.target.there)
+        else {
             return Ok(None);
         };
         let mut start = Start {
             planned,
             survey,
-            live: Handle::new(driver.session, &planned.client, &planned.name, found),
+            live: Handle::new(
+                driver.session,
+                &planned.target.client,
+                &planned.target.name,
+                found,
+            ),
             marks: Marks::of_shards(survey.shards.clone()),
             overwrite_until: survey.seen_until,
-            inactive: BTreeSet::new(),
         };
-        start.marks.of = Marks::key(job, &planned.name);
+        start.marks.of = Marks::key(job, &planned.target.name);
         if let Some(destination) = &planned.request.backup_to
             && !survey.replaced.is_empty()
         {
             let saved_until = start.back_up(driver, server, destination).await?;
             start.overwrite_until = saved_until.min(survey.seen_until);
         }
-        let active = start.active().await?;
-        start.inactive = &BTreeSet::from_iter(survey.replaced.clone()) - &active;
-        start.identify(&Vec::from_iter(active)).await?;
+        let active = start.live.active_tenants().await?;
+        start.identify(&active).await?;
         Ok(Some(start))
-    }
-
-    /// All tenants that are active now.
-    async fn active(&self) -> Result<BTreeSet<Tenant>> {
-        let live = &self.live;
-        if !live.definition.has_tenants()? {
-            return Ok([Tenant::NONE].into());
-        }
-        Ok(BTreeSet::from_iter(active(
-            &live.server().tenants(&live.name).await?,
-        )))
     }
 
     /// Returns the time up to which the archive has every update.
@@ -95,7 +84,8 @@ impl<'a> Start<'a> {
         let mut saved = SafetyBackup::make(driver, server, &live.client, wanted, "restore").await?;
         if saved.unarchived > 0 {
             // A backup leaves a tenant active that others have written to.
-            let active = &self.active().await? & &BTreeSet::from_iter(tenants.clone());
+            let active = &BTreeSet::from_iter(live.active_tenants().await?)
+                & &BTreeSet::from_iter(tenants.clone());
             let source = live.source(Fields::ListedKeys, active);
             saved.exclude_changes(driver.session, &source).await?;
         }
@@ -129,23 +119,19 @@ impl<'a> Start<'a> {
 
     pub fn save(&self, folder: &JobFolder) -> Result<()> {
         if let Some(files) = &self.survey.files {
-            let member = self.planned.member;
+            let member = self.planned.target.member;
             files.surplus.copy_to(&surplus_path(folder, member))?;
             files.common.copy_to(&seen_path(folder, member)?)?;
             files.common.copy_to(&compared_path(folder, member)?)?;
         }
-        if !self.inactive.is_empty() {
-            let mut record = TenantRecord::read(folder, &self.live.name)?;
-            record.tenants.extend(self.inactive.iter().cloned());
-            record.save(folder, &self.live.name)?;
-        }
+
         // This syncs the folder, and so the name of the list.
         self.marks.save(folder)
     }
 
     pub fn note(&self, state: &mut State) {
         OVERWRITE_UNTIL
-            .of_member(self.planned.member)
+            .of_member(self.planned.target.member)
             .set(state, &self.overwrite_until);
     }
 }

@@ -1,10 +1,9 @@
 //! Finds out what a replacement would write and delete. Changes nothing.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::archive::{Assurance, Selection};
-use crate::commands::compare::diff::{self, RestoredPart, Surveyed};
+use crate::commands::compare::diff::{self, Surveyed};
 use crate::commands::driver::NewJob;
 use crate::commands::earlier::Earlier;
 use crate::commands::listing::key_merge::KeyStream;
@@ -13,10 +12,9 @@ use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::{Witness, spread_witnesses};
 use crate::commands::live::lookup;
 use crate::commands::live::obligations::definition::active;
-use crate::commands::live::permissions::{self, Step};
 use crate::commands::live::tenants::WINDOW;
 use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::receiver::{Additions, Caution, OTHER_WRITERS, check_merge};
+use crate::commands::receiver::{Additions, Caution, OTHER_WRITERS};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::precheck::selection::archived_tenants;
 use crate::commands::restore::replace::activation::Activation;
@@ -43,8 +41,7 @@ pub(in crate::commands::restore) struct Survey {
     pub witnesses: Vec<Witness>,
     /// The existing tenants that are replaced.
     pub replaced: Vec<Tenant>,
-    /// Those of them that were inactive.
-    inactive: Vec<Tenant>,
+
     pub has_other_tenants: bool,
 }
 
@@ -105,21 +102,16 @@ impl ArchivePlan {
             return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was changed"));
         }
         self.check_aliases_lead_here(session).await?;
-        self.existing(session)
-            .check(earlier.map(|it| &it.state.job))
+        self.target
+            .check_writable(session, earlier.map(|it| &it.state.job))
             .await?;
-        let Collection::Found(found) = self.there.clone() else {
+        let Collection::Found(found) = self.target.there.clone() else {
             return Ok(());
         };
-        check_merge(
-            session,
-            self.rules(),
-            &self.name,
-            (&self.fitted.definition, &found),
-        )?;
+
         let (client, name, policy) = (
-            self.client.clone(),
-            self.name.clone(),
+            self.target.client.clone(),
+            self.target.name.clone(),
             session.context().policy,
         );
         let shards = lookup::incarnation(session, &client, &name, &found)
@@ -153,10 +145,9 @@ impl ArchivePlan {
                 common: Versions::temporary(&session.state)?,
             });
         }
-        let step = (!inactive.is_empty()).then_some(Step::ActivateTenants);
-        permissions::check(session, &client, name.as_str(), &[step]).await?;
+
         let ((counts, seen_until), witnesses) = match new_job
-            .filter(|_| step.is_some() && !session.is_dry_run)
+            .filter(|_| !inactive.is_empty() && !session.is_dry_run)
         {
             None => (
                 self.compare_with_target(session, selection, files.as_ref(), None)
@@ -176,12 +167,12 @@ impl ArchivePlan {
                     Ok::<_, Error>((seen, find_witnesses(&live, first, files).await?))
                 })
                 .await;
-                activation.end().await?;
+                activation.end(session).await?;
                 compared?
             }
         };
-        self.name_inactive(&inactive, session.is_dry_run);
-        self.add_cautions(
+
+        self.add_what_stays(
             &found,
             &Vec::from_iter(others.iter().map(|it| it.name.as_str())),
         )?;
@@ -198,7 +189,6 @@ impl ArchivePlan {
                 .filter(|it| tenants.contains(it))
                 .cloned()
                 .collect(),
-            inactive,
             witnesses,
             has_other_tenants: !others.is_empty(),
         });
@@ -213,22 +203,12 @@ impl ArchivePlan {
         files: Option<&Surveyed>,
         to_activate: Option<TenantsToActivate>,
     ) -> Result<(diff::Counts, i64)> {
-        let began = session.at(&self.client).server_time().await?;
+        let began = session.at(&self.target.client).server_time().await?;
         let comparing = Session {
             reporter: Arc::new(WithoutPlan(session.reporter.clone())),
             ..session.clone()
         };
-        let part = RestoredPart {
-            archive: self.archive.clone(),
-            selection,
-            definition: self.fitted.definition.clone(),
-            client: &self.client,
-            renames: self.renames.clone(),
-            name: &self.name,
-            rejected: BTreeSet::new(),
-            merged: false,
-            keeps: false,
-        };
+        let part = self.part(selection);
         let found = session
             .stop
             .cuts_short(diff::find_surplus(
@@ -248,10 +228,10 @@ impl ArchivePlan {
         if self.request.name.is_some() {
             return Ok(());
         }
-        let name = &self.name;
+        let name = &self.target.name;
         for alias in self.archive.aliases() {
             let alias = CollectionName::parse(alias)?;
-            let found = match session.at(&self.client).alias_target(&alias).await {
+            let found = match session.at(&self.target.client).alias_target(&alias).await {
                 Err(error) if error.kind() == Kind::Unauthorised => None,
                 found => found?,
             };
@@ -267,59 +247,8 @@ impl ArchivePlan {
         Ok(())
     }
 
-    /// The server accepts a reference only while the tenant is active at both of its ends, and a job activates tenants only
-    /// in its own collections.
-    pub(in crate::commands::restore) async fn check_referred_tenants(
-        &self,
-        session: &Session,
-        group: &[ArchivePlan],
-    ) -> Result<()> {
-        let Some(survey) = self.survey.as_ref().filter(|it| !it.inactive.is_empty()) else {
-            return Ok(());
-        };
-        let references = self.wanted.definition.references()?;
-        let referred = BTreeSet::from_iter(references.iter().flat_map(|it| it.targets()));
-        for name in referred {
-            if group.iter().all(|it| it.name != *name)
-                && let Collection::Found(found) = session.at(&self.client).collection(name).await?
-                && found.has_tenants()?
-            {
-                let mut other = self.existing(session);
-                (other.name, other.rules.activates_tenants) = (name, false);
-                other.filled = survey.inactive.iter().map(Tenant::to_string).collect();
-                let context = format!(
-                    "`{}` refers to `{name}`, which is not restored with it",
-                    self.name
-                );
-                other
-                    .check_active(None)
-                    .await
-                    .map_err(|error| error.within(context))?;
-            }
-        }
-        Ok(())
-    }
-
-    fn name_inactive(&mut self, tenants: &[Tenant], is_dry_run: bool) {
-        if tenants.is_empty() {
-            return;
-        }
-        let names = some_of(&Vec::from_iter(tenants.iter().map(Tenant::as_str)));
-        let text = if is_dry_run {
-            format!(
-                "a dry run cannot read inactive tenants, so they are not in these numbers: {names}"
-            )
-        } else {
-            format!("inactive tenants are activated, and deactivated afterwards: {names}")
-        };
-        self.cautions.push(Caution {
-            topic: "activation",
-            text,
-        });
-    }
-
-    fn add_cautions(&mut self, found: &Definition, other_tenants: &[&str]) -> Result<()> {
-        let mut add = |topic, text| self.cautions.push(Caution { topic, text });
+    fn add_what_stays(&mut self, found: &Definition, other_tenants: &[&str]) -> Result<()> {
+        let mut add = |topic, text| self.target.cautions.push(Caution { topic, text });
         if !other_tenants.is_empty() && self.request.tenants.is_empty() {
             let names = some_of(other_tenants);
             add(
@@ -327,7 +256,7 @@ impl ArchivePlan {
                 format!("tenants that the backup did not read are not changed: {names}"),
             );
         }
-        let later = Additions::of(found, &self.wanted.definition)?;
+        let later = Additions::of(found, &self.target.wanted.definition)?;
         if !later.is_empty() {
             let names = later.words();
             add(

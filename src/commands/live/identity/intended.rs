@@ -1,0 +1,33 @@
+//! Recognises a collection of which a job has recorded no object, because it was interrupted during its first batches.
+
+use std::collections::BTreeSet;
+
+use crate::commands::listing::reconcile;
+use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::tenants::WINDOW;
+use crate::commands::live::tenants::scope::TenantScope;
+use crate::error::Result;
+use crate::job::Member;
+use crate::journal::JobFolder;
+
+/// True if every object in the active tenants, and in those of these batches, belongs to a batch that the job was writing.
+pub(crate) async fn holds_only_intended(
+    live: &Handle,
+    folder: &JobFolder,
+    member: Member,
+) -> Result<bool> {
+    let (opened, mut intended) = (folder.open_store()?, BTreeSet::new());
+    for lane in opened.job.lanes.iter().filter(|lane| lane.member == member) {
+        let batch = opened.ids.pending(lane.id)?;
+        intended.extend(batch.into_iter().flat_map(|batch| batch.keys));
+    }
+    let tenants = BTreeSet::from_iter(intended.iter().filter_map(|it| it.tenant.name()));
+    let tenants = Vec::from_iter(tenants.into_iter().take(WINDOW).map(str::to_owned));
+    let list = Box::pin(async {
+        let source = live.source(Fields::Keys, live.active_tenants().await?);
+        reconcile::first(&live.policy, &source, intended.len() + 1).await
+    });
+    let scope = TenantScope::new(&live.policy, folder, &live.client, &live.name);
+    let there = scope.with_active(&tenants, list).await?;
+    Ok(there.iter().all(|(key, _)| intended.contains(key)))
+}

@@ -1,0 +1,173 @@
+//! The existing tenants that a restore or a copy has activated at the server of its targets: a file in the job folder.
+//!
+//! They belong to a target, or to a collection that a target refers to. Each is recorded before it is activated. No call
+//! retries, and each may be repeated.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::live::tenants::change::switch;
+use crate::commands::live::tenants::presence::with_status;
+use crate::commands::live::tenants::writes::{Activation, OwnWrites, written_to};
+use crate::error::{Error, Kind, Result};
+use crate::job::JobKind;
+use crate::journal::JobFolder;
+use crate::model::CollectionName;
+use crate::sync::Mutex;
+use crate::weaviate::{Client, Role, TenantStatus};
+
+const FILE: &str = "borrowed-tenants.json";
+
+/// The collections of a job share the file.
+static WRITING: Mutex<()> = Mutex::new(());
+
+/// The entry of one collection.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Entry {
+    /// The tenants to deactivate, with the times of their activations in Unix milliseconds. Release 0.1.3 recorded no times.
+    pub active: BTreeMap<String, Option<i64>>,
+    /// The tenants that stay active because others have written to them, until the user is told.
+    pub in_use: BTreeSet<String>,
+}
+
+/// True if this file records the job's activations at this server. Other activations are obligations.
+pub(super) fn applies(folder: &JobFolder, client: &Client) -> Result<bool> {
+    let job = folder.state()?.spec.identity;
+    Ok(client.role() == Role::Target
+        && matches!(job.kind, JobKind::Restore | JobKind::Copy)
+        && !job.is_repair())
+}
+
+/// The entries of a job, by the names of their collections.
+pub(super) fn all(folder: &JobFolder) -> Result<BTreeMap<String, Entry>> {
+    if let Some(text) = folder.text(FILE)? {
+        return serde_json::from_str(&text).map_err(|cause| {
+            Error::new(Kind::JournalDamaged, format!("cannot read `{FILE}`"))
+                .with_cause(cause)
+                .with_hint(
+                    "delete it from the folder of the job; some tenants may then stay active",
+                )
+        });
+    }
+    // A copy of release 0.1.3 has a list for each target.
+    let (job, mut all) = (folder.state()?.spec.identity, BTreeMap::<_, Entry>::new());
+    for name in job.targets().filter(|_| job.kind == JobKind::Copy) {
+        let text = folder.text(&JobFolder::file_about("activated", name))?;
+        for tenant in text.unwrap_or_default().lines() {
+            all.entry(name.to_owned())
+                .or_default()
+                .active
+                .insert(tenant.to_owned(), None);
+        }
+    }
+    Ok(all)
+}
+
+/// The tenants of one collection that the job must still deactivate.
+pub(super) fn active(
+    folder: &JobFolder,
+    name: &CollectionName,
+) -> Result<BTreeMap<String, Option<i64>>> {
+    Ok(all(folder)?
+        .remove(name.as_str())
+        .unwrap_or_default()
+        .active)
+}
+
+/// Changes an entry. The change is durable on return.
+pub(super) fn change(
+    folder: &JobFolder,
+    name: &CollectionName,
+    change: impl FnOnce(&mut Entry),
+) -> Result<()> {
+    let _writing = WRITING.lock();
+    let mut entries = all(folder)?;
+    change(entries.entry(name.to_string()).or_default());
+    entries.retain(|_, entry| *entry != Entry::default());
+    folder.save(FILE, serde_json::json!(entries).to_string().as_bytes())
+}
+
+/// Records tenants that were inactive at this time.
+pub(super) fn note(
+    folder: &JobFolder,
+    name: &CollectionName,
+    tenants: &[String],
+    time: i64,
+) -> Result<()> {
+    change(folder, name, |entry| {
+        entry
+            .active
+            .extend(tenants.iter().map(|it| (it.clone(), Some(time))));
+        entry.in_use.retain(|it| !tenants.contains(it));
+    })
+}
+
+/// Deactivates those of these tenants that the job has activated, unless others have written to them since. A caller that
+/// has the job's own writes open passes them.
+pub(super) async fn give_back(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+    tenants: &[String],
+    own: Option<&OwnWrites>,
+) -> Result<()> {
+    let mut due = active(folder, name)?;
+    due.retain(|tenant, _| tenants.contains(tenant));
+    if due.is_empty() {
+        return Ok(());
+    }
+    let names = Vec::from_iter(due.keys().cloned());
+    let mut unused = with_status(client, name, &names, TenantStatus::Hot).await?;
+    due.retain(|tenant, _| unused.contains(tenant));
+    let in_use = Box::pin(used_by_others(folder, client, name, &due, own)).await?;
+    unused.retain(|it| !in_use.contains(it));
+    switch(client, name, unused, TenantStatus::Hot, TenantStatus::Cold).await?;
+    change(folder, name, |entry| {
+        entry.active.retain(|it, _| !names.contains(it));
+        entry.in_use.extend(in_use);
+    })
+}
+
+/// Those of these active tenants that others have written to since their activation.
+async fn used_by_others(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+    tenants: &BTreeMap<String, Option<i64>>,
+    own: Option<&OwnWrites>,
+) -> Result<Vec<String>> {
+    let activation = |tenant: &str| {
+        let time = (*tenants.get(tenant)?)?;
+        Some(Activation { time, count: None })
+    };
+    let mut names = Vec::from_iter(tenants.keys().cloned());
+    if folder
+        .state()?
+        .spec
+        .identity
+        .targets()
+        .all(|it| it != name.as_str())
+    {
+        return Ok(written_to(client, name, &names, &activation).await);
+    }
+    let mut opened = None;
+    if own.is_none() && OwnWrites::exists(folder, name)? {
+        // The file may be long, so it is read only if anybody has written.
+        names = written_to(client, name, &names, &activation).await;
+        opened = (!names.is_empty())
+            .then(|| OwnWrites::open(folder, name))
+            .transpose()?;
+    }
+    let mut in_use = Vec::new();
+    // Without the file, any write may be the job's own.
+    for tenant in names {
+        if let Some((own, Activation { time, .. })) =
+            own.or(opened.as_ref()).zip(activation(&tenant))
+            && own.has_others(client, name, &tenant, time).await
+        {
+            in_use.push(tenant);
+        }
+    }
+    Ok(in_use)
+}

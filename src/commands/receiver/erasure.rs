@@ -1,0 +1,150 @@
+//! What existing objects would lose in a merge, because the server replaces an object whole.
+
+use std::collections::BTreeSet;
+
+use crate::commands::listing::pages::Pages;
+use crate::commands::receiver::conflicts::lookup::ExistingObjects;
+use crate::commands::receiver::contents::{Content, ContentHasher};
+use crate::commands::receiver::creation::Made;
+use crate::commands::receiver::vectors::{self, vector_names};
+use crate::commands::receiver::{Caution, Rules, Target, TargetPlan, incompatible};
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::format::Shape;
+use crate::job::ConflictPolicy;
+use crate::model::Definition;
+use crate::pipe::{Budget, Page, Source};
+use crate::weaviate::definitions_match;
+
+const PAGE: Budget = Budget::of(1_000, 4 << 20);
+
+impl Rules {
+    /// True if the job erases no value of a property that only the collection has. So such a property is no obstacle.
+    pub(super) fn spares_other_properties(&self) -> bool {
+        let may_erase = self.on_conflict == ConflictPolicy::Overwrite || self.force_schema;
+        self.merge && (self.is_narrowed || !may_erase)
+    }
+
+    /// The properties that the job spares in the collection that was `found`. Nested ones have their paths as names.
+    pub(super) fn other_properties(
+        &self,
+        wanted: &Definition,
+        found: &Definition,
+    ) -> Result<BTreeSet<String>> {
+        if !self.spares_other_properties() {
+            return Ok(BTreeSet::new());
+        }
+        let (differences, references) =
+            (definitions_match(wanted, found)?, found.reference_names()?);
+        let all = differences.iter().filter_map(|it| it.added_property());
+        Ok(all
+            .filter(|it| !(self.skip_references && references.contains(it)))
+            .collect())
+    }
+
+    /// The properties that a comparison leaves out. Objects that are equal in everything else keep them.
+    pub fn unwritten(&self, wanted: &Definition, found: &Definition) -> Result<BTreeSet<String>> {
+        let references = &found.reference_names()? - &wanted.reference_names()?;
+        Ok(&references | &self.other_properties(wanted, found)?)
+    }
+}
+
+impl TargetPlan {
+    /// Says what overwritten objects lose. `lacking` names each vector that the source lacks, and the objects without it.
+    pub async fn warn_of_erased(
+        &mut self,
+        session: &Session,
+        lacking: Vec<(String, String)>,
+    ) -> Result<()> {
+        let (rules, mut lost) = (self.rules, Vec::new());
+        let Some(found) = self.merged_into().filter(|_| rules.replaces()) else {
+            return Ok(());
+        };
+        let (computed, origin) = (found.computed_vectors()?, rules.words.origin);
+        if !rules.with_vectors && vector_names(found)?.iter().any(|it| !computed.contains(it)) {
+            lost.push("vectors, because of --skip-vectors".to_owned());
+        }
+        if rules.skip_references && !found.references()?.is_empty() {
+            lost.push("references, because of --skip-references".to_owned());
+        }
+        for (vector, of) in lacking.iter().filter(|it| !computed.contains(&it.0)) {
+            let vectors = vectors::words(vector);
+            lost.push(format!("{vectors}, because {origin} has none for {of}"));
+        }
+        if !lost.is_empty() && self.has_data(session).await? {
+            let name = &self.name;
+            for what in lost {
+                let text = format!(
+                    "objects of `{name}` that are overwritten lose their {what}; --on-conflict skip keeps them"
+                );
+                self.cautions.push(Caution::new("erased", text));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses a merge of some properties if an existing object has values of others, or one of the `lacking` vectors.
+    /// `source` has the keys that the job writes, and is `None` if they are not known in advance. Inactive tenants are not
+    /// read; there the merge keeps and reports such objects.
+    pub async fn check_erases_nothing(
+        &self,
+        session: &Session,
+        source: Option<impl Source>,
+        lacking: BTreeSet<String>,
+    ) -> Result<()> {
+        let (name, rules) = (&self.name, self.rules);
+        let Some(found) = self
+            .merged_into()
+            .filter(|_| rules.is_narrowed && rules.replaces())
+        else {
+            return Ok(());
+        };
+        let hasher = ContentHasher {
+            others: rules.other_properties(&self.fitted.definition, found)?,
+            hidden_vectors: &lacking - &found.computed_vectors()?,
+            ..ContentHasher::without(Shape::of(found)?, BTreeSet::new())
+        };
+        let mut lost = Vec::from_iter(hasher.others.iter().map(|it| format!("`{it}`")));
+        lost.extend(hasher.hidden_vectors.iter().map(|it| vectors::words(it)));
+        if lost.is_empty() {
+            return Ok(());
+        }
+        if let Some(source) = source {
+            let live = self.handle(session, found);
+            let with_vectors = !hasher.hidden_vectors.is_empty();
+            let policy = live.policy.clone();
+            let active = BTreeSet::from_iter(live.active_tenants().await?);
+            let existing = ExistingObjects::new(live, hasher, with_vectors, None)?;
+            let mut pages = Pages::of(&policy, "list ids", &source, source.lanes(), PAGE);
+            loop {
+                let Some(Page { mut keys, .. }) = pages.next().await? else {
+                    return Ok(());
+                };
+                session.stop.check()?;
+                keys.retain(|key| active.contains(&key.tenant));
+                keys.sort();
+                let stored = policy
+                    .run("read objects", || existing.stored(&keys))
+                    .await?;
+                if stored.values().any(Content::has_unwritten_values) {
+                    break;
+                }
+            }
+        }
+        let (lost, or_new) = (lost.join(", "), rules.words.or_new);
+        let message = format!(
+            "existing objects of `{name}` would lose properties that are not selected: {lost}"
+        );
+        Err(incompatible(
+            message,
+            format!("pass --on-conflict skip to keep existing objects, or {or_new}"),
+        ))
+    }
+}
+
+impl Target<'_> {
+    /// The properties that the comparisons of the job leave out.
+    pub fn unwritten(&self, made: &Made) -> Result<BTreeSet<String>> {
+        self.rules.unwritten(&self.definition, &made.definition)
+    }
+}
