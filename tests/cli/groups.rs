@@ -139,8 +139,7 @@ fn without_references_a_collection_is_restored_alone() {
         world.run(&format!("col rm {name} --force")).with(0);
     }
     let ended = world.run(&format!("col restore {archive}")).with(14);
-    let hint =
-        "hint: restore the archive of `Author` in the same command, or pass --skip-references";
+    let hint = "hint: restore `Author` in the same command, or pass --skip-references";
     assert!(ended.stderr.contains(hint), "{}", ended.stderr);
     let words = format!("col restore {archive} --skip-references --verify");
     let plan = world.run(&format!("{words} --dry-run")).with(0);

@@ -11,4 +11,5 @@ mod nights;
 mod reads;
 mod recovery;
 mod rollback;
+mod situations;
 mod sync;

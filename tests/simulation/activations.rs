@@ -48,6 +48,7 @@ fn printed_undo(ended: &Ended) -> String {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_that_is_killed_at_its_first_activation_is_resumed_or_cancelled() {
     for (verb, left) in [("resume", 3), ("cancel", 6)] {
         for moment in [Moment::Before, Moment::After] {
@@ -61,6 +62,7 @@ fn a_clear_that_is_killed_at_its_first_activation_is_resumed_or_cancelled() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_that_has_seen_no_object_leaves_a_recreated_collection_alone() {
     for clear in [CLEAR_OF_B, "col clear Article --activate-tenants --force"] {
         let world = world_with([Cold, Cold]);
@@ -75,6 +77,7 @@ fn a_clear_that_has_seen_no_object_leaves_a_recreated_collection_alone() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resumed_clear_does_not_take_the_activations_of_its_backup_for_a_change() {
     let clear = "col clear Article --backup-to saved --activate-tenants --force --resume";
     for (number, is_by_id) in (1..=sample::size(1, 12)).flat_map(|it| [(it, false), (it, true)]) {
@@ -93,6 +96,7 @@ fn a_resumed_clear_does_not_take_the_activations_of_its_backup_for_a_change() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_later_sync_that_is_killed_among_inactive_tenants_is_resumed_or_cancelled() {
     let sync = "col copy Article Standby --sync --activate-tenants";
     for verb in ["resume", "cancel"] {
@@ -117,6 +121,7 @@ fn a_later_sync_that_is_killed_among_inactive_tenants_is_resumed_or_cancelled() 
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_slow_request_activates_no_tenant_after_an_interrupted_job_has_ended() {
     const LATENCY: Duration = Duration::from_millis(400);
     let read = ("GET", "/v1/objects?");
@@ -151,6 +156,7 @@ fn a_slow_request_activates_no_tenant_after_an_interrupted_job_has_ended() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_undo_of_a_clear_does_not_miss_the_tenants_that_the_clear_has_skipped() {
     let world = world_with([Hot, Cold]);
     let objects = world.store().dump(NAME);
@@ -163,6 +169,7 @@ fn the_undo_of_a_clear_does_not_miss_the_tenants_that_the_clear_has_skipped() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_undo_of_a_resumed_clear_reaches_the_server_of_the_job() {
     let (world, other) = (World::with(6), World::new(Settings::default()));
     let objects = world.store().dump(NAME);
@@ -176,6 +183,7 @@ fn the_undo_of_a_resumed_clear_reaches_the_server_of_the_job() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_that_skips_all_tenants_has_nothing_to_save_or_to_undo() {
     let world = world_with([Cold, Cold]);
     let cleared = world.run("col clear Article --backup-to saved --skip-inactive --force");

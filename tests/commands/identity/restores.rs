@@ -72,6 +72,10 @@ async fn a_finished_restore_is_not_done_for_another_collection() {
         };
         for situation in OTHER_COLLECTIONS {
             let server = world.happen(situation);
+            if situation == Situation::OtherServerEmpty {
+                // That means a new job, so it comes last.
+                continue;
+            }
             refused(&server, situation.name()).await;
         }
         create(world.there.store(), kind, 0, 1);
@@ -79,6 +83,8 @@ async fn a_finished_restore_is_not_done_for_another_collection() {
         // The number of objects is the same.
         world.create_again(world.here.store(), OBJECTS);
         refused(&here, "other objects").await;
+        assert_eq!(restore(&world, &there).await, 0, "{kind:?}");
+        assert_eq!(world.there.store().count(NAME), OBJECTS, "{kind:?}");
     }
 }
 
@@ -159,7 +165,7 @@ async fn new_objects_in_other_tenants_do_not_hide_that_one_lost_its_objects() {
             assert_eq!((outcome.exit_code, store.count(NAME)), (3, OBJECTS + 40));
             let notes = [
                 "the collection holds 40 objects too many: another program writes to it",
-                "written again, because the server had lost them: 40 objects",
+                "written again, because the server had lost them or another program had deleted them: 40 objects",
             ];
             assert_eq!(outcome.notes, notes);
             continue;
@@ -176,7 +182,13 @@ async fn a_tenant_that_is_deactivated_during_a_restore_is_named_and_not_taken_fo
     let (here, store) = (rest(&world.here), world.here.store());
     refuse_batch(&world, When::Nth(6..=6));
     assert_eq!(restore(&world, &here).await, 12);
-    store.set_activity(NAME, "blue", Activity::Cold);
+    // A resume activates a tenant that is inactive at its start, so this one is deactivated afterwards.
+    let application = store.clone();
+    world.here.on_request(move |request| {
+        if request.matches("POST", "/v1/batch/objects") {
+            application.set_activity(NAME, "blue", Activity::Cold);
+        }
+    });
 
     let session = world.session(Unfinished::Resume);
     let outcome = api::restore(&session, &world.restore(&here)).await.unwrap();

@@ -82,7 +82,7 @@ fn a_refused_resume_does_not_deny_the_writes_of_its_job() {
     let restore = back_up(&world, "") + " --merge --force --resume --workers 1";
     import(&world, "a", &[0], &json!({"title": "spoilt"}));
     world.run_killed(&restore, 1, WRITE, Moment::After);
-    world.store().set_activity("Article", "b", Activity::Cold);
+    world.store().set_activity("Article", "b", Activity::Frozen);
     let ended = world.run(&restore).with(7);
     assert!(!ended.stderr.contains("nothing was written"), "{ended:#?}");
 }

@@ -112,6 +112,9 @@ fn the_tenant_must_be_active_in_a_collection_that_is_only_referred_to() {
         property,
     );
     let restore = spoil(&world, &["a"]).0 + " --force";
+    world.run(&restore).with(0);
+    assert_eq!(world.store().tenants("Author")["a"], Activity::Cold);
+    world.store().set_activity("Author", "a", Activity::Frozen);
     super::run_curl(&world, &world.run(&restore).with(7));
     world.run(&restore).with(0);
 }

@@ -195,12 +195,16 @@ fn an_object_that_refers_to_an_inactive_tenant_stays_as_it_is() {
     let (expected, restore) = (world.store().dump("Article"), back_up(&world, ""));
     import(&world, "a", &[0], &json!({"by": by, "title": "spoilt"}));
     let spoilt = world.store().dump("Article");
-    world.store().set_activity("Author", "a", Activity::Cold);
+    // The job has looked for inactive tenants by then.
+    let store = world.store().clone();
+    world.at_request(1, WRITE, move || {
+        store.set_activity("Author", "a", Activity::Cold)
+    });
 
     let restore = restore + " --replace --force";
     assert_says(&world.run(&restore).with(3), "tenant not active");
     assert!(world.store().dump("Article") == spoilt);
-    world.store().set_activity("Author", "a", Activity::Hot);
+
     world.run(&restore).with(0);
     assert!(world.store().dump("Article") == expected);
 }
@@ -317,8 +321,9 @@ fn a_copy_that_may_not_add_references_says_how_to_add_them() {
     import(&world, "", &[1], &referring_to(0));
     let copy = kept_in("collection", &world) + " --merge --force --on-conflict";
     import(&world, "", &[1], &json!({}));
-    let ended = world.run(&format!("{copy} skip")).with(3);
-    assert_says(&ended, "with the ids of these objects in --ids");
+    let ended = world.run(&format!("{copy} skip")).with(0);
+    assert_says(&ended, "--on-conflict overwrite --ids @");
+    assert!(!refers_to(&world, 1, 0));
     let id = sample_id("Article", 1, 1);
     world.run(&format!("{copy} overwrite --ids {id}")).with(0);
     assert!(refers_to(&world, 1, 0));

@@ -120,8 +120,8 @@ fn a_tenant_that_is_deleted_while_its_batch_waits_is_not_created_again() {
             .add(Rule::new(WRITE.0, WRITE.1, When::Nth(1..=1), refusal));
         let ended = world
             .run(&format!("{restore} {flags} --force --workers 1"))
-            .with(7);
-        assert_says(&ended, "it was deleted meanwhile");
+            .with(3);
+        assert_says(&ended, "tenants that were deleted during the job: a");
         assert_eq!(
             Vec::from_iter(world.store().tenants("Article").into_keys()),
             ["b"]

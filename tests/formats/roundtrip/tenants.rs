@@ -379,7 +379,7 @@ async fn a_tenant_with_as_many_objects_as_were_counted_needs_no_request_for_an_e
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_merge_into_inactive_tenants_is_refused_before_anything_is_written() {
+async fn a_merge_into_inactive_tenants_leaves_them_inactive() {
     let sandbox = with_tenants(6).await;
     let (folder, session) = folder_and_session();
     let mut request = backup_request(&support::rest(&sandbox), "Kind", &folder.path().join("out"));
@@ -388,12 +388,12 @@ async fn a_merge_into_inactive_tenants_is_refused_before_anything_is_written() {
     let before = sandbox.store().dump("Kind");
     let mut back = restore_request(&support::rest(&sandbox), &archive, None);
     back.merge = true;
-    let error = restore(&session, &back).await.unwrap_err();
-    assert_eq!(error.kind(), Kind::TargetRefused);
-    assert!(
-        error.message().contains("2 inactive tenants of `Kind`"),
-        "{error}"
-    );
+    let states = sandbox.store().tenants("Kind");
+    for it in &before {
+        sandbox.store().put("Kind", &it.tenant, it.id, None);
+    }
+    assert_eq!(restore(&session, &back).await.unwrap().exit_code, 0);
+    assert_eq!(sandbox.store().tenants("Kind"), states);
     assert_eq!(sandbox.store().dump("Kind"), before);
     back.tenants = vec!["t001".into(), "t002".into()];
     assert_eq!(restore(&session, &back).await.unwrap().tally.accepted, 6);

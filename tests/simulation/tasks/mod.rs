@@ -29,6 +29,7 @@ use draw::{Draw, VERBS};
 const AT_ONCE: usize = 4;
 
 #[test]
+#[ignore = "thorough"]
 fn every_ordinary_task_gets_through() {
     assert_no_failure(seeds(sample::size(24, 600)), None);
 }

@@ -38,6 +38,14 @@ pub fn due(draw: &Draw, before: &Model) -> Vec<Refusal> {
                 "refused: reading inactive tenants costs the server memory, and skipping them leaves objects out",
             );
         }
+        add(
+            matches!(verb, Verb::Copy | Verb::CopyAndSwitch | Verb::Sync)
+                && *name == "Doc"
+                && refers_to_skipped_users(draw, &part, before),
+            14,
+            true,
+            "refused: the references of a tenant would be lost, because the same tenant is skipped where they lead",
+        );
         let Some(target) = before.collections.get(&draw.target_of(name)) else {
             continue;
         };
@@ -69,4 +77,19 @@ fn has_conflict(source: &Collection, target: &Collection, only_active: bool) -> 
             let differs = |(rank, object)| theirs.objects.get(rank).is_some_and(|it| it != object);
             ours.objects.iter().any(differs)
         })
+}
+
+fn refers_to_skipped_users(draw: &Draw, docs: &Collection, before: &Model) -> bool {
+    let flags = &draw.flags;
+    let is_skipped = |name| {
+        before.collections["User"]
+            .tenants
+            .get(name)
+            .is_some_and(|it| !it.is_active)
+    };
+    draw.schema.refers_to_users
+        && draw.sources().contains(&"User")
+        && !flags.skips_references
+        && flags.inactive == Inactive::Skip
+        && docs.tenants.keys().any(is_skipped)
 }

@@ -1,0 +1,110 @@
+//! What applications do to a new server before or while `col restore --all` fills it.
+
+use elysiactl::sandbox::{Store, sample_definition};
+use serde_json::json;
+use support::program::World;
+
+use super::scene::{Scene, Verb, WRITE, assert_says, document};
+
+const RUNBOOK: &str = "col restore --from all --all --verify --resume";
+
+fn back_up_and_lose(world: &World) {
+    world.run("col backup --all -o all").with(0);
+    world.store().restore(&Store::new().snapshot());
+}
+
+#[test]
+fn another_tokenization_is_the_decision_of_the_operator() {
+    let world = World::with(3);
+    back_up_and_lose(&world);
+    let mut definition = sample_definition("Article");
+    definition["properties"][0]["tokenization"] = "field".into();
+    world.store().create(&definition).unwrap();
+    assert_says(&world.run(RUNBOOK).with(14), "tokenization");
+    assert_eq!(world.store().count("Article"), 0);
+}
+
+#[test]
+fn a_missing_training_is_named() {
+    let (world, mut definition) = (World::new(Default::default()), sample_definition("Article"));
+    definition["vectorIndexConfig"] = json!({"sq": {"enabled": true, "trainingLimit": 5}});
+    world.store().create(&definition).unwrap();
+    world.store().fill("Article", 10, 4, 1);
+    world.store().train("Article");
+    back_up_and_lose(&world);
+    world.store().create(&definition).unwrap();
+    assert_says(
+        &world.run(RUNBOOK).with(0),
+        "not compressed as in the archive",
+    );
+}
+
+#[test]
+fn references_into_a_deleted_tenant_are_left_out() {
+    let scene = Scene::new(Verb::Copy);
+    scene.store().add_alias("Live", "Doc");
+    scene.store().remove_tenant("User", "b");
+    back_up_and_lose(&scene.world);
+    assert_says(&scene.world.run(RUNBOOK).with(0), "left out in 3 objects");
+    assert_eq!(scene.store().dump("Doc")[..3], scene.expected[..3]);
+    assert_eq!(scene.store().aliases()["Live"], "Doc");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn references_into_a_tenant_that_the_backup_has_skipped_are_a_loss() {
+    let scene = Scene::new(Verb::Copy);
+    scene.store().set_activity("User", "b", super::Cold);
+    scene
+        .world
+        .run("col backup --all -o all --skip-inactive")
+        .with(0);
+    scene.store().restore(&Store::new().snapshot());
+    assert_says(&scene.world.run(RUNBOOK).with(3), "references not written");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_collection_with_the_name_of_an_alias_is_refused_at_once() {
+    let world = World::with(3);
+    world.store().add_alias("Live", "Article");
+    back_up_and_lose(&world);
+    let store = world.store().clone();
+    world.at_request(1, WRITE, move || store.fill("Live", 1, 4, 1));
+    assert_says(
+        &world.run(&format!("{RUNBOOK} --retry-for 5s")).with(7),
+        "col rm Live",
+    );
+    world.run("col rm Live --force").with(0);
+    world.run(RUNBOOK).with(0);
+    assert_eq!(world.store().aliases()["Live"], "Article");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_restored_collection_with_tenants_may_grow() {
+    let scene = Scene::new(Verb::Copy);
+    back_up_and_lose(&scene.world);
+    scene.world.run(RUNBOOK).with(0);
+    scene.put("Doc", "a", 9, &document("later"));
+    assert_says(
+        &scene.world.run(RUNBOOK).with(0),
+        "has already restored `Doc`",
+    );
+}
+
+#[test]
+fn a_rate_limit_does_not_bring_deleted_objects_back() {
+    let world = World::with(30);
+    back_up_and_lose(&world);
+    let store = world.store().clone();
+    world.at_request(3, WRITE, move || {
+        store.put("Article", "", store.dump("Article")[5].id, None)
+    });
+    world
+        .run(&format!(
+            "{RUNBOOK} --rate 1000/s --batch-size 10 --workers 1"
+        ))
+        .with(3);
+    assert_eq!(world.store().count("Article"), 29);
+}
