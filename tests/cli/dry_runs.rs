@@ -192,7 +192,8 @@ fn the_dry_run_of_a_merge_into_inactive_tenants_ends_like_the_real_run() {
     let archive = world.run("col backup Rented -o out").with(0).path();
     world.store().set_activity("Rented", "a", Activity::Cold);
     let words = format!("col restore {} --merge --force", archive.display());
-    assert!(plan(&world, &words).contains("deactivated afterwards: a"));
+    let shown = world.run(&format!("{words} --dry-run")).with(0);
+    assert!(shown.stdout.contains("deactivated afterwards: a"));
     world.run(&words).with(0);
     let plan = plan(&world, &format!("{words} --tenant b"));
     assert!(plan.contains("equal: 7"), "{plan}");

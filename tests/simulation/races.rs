@@ -167,7 +167,7 @@ fn a_clear_of_an_empty_collection_with_tenants_continues() {
 
 #[test]
 #[ignore = "thorough"]
-fn a_merge_into_an_empty_collection_with_tenants_continues_with_the_flag_that_it_asks_for() {
+fn a_merge_into_an_empty_collection_with_tenants_continues_by_its_id() {
     let world = World::new(Settings::default());
     create_with_tenants(world.store(), 20, 1);
     world.store().set_activity(NAME, "b", Activity::Hot);
@@ -179,8 +179,7 @@ fn a_merge_into_an_empty_collection_with_tenants_continues_with_the_flag_that_it
     let merge = format!("col restore {} --merge --force", archive.display());
     world.run_killed(&merge, 1, ("POST", "/v1/batch/objects"), Moment::Before);
     let resume = format!("jobs resume {}", world.unfinished().unwrap());
-    assert!(world.run(&resume).with(8).stderr.contains("pass --moved"));
-    world.run(&format!("{resume} --moved")).with(0);
+    world.run(&resume).with(0);
     assert_eq!(world.store().dump(NAME), objects);
 }
 

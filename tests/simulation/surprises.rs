@@ -20,7 +20,7 @@ fn an_alias_whose_name_a_collection_has_taken_is_reported_without_a_retry() {
     world.store().restore(&empty);
     take_the_name_of_the_alias(&world);
     let ended = world.run(&format!("col restore {} --retry-for 1s", archive.display()));
-    assert!(ended.with(3).stderr.contains("were not changed: Live"));
+    assert!(ended.with(7).stderr.contains("col rm Live"));
     assert_eq!(world.sandbox.count("POST", "/v1/aliases"), 1);
     assert_eq!(
         ["Article", "Live"].map(|it| world.store().count(it)),

@@ -11,7 +11,7 @@ use crate::commands::copy::migration::{DAMAGE, left_blocked};
 use crate::commands::copy::request::block_writes;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::drain;
-use crate::commands::receiver::{FoundConflicts, LACKS_REFERENCES, dangling_note};
+use crate::commands::receiver::{FoundConflicts, dangling_note};
 use crate::commands::session::notes::CATCH_UP;
 use crate::commands::session::rejects::{self, SameReason};
 use crate::count::{counted, grouped};
@@ -288,9 +288,7 @@ fn judge_rejects(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verd
         return Verdict::Complete;
     }
     notes.extend(rejects::grouped(rejects).iter().map(SameReason::sentence));
-    if rejects.iter().any(|it| it.reason == LACKS_REFERENCES) {
-        notes.push("to add the references, repeat the copy with --on-conflict overwrite, and with the ids of these objects in --ids".to_owned());
-    }
+
     Verdict::Incomplete
 }
 

@@ -146,7 +146,16 @@ impl Target<'_> {
             .await?
             .shards;
         marks.definition = Some(made.clone());
-        marks.may_gain_properties = rules.merge && rules.on_conflict != ConflictPolicy::Overwrite;
+        // Only a plain overwrite would erase the values of a new property without the user's consent.
+        let is_replace = self
+            .folder
+            .state()?
+            .spec
+            .identity
+            .setting("replace")
+            .is_some();
+        let erases = rules.on_conflict == ConflictPolicy::Overwrite && !is_replace;
+        marks.may_gain_properties = rules.merge && (!erases || rules.force_schema);
         if rules.merge && marks.need_witnesses() && marks.witnesses.is_empty() {
             let source = live.source(Fields::Keys, live.active_tenants().await?);
             marks.add(first_witnesses(&live.policy.apart(), &source).await?);

@@ -12,6 +12,7 @@ use crate::commands::receiver::created::{cancel_hint, has_only_active_tenants};
 use crate::commands::receiver::properties::check_merge;
 use crate::commands::receiver::{Created, TargetPlan};
 use crate::commands::session::Session;
+use crate::commands::session::notes::OWN_TIME;
 use crate::commands::session::shares::PLANNED;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -150,6 +151,10 @@ impl TargetPlan {
             return Ok(same);
         };
         // The merge was interrupted before it could record an object, or while it overwrote those that it had recorded.
+        // Earlier releases have not recorded their start exactly enough to compare it with the age of an object.
+        if !OWN_TIME.is_in(&folder.state()?) {
+            return Ok(same);
+        }
         let was_empty = matches!(doubt, Doubt::NoMarks(_)) && is_home(&folder.state()?, client);
         let (live, look) = (self.handle(session, found), || {
             Box::pin(age(client, name, folder, true))

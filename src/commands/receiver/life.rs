@@ -293,6 +293,6 @@ async fn kept(client: &Client, state: &State, name: &CollectionName) -> String {
         _ => format!("the partly {done} collection `{name}` is kept"),
     };
     format!(
-        "{kept}; to add the objects that it lacks, {again} into it with --merge --on-conflict skip"
+        "{kept}; to add the objects that it lacks, {again} into it with --merge --on-conflict skip, and without flags that switch an alias"
     )
 }

@@ -68,7 +68,7 @@ pub(super) use by_hand::put_by_hand;
 pub(super) use checks::{bad_reference, check_cost, check_references, cost_question, plan_tenants};
 pub(super) use compatibility::{lost_blobs, to_server};
 pub(super) use conflicts::lookup::ExistingObjects;
-pub(super) use conflicts::policy::{LACKS_REFERENCES, STAYS_DELETED};
+pub(super) use conflicts::policy::STAYS_DELETED;
 pub(super) use conflicts::{
     ConflictSink, FoundConflicts, OTHER_WRITERS, compared_path, refuse_conflicts, seen_path,
 };

@@ -140,6 +140,7 @@ pub(super) fn check_definition(
         format!("the definition of collection `{name}` differs from {origin}: {list}"),
     )
     .with_hint(match rules.merge {
+true if differences.iter().all(|it| it.added_property().is_some()) => "pass --on-conflict newer or skip to keep the values of these properties, or --force-schema to let overwritten objects lose them".to_owned(),
         true => format!(
             "pass --force-schema to continue anyway, or {}",
             rules.words.or_new

@@ -98,7 +98,7 @@ impl Target<'_> {
         if count > 0 {
             let (name, objects, commands) =
                 (&self.name, counted(count, "object"), commands.join(" and "));
-            self.session.warn(&format!("kept in `{name}`: {objects} that another program has written without some references; if that was not intended, add them with {commands}"));
+            self.session.warn(&format!("kept in `{name}`: {objects} without some references; if that was not intended, add them with {commands}"));
         }
         Ok(())
     }

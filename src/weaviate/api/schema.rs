@@ -274,7 +274,10 @@ impl SettingDifference {
 impl fmt::Display for SettingDifference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let SettingDifference { path, one, two } = self;
-        write!(f, "{path}: expected {one}, found {two}")
+        match self.added_property() {
+            Some(name) => write!(f, "it has the further property `{name}`"),
+            None => write!(f, "{path}: expected {one}, found {two}"),
+        }
     }
 }
 

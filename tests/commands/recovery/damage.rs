@@ -51,9 +51,10 @@ fn the_same_command_with_resume_takes_the_older_archive_too() {
             new_machine(&world),
             format!("col restore --from out {point}"),
         );
-        assert_says(
-            &new.run(&words).with(13),
-            "stay active until the job is finished",
+        new.run(&words).with(13);
+        assert_eq!(
+            new.store().tenants("Customer"),
+            world.store().tenants("Customer")
         );
         match point {
             "--latest" => new.run(&format!("{words} --resume")).with(0),

@@ -92,10 +92,9 @@ async fn a_restore_is_not_considered_done_if_its_collection_was_deleted() {
     is_whole(&scene.run_silently(&sandbox.connection()).await.unwrap());
     is_whole(&scene.run_silently(&sandbox.connection()).await.unwrap());
     let another = empty_server().await;
-    assert_eq!(
-        kind_of(scene.run_silently(&another.connection()).await),
-        Kind::Mismatch
-    );
+    is_whole(&scene.run_silently(&another.connection()).await.unwrap());
+    let store = another.store();
+    assert_eq!(store.count(&store.collections()[0]), OBJECTS);
 }
 
 #[tokio::test(flavor = "multi_thread")]

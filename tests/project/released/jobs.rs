@@ -240,7 +240,7 @@ fn finish_without_journal(job: &KilledJob, words: &str) {
         let again = format!("{} --with-inactive --restart", job.words);
         job.world.run(&again).with(0);
     } else {
-        let ended = job.run_vouching(words, &["clear-whole-tenant"]);
+        let ended = job.run_vouching(words, &["restore-merge-tenant", "clear-whole-tenant"]);
         let summary = ended.with(0).json().pop().unwrap();
         let is_same_job = summary["jobs"][0]["job"] == job.id.as_str();
         assert_eq!(is_same_job, !job.is_backup(), "{summary}");

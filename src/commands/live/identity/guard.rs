@@ -230,10 +230,11 @@ impl Guard {
         }
     }
 
-    /// True if the job writes objects to the collection. The server creates a missing collection for them (auto-schema).
+    /// True if the job fills a collection of its own. The server creates a missing collection for its writes (auto-schema).
     fn is_filled_by_job(&self) -> Result<bool> {
-        let kind = self.folder.state()?.spec.identity.kind;
-        Ok(self.client.role() == Role::Target && matches!(kind, JobKind::Restore | JobKind::Copy))
+        let job = self.folder.state()?.spec.identity;
+        let writes = matches!(job.kind, JobKind::Restore | JobKind::Copy);
+        Ok(self.client.role() == Role::Target && writes && !job.merge)
     }
 
     fn stopped(&self, kind: Kind, why: &str) -> Error {

@@ -11,8 +11,8 @@ use crate::journal::JobFolder;
 use crate::model::{CollectionName, Key, Tenant};
 use crate::weaviate::{Client, Collection};
 
-/// The server may date a write of the job this much later than our clock dates its reply, in milliseconds.
-const MARGIN: i64 = 1_000;
+/// The clocks of the nodes may differ by this many milliseconds. The difference from our own clock is measured.
+const MARGIN: i64 = 100;
 
 /// What shows whether others have written to a tenant since the job has activated it.
 #[derive(Clone, Copy, Serialize, Deserialize)]

@@ -314,7 +314,7 @@ impl Decisions {
     pub fn finish(&self) -> Result<BTreeMap<Key, Decision>> {
         let decided = self.decided();
         if let Some(file) = &self.resolver.unlinked {
-            let unlinked = decided.iter().filter(|it| *it.1 == Decision::KeepUnlinked);
+            let unlinked = decided.iter().filter(|it| it.1.lacks_only_references());
             file.add(unlinked.map(|it| (it.0.clone(), Version::Uncertain)))?;
         }
         Ok(decided)

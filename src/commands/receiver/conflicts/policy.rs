@@ -4,16 +4,19 @@ use crate::commands::receiver::contents::Match;
 use crate::job::ConflictPolicy;
 
 /// The reason for an object that an interrupted job may have left. The policy forbids completing it.
-pub(in crate::commands) const LACKS_REFERENCES: &str =
+pub(super) const LACKS_REFERENCES: &str =
     "it exists without some of its references, and --on-conflict does not allow adding them";
+
+/// The reason for an object that an application has changed between the two passes. Overwriting it would undo that.
+const CHANGED_WITHOUT_REFERENCES: &str =
+    "it exists without some of its references, and another program has changed it, so it is kept";
 
 /// The reason for an object that the job has seen in the target, and that is gone.
 pub(in crate::commands) const STAYS_DELETED: &str =
     "another program has deleted it during the job, so it stays deleted";
 
 /// The reason for an object that has a value of a property which the job does not write.
-const WOULD_LOSE: &str =
-    "it is kept, because it would lose the value of a property that only the collection has";
+const WOULD_LOSE: &str = "it is kept, because it would lose the value of a property that only the collection has; --force-schema overwrites it";
 
 /// What happens to an object that exists, or that did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +38,14 @@ pub(super) enum Decision {
 }
 
 impl Decision {
+    /// True if the object stays without references that a merge with `overwrite` would add, and nothing else differs.
+    pub fn lacks_only_references(self) -> bool {
+        matches!(
+            self,
+            Decision::KeepUnlinked | Decision::Reject(LACKS_REFERENCES)
+        )
+    }
+
     pub fn is_for_others(self) -> bool {
         matches!(
             self,
@@ -69,9 +80,11 @@ pub(super) fn decide(policy: ConflictPolicy, found: Match, past: Past) -> Option
         ConflictPolicy::Newer => !past.is_older,
         ConflictPolicy::Fail => return None,
     };
+    let is_intact = found == Match::LacksReferences && !past.has_other_values;
     Some(match (keeps, found) {
-        (true, _) if past.is_left_unlinked => Decision::Reject(LACKS_REFERENCES),
-        (true, Match::LacksReferences) if !past.has_other_values => Decision::KeepUnlinked,
+        (true, _) if past.is_left_unlinked && is_intact => Decision::Reject(LACKS_REFERENCES),
+        (true, _) if past.is_left_unlinked => Decision::Reject(CHANGED_WITHOUT_REFERENCES),
+        (true, _) if is_intact => Decision::KeepUnlinked,
         (true, _) => Decision::Keep,
         (false, Match::LacksReferences) => Decision::Complete,
         (false, _) if past.has_other_values => Decision::Reject(WOULD_LOSE),
