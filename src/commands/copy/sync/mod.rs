@@ -15,6 +15,7 @@ pub(super) mod record;
 pub(super) mod repaired;
 mod scan;
 mod searchable;
+mod settings;
 mod standby;
 mod tenants;
 

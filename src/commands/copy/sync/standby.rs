@@ -10,6 +10,7 @@ use crate::commands::copy::changes::{Comparison, End, computed_vectors};
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::member::{Definitions, Member};
 use crate::commands::copy::sync::record::{About, Record, START_OVER};
+use crate::commands::copy::sync::settings::changed_setting;
 use crate::commands::copy::sync::tenants::{self, TenantPair, Treatment};
 use crate::commands::listing::versions::Version;
 use crate::commands::live::handle::Handle;
@@ -21,7 +22,7 @@ use crate::error::{Error, Kind, Result};
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition, Key, Renames, Tenant, stored_name};
 use crate::pipe::{Page, Selection};
-use crate::weaviate::{Client, TenantStatus, definition_holds, with_names, with_properties};
+use crate::weaviate::{Client, TenantStatus, with_names};
 
 /// Both ends of a sync, as they were at the start of its scan.
 pub(super) struct Standby<'a> {
@@ -235,12 +236,9 @@ impl<'a> Standby<'a> {
                 .with_kept("nothing was changed")
                 .with_hint("select all its tenants, and pass --activate-tenants"));
         }
-        let settings = |definition| with_properties(definition, &BTreeSet::new());
-        let (before, now) = (
-            settings(&about.source_definition)?,
-            settings(&self.now.source)?,
-        );
-        if let Some(first) = definition_holds(&before, &now)?.first() {
+        if let Some(first) =
+            changed_setting(&about.source_definition, &self.now.source, &self.now.target)?
+        {
             self.session.warn(&format!(
                 "a setting of `{source}` has changed, and `{name}` does not follow it: {first}"
             ));

@@ -1,0 +1,67 @@
+//! The changes of a source's settings, which a standby does not follow.
+
+use std::collections::BTreeSet;
+
+use crate::commands::receiver::Additions;
+use crate::error::Result;
+use crate::model::Definition;
+use crate::weaviate::{SettingDifference, definition_holds, with_properties};
+
+/// A setting of the source, or of a property that both ends have, that has changed since the standby took it over.
+/// `first` is the source at the first sync.
+pub(super) fn changed_setting(
+    first: &Definition,
+    source: &Definition,
+    standby: &Definition,
+) -> Result<Option<SettingDifference>> {
+    let names = |it: &Definition| {
+        it.properties()
+            .map(|all| BTreeSet::from_iter(all.into_iter().map(|it| it.name)))
+    };
+    let common = &names(source)? & &names(standby)?;
+    // The standby has later properties as the source had them at first.
+    let before = Additions::of(standby, first)?.in_addition_to(first)?;
+    let all = definition_holds(
+        &with_properties(&before, &common)?,
+        &with_properties(source, &common)?,
+    )?;
+    Ok(all
+        .into_iter()
+        .find(|it| it.added_property().is_none() && !it.path.contains("/dataType")))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn with(properties: &[(&str, bool)]) -> Definition {
+        let all = properties
+            .iter()
+            .map(|it| json!({"name": it.0, "dataType": ["text"], "indexFilterable": it.1}));
+        Definition::parse(json!({"class": "A", "properties": Vec::from_iter(all)}).to_string())
+            .unwrap()
+    }
+
+    #[test]
+    fn a_changed_index_counts_only_for_the_properties_of_the_standby() {
+        let (first, standby) = (
+            with(&[("old", true), ("unselected", true)]),
+            with(&[("old", true), ("later", true)]),
+        );
+        for (changed, counts) in [
+            ("old", true),
+            ("later", true),
+            ("unselected", false),
+            ("new", false),
+        ] {
+            let source = with(&["old", "later", "unselected", "new"].map(|it| (it, it != changed)));
+            let found = changed_setting(&first, &source, &standby).unwrap();
+            assert_eq!(
+                found.map(|it| it.path),
+                counts.then(|| format!("/properties/{changed}/indexFilterable"))
+            );
+        }
+    }
+}
