@@ -26,7 +26,7 @@ pub use destination::{Destination, hurried, is_remote, open, open_for_group};
 pub(crate) use destination::{Places, Writing, old_revisions, open_bare, open_for_backup};
 pub use hooked::{Call, Hooked};
 pub use local::Local;
-pub(crate) use remote::meaning::is_locked;
+pub(crate) use remote::meaning::{is_cold, is_locked};
 pub(crate) use staging::MANIFEST;
 pub use staging::{Staging, maybe_unfinished};
 

@@ -9,16 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
-use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::list::PaginatedListStore;
 use object_store::{Certificate, ClientOptions, ObjectStore, RetryConfig};
 
-use super::meaning;
 use super::profile::Profile;
 use super::service::Service;
-use super::settings;
 use super::transport::{Connector, READ_TIMEOUT};
+use super::{meaning, settings};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::storage::read_small;
 
@@ -75,8 +73,7 @@ impl Address {
                 store.map(|store| Arc::new(store) as _)
             }
             Service::Azure => {
-                let builder = azure_of_environment()
-                    .with_client_options(client_options("AZURE_")?)
+                let builder = super::azure::of_environment(client_options("AZURE_")?)?
                     .with_container_name(&self.bucket)
                     .with_retry(once());
                 let store = builder.clone().build().and_then(|plain| {
@@ -92,6 +89,18 @@ impl Address {
                 .with_hint("correct the setting of the object store, or remove it")
                 .with_cause(cause)
         })
+    }
+
+    /// A hash of the credentials that the files of the AWS tools have now, if a new client would use these.
+    pub(super) fn credentials_in_file(&self) -> Option<blake3::Hash> {
+        if self.service != Service::S3 || has_credentials_in_variables() {
+            return None;
+        }
+        let profile = Profile::of_environment().ok()?;
+        let (key, secret, token) = profile.credentials().ok()??;
+        Some(blake3::hash(
+            [key, secret, token.unwrap_or_default()].concat().as_bytes(),
+        ))
     }
 
     /// Environment variables win over the profile, as in the AWS tools.
@@ -144,10 +153,9 @@ impl Address {
             check("region", &region)?;
             builder = builder.with_region(region);
         }
-        let has_own = ["AWS_ACCESS_KEY_ID", "AWS_WEB_IDENTITY_TOKEN_FILE"]
-            .iter()
-            .any(|name| std::env::var_os(name).is_some());
-        if !has_own && let Some((key, secret, token)) = profile.credentials()? {
+        if !has_credentials_in_variables()
+            && let Some((key, secret, token)) = profile.credentials()?
+        {
             check("access_key_id", key)?;
             check("token", token.unwrap_or_default())?;
             builder = builder
@@ -159,33 +167,10 @@ impl Address {
     }
 }
 
-/// Also reads the variables of the `az` tool, unless they are about another account.
-fn azure_of_environment() -> MicrosoftAzureBuilder {
-    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let mut builder = MicrosoftAzureBuilder::from_env();
-    match (
-        builder.get_config_value(&AzureConfigKey::AccountName),
-        variable("AZURE_STORAGE_ACCOUNT"),
-    ) {
-        (None, Some(account)) => builder = builder.with_account(account),
-        (Some(own), Some(other)) if own != other => return builder,
-        _ => {}
-    }
-    let others = [
-        AzureConfigKey::AccessKey,
-        AzureConfigKey::SasKey,
-        AzureConfigKey::ClientId,
-    ];
-    match variable("AZURE_STORAGE_KEY") {
-        Some(key)
-            if others
-                .iter()
-                .all(|it| builder.get_config_value(it).is_none()) =>
-        {
-            builder.with_access_key(key)
-        }
-        _ => builder,
-    }
+fn has_credentials_in_variables() -> bool {
+    ["AWS_ACCESS_KEY_ID", "AWS_WEB_IDENTITY_TOKEN_FILE"]
+        .iter()
+        .any(|name| std::env::var_os(name).is_some())
 }
 
 /// The options that the variables with this beginning set. Without one a request may take long, as a part may be large, and

@@ -14,8 +14,26 @@ use crate::sync::Mutex;
 
 pub(super) struct Client {
     pub address: Address,
-    current: Mutex<(Arc<dyn Bucket>, Features)>,
+    current: Mutex<Connection>,
     pub created: Instant,
+}
+
+#[derive(Clone)]
+struct Connection {
+    bucket: Arc<dyn Bucket>,
+    features: Features,
+    /// The hash of the credentials that the AWS profile had when the connection was made.
+    credentials: Option<blake3::Hash>,
+}
+
+impl Connection {
+    fn to(address: &Address, features: Features) -> Result<Self> {
+        Ok(Connection {
+            credentials: address.credentials_in_file(),
+            bucket: address.connect(features)?,
+            features,
+        })
+    }
 }
 
 impl Client {
@@ -26,17 +44,18 @@ impl Client {
             checksums: true,
         };
         Ok(Client {
-            current: Mutex::new((address.connect(features)?, features)),
+            current: Mutex::new(Connection::to(address, features)?),
             address: address.clone(),
             created: Instant::now(),
         })
     }
 
     pub fn bucket(&self) -> Arc<dyn Bucket> {
-        self.current.lock().0.clone()
+        self.current.lock().bucket.clone()
     }
 
-    /// Sends a request, and again at once if the store lacks a feature that it used. `doing` begins the message of an error.
+    /// Sends a request, and again at once if the store lacks a feature that it used, or if its credentials have been renewed.
+    /// `doing` begins the message of an error.
     pub async fn send<T, F>(
         &self,
         action: Action,
@@ -47,17 +66,33 @@ impl Client {
         F: Future<Output = object_store::Result<T>>,
     {
         loop {
-            let (store, features) = self.current.lock().clone();
-            let cause = match request(store).await {
+            let Connection {
+                bucket,
+                features,
+                credentials,
+            } = self.current.lock().clone();
+            let cause = match request(bucket).await {
                 Ok(value) => return Ok(value),
                 Err(cause) => cause,
             };
             let service = self.address.service;
             let fewer = without_refused(features, action, &cause);
-            if service != Service::S3 || fewer == features {
+            // MinIO calls expired credentials unknown.
+            let has_expired = |it: Reply| {
+                matches!(
+                    it.trouble(),
+                    Trouble::ExpiredToken | Trouble::WrongCredentials
+                )
+            };
+            let is_renewed = Reply::of(&cause).is_some_and(has_expired)
+                && self
+                    .address
+                    .credentials_in_file()
+                    .is_some_and(|now| Some(now) != credentials);
+            if service != Service::S3 || fewer == features && !is_renewed {
                 return Err(meaning::of(cause, doing, action, service));
             }
-            *self.current.lock() = (self.address.connect(fewer)?, fewer);
+            *self.current.lock() = Connection::to(&self.address, fewer)?;
         }
     }
 }

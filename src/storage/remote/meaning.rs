@@ -175,8 +175,16 @@ pub(super) fn innermost(cause: &Cause) -> String {
 
 /// True if the store refused to change an object because it has locked it.
 pub(crate) fn is_locked(error: &Error) -> bool {
-    let reply = error.source().and_then(|it| it.downcast_ref::<Reply>());
-    reply.is_some_and(|reply| reply.trouble() == Trouble::Locked)
+    trouble_of(error) == Some(Trouble::Locked)
+}
+
+/// True if the store has said that the object is archived.
+pub(crate) fn is_cold(error: &Error) -> bool {
+    trouble_of(error) == Some(Trouble::ColdStorage)
+}
+
+fn trouble_of(error: &Error) -> Option<Trouble> {
+    error.source()?.downcast_ref().map(Reply::trouble)
 }
 
 /// Converts the error "not found" to `None`.

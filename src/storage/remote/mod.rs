@@ -4,6 +4,7 @@
 //! folders; a folder is the part of a key before a `/`.
 
 pub(super) mod address;
+mod azure;
 mod client;
 mod conditions;
 mod download;
