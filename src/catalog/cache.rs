@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::entry::Entry;
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::storage::small_file::{read_bytes, to_bytes};
 use crate::storage::{Storage, Swapped};
 
@@ -27,8 +27,17 @@ struct Catalog {
 
 /// The entries in the file; none if there is no file, or none that this version can read.
 pub fn cached(storage: &dyn Storage) -> Result<Vec<Entry>> {
-    let bytes = read_bytes(storage, FILE, LONGEST)?;
-    Ok(parse(&bytes.unwrap_or_default()))
+    Ok(parse(&read(storage)?.unwrap_or_default()))
+}
+
+/// The bytes of the file, if it exists. One that cannot be read, for example in cold storage, counts as empty.
+fn read(storage: &dyn Storage) -> Result<Option<Vec<u8>>> {
+    match read_bytes(storage, FILE, LONGEST) {
+        Err(error) if !matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
+            Ok(Some(Vec::new()))
+        }
+        bytes => bytes,
+    }
 }
 
 fn parse(bytes: &[u8]) -> Vec<Entry> {
@@ -45,7 +54,7 @@ fn parse(bytes: &[u8]) -> Vec<Entry> {
 /// storage without conditional writes.
 pub fn remember(storage: &dyn Storage, change: impl Fn(&mut Vec<Entry>)) -> Result<()> {
     for _ in 0..TRIES {
-        let present = read_bytes(storage, FILE, LONGEST)?;
+        let present = read(storage)?;
         let mut archives = parse(present.as_deref().unwrap_or_default());
         change(&mut archives);
         let key = |entry: &Entry| {
@@ -62,6 +71,9 @@ pub fn remember(storage: &dyn Storage, change: impl Fn(&mut Vec<Entry>)) -> Resu
         })?;
         if present.as_ref() == Some(&wanted) {
             return Ok(());
+        }
+        if present.as_ref().is_some_and(Vec::is_empty) {
+            return storage.put(FILE, &wanted);
         }
         match storage.swap(FILE, present.as_deref(), &wanted)? {
             Swapped::Yes => return Ok(()),

@@ -16,7 +16,7 @@ use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::journal::JobFolder;
-use crate::storage::Storage;
+use crate::storage::{Storage, is_cold};
 
 const FILE: &str = "lineage";
 
@@ -93,7 +93,13 @@ impl Lineage {
                 Ok(_) if origin.reads_again => {
                     Err("objects were missed in the last try".to_owned())
                 }
-                Ok(base) => describe_base(storage, base, origin)?,
+                Ok(base) => match earlier
+                    .in_cold_storage(&**storage, &[&base.entry.file])
+                    .pop()
+                {
+                    Some((name, _)) => Err(format!("the base `{name}` is in cold storage")),
+                    None => describe_base(storage, base, origin)?,
+                },
                 Err(why) => Err(why),
             };
             (lineage.base, lineage.why_full) = (found.clone().ok(), found.err());
@@ -137,6 +143,7 @@ impl Lineage {
                     base.name
                 )))
             }
+            Err(error) if is_cold(&error) => Ok(Err(error.to_string())),
             index => index.map(Ok),
         }
     }

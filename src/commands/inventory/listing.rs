@@ -47,6 +47,7 @@ pub(super) struct Origin {
     /// Its own collection, also after it was filed under an alias.
     pub collection: String,
     pub traits: Vec<String>,
+    pub largest_part: Option<String>,
     pub finished: Option<Timestamp>,
     pub inactive: InactiveTenants,
     pub links: Option<Links>,
@@ -56,6 +57,7 @@ impl Origin {
     fn of(archive: &Archive) -> Self {
         Origin {
             traits: archive.header().options.incarnation.clone(),
+            largest_part: super::cold::largest_part(archive),
             finished: archive.header().finished,
             collection: archive.header().collection.to_string(),
             inactive: inactive_tenants(archive),

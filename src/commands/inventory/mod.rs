@@ -7,6 +7,7 @@ mod archived;
 mod by_run;
 mod choice;
 mod chooser;
+mod cold;
 mod details;
 mod earlier;
 mod everything;

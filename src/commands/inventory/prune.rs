@@ -1,7 +1,6 @@
 //! `backups prune`: deletes the archives that the retention policy does not keep.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -414,12 +413,13 @@ impl Jobs {
                 continue;
             }
             let path = session.state.folder(&listed.id).join("state.json");
-            match std::fs::read(&path) {
-                Err(cause) if cause.kind() == ErrorKind::NotFound => {}
-                text => {
-                    let text = text.doing(|| format!("cannot read `{}`", path.display()))?;
-                    jobs.push((listed.id.to_string(), String::from_utf8_lossy(&text).into()));
+            // A job that cannot be read protects its archives only at the destination, like that of another machine.
+            match std::fs::read(&path).doing(|| format!("cannot read `{}`", path.display())) {
+                Ok(text) => {
+                    jobs.push((listed.id.to_string(), String::from_utf8_lossy(&text).into()))
                 }
+                Err(error) if error.kind() == Kind::Exhausted => return Err(error),
+                Err(_) => {}
             }
         }
         Ok(Jobs(jobs))

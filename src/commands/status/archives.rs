@@ -20,6 +20,7 @@ impl Scene<'_> {
         expected.retain(|it| !self.is_unfinished(it) && !to_restore.contains(it));
         all.extend(self.backups(&checked, &expected));
         all.extend(obstacles);
+        all.extend(self.cold_archives());
         all.extend(self.changed_aliases());
         all.extend(self.restorable());
         let mut last: BTreeMap<&str, &DrillMark> = BTreeMap::new();
@@ -41,6 +42,30 @@ impl Scene<'_> {
         let drillable = expected.iter().map(String::as_str).filter(has_archive);
         all.extend(drills(self.request, &last, &drillable.collect()));
         all
+    }
+
+    /// The archives that `--all` needs and that the store would not hand out.
+    fn cold_archives(&self) -> Option<Finding> {
+        let (stock, restored) = (
+            &self.overview?.stock,
+            self.restored().into_iter().filter(|it| it.is_restored()),
+        );
+        let needed = restored.filter_map(|it| Some(self.entry(it.archive?)));
+        let needed =
+            BTreeMap::from_iter(needed.map(|it| (it.file.as_str(), it.collection.as_str())));
+        let cold = stock
+            .listing
+            .in_cold_storage(&*stock.storage, &Vec::from_iter(needed.keys().copied()));
+        let (error, names) = (
+            &cold.first()?.1,
+            Vec::from_iter(cold.iter().map(|it| needed[it.0])),
+        );
+        let message = format!("a restore of {} would fail: {error}", few(&names));
+        let remedy = format!(
+            "`{} --restart`, and let the lifecycle rule of the bucket spare the newest archives and their bases",
+            self.backup_command().replace(" --resume", "")
+        );
+        Some(Finding::problem("destination", message, remedy).about(&names))
     }
 
     fn backups(

@@ -1,0 +1,45 @@
+//! Finds archives that a lifecycle rule has moved to cold storage. Such rules spare small files, so the archive still opens.
+
+use crate::archive::Archive;
+use crate::commands::inventory::listing::{Listing, in_parallel};
+use crate::error::Error;
+use crate::storage::{Storage, is_cold, is_remote};
+
+/// The path of the largest file in a folder archive.
+pub(super) fn largest_part(archive: &Archive) -> Option<String> {
+    let files = match archive.envelope() {
+        Some(envelope) => envelope.files(),
+        None => &archive.trailer()?.integrity.frames,
+    };
+    let largest = files.iter().max_by_key(|it| (it.count > 0, it.length))?;
+    Some(largest.path.clone()).filter(|it| !it.is_empty())
+}
+
+impl Listing {
+    /// Those of these archives that cannot be read at once, or whose bases cannot, each with the refusal of the store.
+    /// It reads one byte of each. Other failures prove nothing, and are ignored.
+    pub(in crate::commands) fn in_cold_storage<'a>(
+        &self,
+        storage: &dyn Storage,
+        files: &[&'a str],
+    ) -> Vec<(&'a str, Error)> {
+        if !is_remote(&storage.path("")) {
+            return Vec::new();
+        }
+        let refusal = |file: &str| {
+            let part = self.origins.get(file)?.largest_part.as_ref()?;
+            let part = storage.read(&format!("{file}/{part}"));
+            part.and_then(|it| it.read_exact_at(&mut [0], 0))
+                .err()
+                .filter(is_cold)
+        };
+        let with_base = |file: &str| {
+            refusal(file)
+                .or_else(|| refusal(&self.outlines.get(file)?.features.base.as_ref()?.name))
+        };
+        let found = in_parallel(storage, files, with_base).into_iter();
+        found
+            .filter_map(|(at, error)| Some((files[at], error?)))
+            .collect()
+    }
+}
