@@ -116,7 +116,8 @@ impl Environment {
         }
         for flag in COMMAND_LINE_ONLY {
             let variable = variable_of(flag);
-            if self.get(&variable).is_some() {
+            // A variable may turn such a flag off, for example against a profile.
+            if self.get(&variable).is_some_and(|it| !is_false(it)) {
                 return Err(Error::new(
                     Kind::Usage,
                     format!(
@@ -318,7 +319,9 @@ pub(super) fn leaf<'a>(
 }
 
 fn lookup<'a>(arg: &'a Arg, environment: &'a Environment) -> Option<(&'a str, String, &'a str)> {
-    let flag = arg.get_long()?;
+    let flag = arg
+        .get_long()
+        .filter(|it| !COMMAND_LINE_ONLY.contains(it))?;
     let variable = variable_of(flag);
     let value = environment.get(&variable)?;
     Some((flag, variable, value))

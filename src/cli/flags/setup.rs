@@ -33,6 +33,9 @@ pub(crate) struct InitArgs {
     /// Name of the cluster in the archives, if its address may change [default: the address]
     #[arg(long, value_name = "LABEL")]
     pub cluster_label: Option<String>,
+    /// Never replace or delete anything at the destination; for Object Lock, and for keys that cannot delete
+    #[arg(long)]
+    pub append_only: bool,
     /// Replace the backup settings of an existing profile; its other settings stay
     #[arg(long)]
     pub force: bool,

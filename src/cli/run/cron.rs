@@ -1,4 +1,4 @@
-//! The line for the crontab that `config init` prints.
+//! The lines for the crontab that `config init` prints.
 //!
 //! Cron starts a command with almost no variables. So the line carries those that the trial has run with, and a warning
 //! names each one that it cannot carry.
@@ -23,8 +23,14 @@ const PROXIES: &str =
 /// Vixie cron and its descendants refuse or cut a longer command.
 const LONGEST_COMMAND: usize = 998;
 
-/// The line for a backup with this profile every night.
-pub(super) fn line(run: &Run, profile: &ProfileSettings) -> Result<String> {
+/// Both commands are silent when all is well, so cron sends mail only about problems.
+pub(super) struct Lines {
+    pub status: String,
+    pub backup: String,
+}
+
+/// The lines for a backup with this profile every night, and for a check every morning.
+pub(super) fn lines(run: &Run, profile: &ProfileSettings) -> Result<Lines> {
     let mut flags = [
         run.profile_flags(),
         run.repeated("transport timeout"),
@@ -37,14 +43,20 @@ pub(super) fn line(run: &Run, profile: &ProfileSettings) -> Result<String> {
     let variables = variables(run, profile);
     let program = quoted(&program(&run.environment)?.to_string_lossy());
     // For cron, `%` ends the command.
-    let command =
-        format!("{variables}{program} col backup{flags} -q > /dev/null").replace('%', "\\%");
-    if command.len() > LONGEST_COMMAND {
+    let [status, backup] = [
+        format!("out=$({variables}{program} status{flags} 2>&1) || echo \"$out\""),
+        format!("{variables}{program} col backup{flags} -q > /dev/null"),
+    ]
+    .map(|it| it.replace('%', "\\%"));
+    if status.len() > LONGEST_COMMAND {
         run.screen.event(&Event::Warning(
             "the line is too long for cron; put each of its variables on a line of its own above it",
         ));
     }
-    Ok(format!("30 2 * * * {command}"))
+    Ok(Lines {
+        status: format!("30 8 * * * {status}"),
+        backup: format!("30 2 * * * {backup}"),
+    })
 }
 
 /// Warns that the backup needs something from the variables of this shell.

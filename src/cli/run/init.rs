@@ -73,6 +73,10 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     set_server(&mut edit, &settings)?;
     set_keys(&mut edit, run)?;
     edit.set(BACKUP, "output", &output)?;
+    let is_append_only = args.append_only || before.append_only;
+    if args.append_only {
+        edit.set(None, "append_only", true)?;
+    }
     if let Some(label) = &args.cluster_label {
         edit.set(BACKUP, "cluster_label", label)?;
     }
@@ -89,7 +93,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
         }
         _ => {
             trial
-                .try_destination(&session, place.into(), before.append_only)
+                .try_destination(&session, place.into(), is_append_only)
                 .await
         }
     }
@@ -120,7 +124,10 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     if storage::is_remote(place) && run.environment.get(env_file::USED).is_none() {
         cron::warn_of_need(run, "the credentials of the object store");
     }
-    let cron = cron::line(run, &written)?;
+    if is_append_only {
+        run.screen.event(&Event::Note("these backups delete nothing; apply the retention with `backups prune`, and with credentials that may delete"));
+    }
+    let cron::Lines { status, backup } = cron::lines(run, &written)?;
     let table = written.backup.unwrap_or_default();
     let rules = RULES
         .split(' ')
@@ -128,13 +135,13 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     let (rules, file) = (rules.collect::<String>(), edit.path.display().to_string());
     let text = || {
         format!(
-            "\nWrote profile `{name}` to `{file}`{rules}.\nFor a backup every night, add this line with `crontab -e`:\n{cron}"
+            "\nWrote profile `{name}` to `{file}`{rules}.\nFor a check every morning and a backup every night, add these lines with `crontab -e`:\n{status}\n{backup}"
         )
     };
     run.screen.data_of(
         "profile",
         text,
-        json!({"profile": name, "file": file, "cron": cron}),
+        json!({"profile": name, "file": file, "cron": backup, "cron_status": status}),
     )?;
     Ok(Done::default())
 }

@@ -159,6 +159,84 @@ fn an_archive_in_cold_storage_is_not_called_damaged() {
 
 #[test]
 #[ignore = "thorough"]
+fn a_base_in_cold_storage_is_a_problem_until_the_next_backup() {
+    let desk = Desk::with(30);
+    let (night, status) = (
+        "col backup --all -o s3://backups/a --differential --verify",
+        "status --from s3://backups/a",
+    );
+    let base = desk.run(night).with(0).path();
+    assert!(desk.run(night).with(0).stdout.contains("_diff_"));
+    let refuse = |fault: StoreFault| {
+        let base = base.file_name().unwrap().display().to_string();
+        desk.store.fail(move |method, path| {
+            let is_old =
+                is_part(path) && path.contains(&base) || path.ends_with(".backup_catalog.json");
+            (method == Method::GET && is_old).then_some(fault)
+        });
+    };
+    refuse(DENIED);
+    desk.run(status).with(0);
+    refuse(refusal!(
+        403,
+        "InvalidObjectState",
+        "Not valid for the storage class"
+    ));
+    assert!(desk.run(status).with(13).stdout.contains("cold storage"));
+    assert!(desk.run(night).with(0).stdout.contains("_full_"));
+    desk.run(status).with(0);
+}
+
+#[test]
+fn credentials_that_were_renewed_in_their_file_are_read_again() {
+    let desk = Desk::with(3);
+    let file = desk.world.at("credentials");
+    let mut command = desk.command(BACKUP);
+    command
+        .env_remove("AWS_ACCESS_KEY_ID")
+        .env_remove("AWS_SECRET_ACCESS_KEY")
+        .env("AWS_SHARED_CREDENTIALS_FILE", &file);
+    let write = move |token: &str| {
+        let text = format!(
+            "[default]\naws_access_key_id=key\naws_secret_access_key=secret\naws_session_token={token}\n"
+        );
+        std::fs::write(&file, text).unwrap();
+    };
+    write("old");
+    let is_first = AtomicBool::new(true);
+    desk.store.fail(move |_, path| {
+        (is_part(path) && is_first.swap(false, Ordering::SeqCst)).then(|| {
+            write("new");
+            EXPIRED
+        })
+    });
+    support::program::start(command).wait().with(0);
+    assert!(
+        desk.store
+            .uploads()
+            .iter()
+            .any(|it| it["x-amz-security-token"] == "new")
+    );
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_profile_can_be_made_for_credentials_that_may_not_delete() {
+    let desk = Desk::with(3);
+    desk.store.fail(|method, _| {
+        [Method::DELETE, Method::POST]
+            .contains(method)
+            .then_some(DENIED)
+    });
+    let init = "config init -o s3://backups/a";
+    assert!(desk.run(init).with(12).stdout.contains("--append-only"));
+    for words in [&format!("{init} --append-only"), "col backup", "status"] {
+        desk.run(words).with(0);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
 fn an_error_within_the_reply_to_a_bulk_delete_is_retried() {
     let desk = Desk::with(3);
     let failed = "<DeleteResult><Error><Key>a/.elysiactl-probe</Key><Code>InternalError</Code>\
