@@ -12,6 +12,7 @@ use crate::archive::Reading;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::receiver::DefinitionFlags;
 use crate::cli::flags::restore::{ChoiceFlags, RestoreArgs, renames};
+use crate::cli::flags::values::expand_list;
 use crate::cli::run::access::refuse_piped_access;
 use crate::cli::run::clear::BackupFirst;
 use crate::commands::request::LeftOut;
@@ -73,6 +74,10 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     if !args.choice.is_by_collection() {
         opened.warn_of_losses(&session).await?;
     } else {
+        if args.replace && args.choice.all {
+            let excluded = expand_list(&args.choice.exclude)?;
+            Box::pin(opened.compare_with_server(&session, server, &excluded)).await?;
+        }
         if asks {
             opened
                 .spare_untouched(&session, server, &args.files)

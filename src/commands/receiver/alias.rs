@@ -75,7 +75,7 @@ impl Target<'_> {
 }
 
 /// The collection of each alias that the key may read.
-pub(super) async fn visible_aliases(
+pub(in crate::commands) async fn visible_aliases(
     policy: &Policy,
     client: &Client,
 ) -> Result<BTreeMap<String, String>> {

@@ -170,8 +170,7 @@ impl NewModel {
     }
 }
 
-const EDITED: &str =
-    "the archive was edited, so an object with a new text has the vector of its old one";
+const EDITED: &str = "the archive was edited, so an object with a new text has the vector of its old one, and the server keeps that vector once it has stored the new text";
 
 const AGAIN: &str = "add --skip-vectors to compute all vectors again";
 

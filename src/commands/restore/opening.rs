@@ -256,7 +256,7 @@ impl OpenedArchives {
         Ok(())
     }
 
-    fn remove(&mut self, places: &BTreeSet<usize>) {
+    pub(super) fn remove(&mut self, places: &BTreeSet<usize>) {
         let mut place = 0..;
         self.requests
             .retain(|_| place.next().is_none_or(|place| !places.contains(&place)));

@@ -259,7 +259,11 @@ impl Verb for Restore<'_> {
     }
 
     async fn ends(&self, pass: Pass, job: &Job, facts: &RestoreFacts) -> Result<Ends> {
-        let open = self.receiver.begin_pass(pass, job, &facts.members).await?;
+        let mut open = self.receiver.begin_pass(pass, job, &facts.members).await?;
+        if open.iter().all(|it| it.0.request.everything.is_some()) {
+            // After a disaster, small collections should not wait for a large one.
+            open.sort_by_key(|it| it.0.archive.object_count());
+        }
         let (mut expected, mut sources, mut sinks) = (0, Vec::new(), Vec::new());
         if pass == Pass::References {
             let mut all = Vec::new();

@@ -204,10 +204,7 @@ fn an_omitted_reference_is_kept(scene: &Scene) {
     scene.put("Doc", "b", 1, &document("later"));
     scene.run("--on-conflict skip --verify").with(0);
     let ended = scene.run("--on-conflict newer --verify").with(0);
-    assert_says(
-        &ended,
-        "1 object that another program has written without some references",
-    );
+    assert_says(&ended, "1 object without some references");
     assert!(!scene.properties("a", 1).contains("beacon"));
     let printed = ended
         .stderr

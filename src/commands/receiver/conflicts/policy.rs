@@ -115,7 +115,12 @@ mod tests {
             (Newer, Different, "values", Some(Decision::Keep)),
             (Newer, Different, "older", Some(Decision::Overwrite)),
             (Newer, Different, "older values", Some(loses)),
-            (Newer, Different, "unlinked", Some(lacks)),
+            (
+                Newer,
+                Different,
+                "unlinked",
+                Some(Decision::Reject(CHANGED_WITHOUT_REFERENCES)),
+            ),
             (Newer, LacksReferences, "", Some(Decision::KeepUnlinked)),
             (
                 Newer,

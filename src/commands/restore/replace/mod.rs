@@ -7,6 +7,7 @@
 
 pub(super) mod activation;
 pub(super) mod deletion;
+mod server;
 pub(super) mod start;
 pub(super) mod survey;
 

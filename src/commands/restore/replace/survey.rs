@@ -1,5 +1,6 @@
 //! Finds out what a replacement would write and delete. Changes nothing.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::archive::{Assurance, Selection};
@@ -17,6 +18,7 @@ use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::receiver::{Additions, Caution, OTHER_WRITERS};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::precheck::selection::archived_tenants;
+use crate::commands::restore::precheck::tenants::status_of;
 use crate::commands::restore::replace::activation::Activation;
 use crate::commands::session::Session;
 use crate::count::{grouped, some_of};
@@ -174,6 +176,7 @@ impl ArchivePlan {
 
         self.add_what_stays(
             &found,
+            &inactive,
             &Vec::from_iter(others.iter().map(|it| it.name.as_str())),
         )?;
         self.survey = Some(Survey {
@@ -224,7 +227,7 @@ impl ArchivePlan {
     }
 
     /// After a switch, the archived name is no longer that of the collection which applications use.
-    async fn check_aliases_lead_here(&self, session: &Session) -> Result<()> {
+    pub(super) async fn check_aliases_lead_here(&self, session: &Session) -> Result<()> {
         if self.request.name.is_some() {
             return Ok(());
         }
@@ -247,13 +250,41 @@ impl ArchivePlan {
         Ok(())
     }
 
-    fn add_what_stays(&mut self, found: &Definition, other_tenants: &[&str]) -> Result<()> {
+    fn add_what_stays(
+        &mut self,
+        found: &Definition,
+        inactive: &[Tenant],
+        other_tenants: &[&str],
+    ) -> Result<()> {
         let mut add = |topic, text| self.target.cautions.push(Caution { topic, text });
         if !other_tenants.is_empty() && self.request.tenants.is_empty() {
             let names = some_of(other_tenants);
             add(
                 "other tenants",
-                format!("tenants that the backup did not read are not changed: {names}"),
+                format!(
+                    "in `{}`, tenants that the backup did not read are not changed: {names}",
+                    self.target.name
+                ),
+            );
+        }
+        let (inactive, mut were_active) = (
+            BTreeSet::from_iter(inactive.iter().map(Tenant::as_str)),
+            Vec::new(),
+        );
+        for tenant in self.archive.tenants() {
+            if inactive.contains(tenant.name.as_str())
+                && status_of(&tenant.status)? == TenantStatus::Hot
+            {
+                were_active.push(tenant.name.as_str());
+            }
+        }
+        if !were_active.is_empty() {
+            let (name, names) = (&self.target.name, some_of(&were_active));
+            add(
+                "inactive tenants",
+                format!(
+                    "these tenants of `{name}` stay inactive, although they are active in the archive: {names}"
+                ),
             );
         }
         let later = Additions::of(found, &self.target.wanted.definition)?;

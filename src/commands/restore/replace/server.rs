@@ -1,0 +1,127 @@
+//! `--replace` with `--all`: holds back the collections that need a decision, and names what the server has beyond the backup.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::commands::receiver::{has_aliases, visible_aliases};
+use crate::commands::request::LeftOut;
+use crate::commands::restore::opening::OpenedArchives;
+use crate::commands::restore::{ArchivePlan, RestoreOperation};
+use crate::commands::session::Session;
+use crate::commands::session::server::Server;
+use crate::error::{Error, Kind, Result};
+use crate::model::is_meant;
+
+impl OpenedArchives {
+    /// Leaves out the collections that cannot be replaced. `excluded` are the patterns of `--exclude`. Changes nothing.
+    pub async fn compare_with_server(
+        &mut self,
+        session: &Session,
+        server: &Server,
+        excluded: &[String],
+    ) -> Result<()> {
+        let group = RestoreOperation::open(session, server, self.requests.clone())?
+            .look()
+            .await?;
+        warn_of_others(session, &group, excluded).await?;
+        let (mut held, mut links) = (BTreeMap::new(), Vec::new());
+        for (place, planned) in group.iter().enumerate() {
+            let (target, mut checked) = (
+                &planned.target,
+                planned.check_aliases_lead_here(session).await,
+            );
+            let mut referred = target.fitted.definition.referred_collections()?;
+            if let Some(found) = target.merged_into() {
+                referred.extend(found.referred_collections()?);
+                if !target.rules.force_schema {
+                    checked = checked.and_then(|()| target.check_schema(session, found));
+                }
+            }
+            let places = referred
+                .iter()
+                .filter_map(|name| group.iter().position(|it| it.target.name == *name));
+            links.extend(places.flat_map(|other| [(place, other), (other, place)]));
+            match checked {
+                Err(error) if matches!(error.kind(), Kind::Usage | Kind::Incompatible) => {
+                    drop(held.insert(place, error))
+                }
+                checked => checked?,
+            }
+        }
+        // A replace deletes objects, so it can break references in both directions.
+        let (mut places, mut errors) = (
+            BTreeSet::from_iter(held.keys().copied()),
+            Vec::from_iter(held),
+        );
+        while let Some(&(cause, place)) = links
+            .iter()
+            .find(|it| places.contains(&it.0) && !places.contains(&it.1))
+        {
+            let (name, cause) = (&group[place].target.name, &group[cause].target.name);
+            let error = Error::new(
+                Kind::Declined,
+                format!("`{name}` is not replaced, because references link it to `{cause}`"),
+            );
+            errors.push((
+                place,
+                error.with_hint(format!("it follows once you have decided about `{cause}`")),
+            ));
+            places.insert(place);
+        }
+        // The last error is that of the command, and should be a cause.
+        for (place, error) in errors.into_iter().rev() {
+            let name = group[place].target.name.as_str();
+            self.left_out.push(LeftOut::of(
+                name,
+                &error.with_kept(format!("`{name}` was not changed")),
+            ));
+        }
+        self.remove(&places);
+        Ok(())
+    }
+}
+
+async fn warn_of_others(
+    session: &Session,
+    group: &[ArchivePlan],
+    excluded: &[String],
+) -> Result<()> {
+    let Some(first) = group.first().map(|it| &it.target) else {
+        return Ok(());
+    };
+    let (policy, mut collections, mut aliases) = (session.context().policy, Vec::new(), Vec::new());
+    let is_excluded = |name: &str| excluded.iter().any(|it| is_meant(it, name));
+    let archive_of = |name: &str| {
+        group.iter().find(|it| {
+            [
+                it.target.name.as_str(),
+                it.archive.header().collection.as_str(),
+            ]
+            .contains(&name)
+        })
+    };
+    for definition in policy
+        .run("list collections", || first.client.collections())
+        .await?
+    {
+        collections.push(definition.name()?.to_string());
+    }
+    collections.retain(|it| !is_excluded(it) && archive_of(it).is_none());
+    if has_aliases(&first.version) {
+        for (alias, name) in visible_aliases(&policy, &first.client).await? {
+            if !is_excluded(&name)
+                && archive_of(&name).is_none_or(|it| !it.archive.aliases().contains(&alias))
+            {
+                aliases.push(format!("{alias} (of {name})"));
+            }
+        }
+    }
+    for (what, names) in [("collections", collections), ("aliases", aliases)] {
+        if !names.is_empty() {
+            session.warn(&format!(
+                "these {what} are not in the backup, and stay on the server: {}",
+                names.join(", ")
+            ));
+        }
+    }
+    Ok(())
+}
