@@ -4,6 +4,7 @@
 //! Everything that writes to a local path uses these functions. New files have mode 0600, new folders 0700. Some file
 //! systems cannot sync a folder (`fsync` returns EINVAL or ENOSYS). This is reported, but it is not an error.
 
+pub(crate) mod owner;
 mod watch;
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
@@ -13,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 use rustix::io::Errno;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::error::{Error, IoContext, Kind, Result};
 pub(crate) use watch::Watch;
@@ -28,6 +30,16 @@ const LONGEST_NAME: usize = 255;
 
 /// Creates a file that must not exist yet, open for reading and writing. A symbolic link with this name is an error.
 pub fn new_file(path: &Path) -> io::Result<File> {
+    create(path).inspect(|file| owner::hand_over(path, Some(file)))
+}
+
+/// As [`new_file`], for keys. The file belongs to this user wherever it is.
+pub(crate) fn new_secret(path: &Path) -> io::Result<File> {
+    let file = create(path)?;
+    owner::keep(&file).map(|()| file)
+}
+
+fn create(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true).mode(0o600);
     options.custom_flags(no_follow()).open(path)
@@ -35,10 +47,15 @@ pub fn new_file(path: &Path) -> io::Result<File> {
 
 /// Creates a temporary file, and replaces one that a crash left behind. Only one process may use the name at a time.
 pub fn new_temporary(path: &Path) -> io::Result<File> {
-    match new_file(path) {
+    replacing(path, new_file)
+}
+
+/// Calls `create`, and does so again after deleting a file that is in its way.
+pub(crate) fn replacing(path: &Path, create: fn(&Path) -> io::Result<File>) -> io::Result<File> {
+    match create(path) {
         Err(cause) if cause.kind() == ErrorKind::AlreadyExists => {
             fs::remove_file(path)?;
-            new_file(path)
+            create(path)
         }
         outcome => outcome,
     }
@@ -232,10 +249,13 @@ pub fn make_folders(path: &Path) -> io::Result<()> {
 
 /// As [`make_folders`], for a caller that syncs the parent itself.
 pub(crate) fn make_unsynced_folder(path: &Path) -> io::Result<()> {
-    DirBuilder::new()
-        .mode(PRIVATE)
-        .create(path)
-        .or_else(|_| make_folders(path))
+    new_folder(path).or_else(|_| make_folders(path))
+}
+
+fn new_folder(path: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(PRIVATE).create(path)?;
+    owner::hand_over(path, None);
+    Ok(())
 }
 
 /// As [`make_folders`]; the group of a new folder may read it, whatever the umask says.
@@ -259,7 +279,7 @@ fn make_folders_with(
         let _ = sync(parent);
     }
     for folder in missing.iter().rev() {
-        match DirBuilder::new().mode(PRIVATE).create(folder) {
+        match new_folder(folder) {
             // Another process created the folder at the same time.
             Err(cause) if cause.kind() == ErrorKind::AlreadyExists => check_folder(folder)?,
             outcome => outcome?,
@@ -340,6 +360,24 @@ pub fn temporary(path: &Path) -> PathBuf {
         LONGEST_NAME - ".".len() - ".tmp".len(),
     );
     path.with_file_name(format!(".{name}.tmp"))
+}
+
+/// Raises the soft limit on open files, because a restore keeps the archive of each collection open.
+pub(crate) fn allow_many_files() {
+    let limit = getrlimit(Resource::Nofile);
+    // macOS may refuse more than 10,240, whatever the hard limit says.
+    for wanted in [65_536, 10_240] {
+        let wanted = limit.maximum.map_or(wanted, |most| most.min(wanted));
+        let raised = Rlimit {
+            current: Some(wanted),
+            ..limit
+        };
+        if limit.current.is_none_or(|it| it >= wanted)
+            || setrlimit(Resource::Nofile, raised).is_ok()
+        {
+            return;
+        }
+    }
 }
 
 #[cfg(test)]

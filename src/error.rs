@@ -332,6 +332,17 @@ impl Error {
             std::error::Error::source(self).and_then(|it| it.downcast_ref::<std::io::Error>());
         cause.is_some_and(|cause| matches!(cause.kind(), StorageFull | QuotaExceeded))
     }
+
+    /// Replaces the hint if the process had too many open files. That can fail a file, a connection or a journal alike.
+    pub(crate) fn with_hint_about_files(self) -> Self {
+        let mut causes =
+            std::iter::successors(Some(&self as &dyn std::error::Error), |it| (*it).source());
+        if causes.any(lacks_files) {
+            self.with_hint(MORE_FILES)
+        } else {
+            self
+        }
+    }
 }
 
 fn from_io(cause: std::io::Error, doing: &str) -> Error {
@@ -347,6 +358,8 @@ fn from_io(cause: std::io::Error, doing: &str) -> Error {
             ),
         ),
         std::io::ErrorKind::NotFound => (Kind::NotFound, None),
+        // The file itself is sound, so no caller may skip it as unreadable.
+        _ if lacks_files(&cause) => (Kind::Exhausted, Some(MORE_FILES)),
         _ => (Kind::Failed, None),
     };
     let error = Error::new(kind, format!("{doing}: {}", reason(&cause))).with_cause(cause);
@@ -354,6 +367,14 @@ fn from_io(cause: std::io::Error, doing: &str) -> Error {
         Some(hint) => error.with_hint(hint),
         None => error,
     }
+}
+
+const MORE_FILES: &str = "raise the limit on open files (`ulimit -n`) or select fewer collections, then run the command again with --resume";
+
+/// Libraries pass this cause on only as text, and musl has its own words for it.
+fn lacks_files(cause: &dyn std::error::Error) -> bool {
+    let text = cause.to_string().to_lowercase();
+    text.contains("too many open files") || text.contains("no file descriptors available")
 }
 
 fn reason(cause: &std::io::Error) -> String {

@@ -3,9 +3,8 @@
 //! Lines after the committed length belong to a batch that will be repeated, so a resume removes them. The order is
 //! `append`, `sync`, then the commit of the receipt that records the new length.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use crate::disk::SyncFile as _;
@@ -22,13 +21,9 @@ pub struct Rejects {
 impl Rejects {
     pub(super) fn open(path: &Path) -> Result<Self> {
         let doing = || format!("cannot open `{}`", path.display());
-        let file = OpenOptions::new()
-            .append(true)
-            .create(true)
-            .mode(0o600)
-            .custom_flags(rustix::fs::OFlags::NOFOLLOW.bits() as i32)
-            .open(path)
-            .doing(doing)?;
+        let file = crate::disk::open_private(path).doing(doing)?;
+        let appends = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::APPEND);
+        appends.map_err(std::io::Error::from).doing(doing)?;
         let length = file.metadata().doing(doing)?.len();
         Ok(Rejects {
             file,

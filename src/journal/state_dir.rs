@@ -51,6 +51,7 @@ pub struct Listed {
 impl StateDir {
     /// Creates the directory if it is missing. Checks that it is writable, supports locks, and has enough free space.
     pub fn open(path: &Path) -> Result<Self> {
+        disk::owner::respect(path, |name| name == "jobs");
         let jobs = path.join("jobs");
         let refused = |error: Error| {
             // `NotFound` would tell the caller that the requested job or collection does not exist.
@@ -84,6 +85,7 @@ impl StateDir {
 
     /// Opens the directory for reading only. Nothing is created or checked; a missing directory has no jobs.
     pub fn look(path: &Path) -> Self {
+        disk::owner::respect(path, |name| name == "jobs");
         StateDir {
             jobs: path.join("jobs"),
             job_index: Arc::new(Index::of(path.join("jobs"), false)),

@@ -29,11 +29,22 @@ pub struct Local {
 impl Local {
     /// For the folder `root`, which may not exist yet.
     pub fn at(root: impl Into<PathBuf>) -> Self {
+        let root = root.into();
+        disk::owner::respect(&root, Local::is_sign_of_backups);
         Local {
-            root: root.into(),
+            root,
             is_group_readable: false,
             names: Arc::default(),
         }
+    }
+
+    /// True for the name of an archive, and for the folder with the records of runs. Other files prove nothing: a mount point may
+    /// hold a placeholder, and a listing writes its cache into any folder.
+    pub(crate) fn is_sign_of_backups(name: &str) -> bool {
+        let is_archive = ["_full_", "_diff_", "_schema_"]
+            .iter()
+            .any(|it| name.contains(it));
+        name == ".runs" || is_archive && !name.starts_with('.')
     }
 
     /// The same; the group of new files and folders may read them.

@@ -94,7 +94,7 @@ fn load(settings: &KeySettings) -> Result<()> {
 
 pub(super) fn new_key(run: &Run, path: &Path) -> Result<Done> {
     let key = PrivateKey::new();
-    let mut file = disk::new_file(path).map_err(|cause| match cause.kind() {
+    let mut file = disk::new_secret(path).map_err(|cause| match cause.kind() {
         std::io::ErrorKind::AlreadyExists => Error::new(
             Kind::Usage,
             format!("`{}` exists and is not replaced", path.display()),

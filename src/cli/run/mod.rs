@@ -94,6 +94,7 @@ pub fn run() -> ExitCode {
     if completion::answer(&words, &environment) {
         return ExitCode::DONE;
     }
+    crate::disk::allow_many_files();
     let prepared =
         signals::survive_large_files().and_then(|()| env_file::apply(&words, &environment));
     let mut from_profile = FromProfile::default();
@@ -214,9 +215,14 @@ fn run_line(
     let mut done = runtime
         .block_on(run.command_or_signal())
         .unwrap_or_else(Done::from);
-    done.error = done.error.map(|error| screen.names.in_error(error));
+    done.error = done
+        .error
+        .map(|error| screen.names.in_error(error.with_hint_about_files()));
     // Everything important is durable by now, so running tasks are dropped.
     crate::sync::shut_down(runtime);
+    if let Some(warning) = crate::disk::owner::take_warning() {
+        screen.event(&Event::Warning(&warning));
+    }
     let rejects = run.rejects(&done.archives);
     let reports = screen.write_reports(done.error.as_ref());
     let code = screen.end(&Ending {

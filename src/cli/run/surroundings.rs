@@ -145,8 +145,16 @@ pub(super) fn recall(
     let (id, found) = (&recorded.main.id, found.at(place));
     if !recorded.is_trusted {
         resumed.warnings.push(format!(
-            "the folder of job {id} belongs to another user, or others may write to it; its recorded hooks, metrics, log and --env-file are not used"
-        ));
+            "the folder of job {id} belongs to another user, or others may write to it; its recorded hooks, metrics, log and --env-file are not used" ));
+        for hook in HOOKS
+            .into_iter()
+            .filter(|it| is_resume && found.flags.contains_key(*it) && line.given(it).is_none())
+        {
+            resumed.warnings.push(format!(
+                "the hook --{} of job {id} is skipped; pass it again to run it",
+                flag(hook)
+            ));
+        }
         return Ok((line, resumed));
     }
     let with_flags = |flags: Vec<String>| {

@@ -80,7 +80,7 @@ impl KeyFile {
     fn save(&self) -> Result<()> {
         let temporary = disk::temporary(&self.path);
         let replace = || {
-            let mut file = disk::new_temporary(&temporary)?;
+            let mut file = disk::replacing(&temporary, disk::new_secret)?;
             file.write_all(format!("{:#}\n", serde_json::json!(self.keys)).as_bytes())?;
             file.sync_contents()?;
             std::fs::rename(&temporary, &self.path)?;

@@ -18,9 +18,6 @@ use crate::storage::{self, Local, Storage as _};
 /// The folder with the records of runs. It stays when all archives are deleted.
 const RUNS: &str = ".runs";
 
-/// One of these is in the name of every archive.
-const IN_ARCHIVE_NAMES: [&str; 3] = ["_full_", "_diff_", "_schema_"];
-
 /// Fails with [`Kind::NotFound`] if backups of this state directory have written to the destination of a profile, and it
 /// shows no sign of them. Changes nothing. `flags` select the profile in the printed command, and start with a blank.
 pub(crate) fn check_destination_is_there(
@@ -88,9 +85,10 @@ pub(super) fn check_takes_format(request: &BackupOptions) -> Result<()> {
     })
 }
 
-/// Other files prove nothing: a mount point may hold a placeholder, and a listing writes its cache into any folder.
 fn has_signs_of_backups(folder: &Local) -> Result<bool> {
-    let is_archive =
-        |name: &str| !name.starts_with('.') && IN_ARCHIVE_NAMES.iter().any(|it| name.contains(it));
-    Ok(folder.is_folder(RUNS)? || folder.list("")?.iter().any(|(name, _)| is_archive(name)))
+    Ok(folder.is_folder(RUNS)?
+        || folder
+            .list("")?
+            .iter()
+            .any(|it| Local::is_sign_of_backups(&it.0)))
 }

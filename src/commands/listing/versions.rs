@@ -7,8 +7,8 @@
 //! the first and last key of each run. The file is synced only on request: an object without a version is compared by its contents.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::fs::{File, OpenOptions};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use crate::commands::listing::key_merge::{KeyStream, Next};
@@ -81,13 +81,7 @@ struct Run {
 impl Versions {
     /// Opens or creates the file, and drops a damaged end.
     pub fn open(path: &Path) -> Result<Self> {
-        let mut options = OpenOptions::new();
-        let file = options
-            .read(true)
-            .write(true)
-            .create(true)
-            .mode(0o600)
-            .open(path);
+        let file = crate::disk::open_private(path);
         let versions = Versions {
             path: path.to_owned(),
             file: file.doing(|| format!("cannot open `{}`", path.display()))?,

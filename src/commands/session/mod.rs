@@ -215,11 +215,11 @@ impl Session {
         Ok(None)
     }
 
-    /// Ignores jobs whose state is damaged or of another release, with a warning, because nobody can tell what they are
-    /// about. Any other read error is returned, because the job may still exist.
+    /// Ignores a job whose state cannot be read, with a warning, because nobody can tell what it is about. A lack of open files
+    /// says nothing about the job, so it is an error.
     fn readable(&self, state: Result<State>, id: &JobId) -> Result<Option<State>> {
         match state {
-            Err(error) if matches!(error.kind(), Kind::JournalDamaged | Kind::Incompatible) => {
+            Err(error) if error.kind() != Kind::Exhausted => {
                 self.warn(&format!("job {id} cannot be read and is ignored: {error}"));
                 Ok(None)
             }

@@ -5,9 +5,9 @@
 //! it was never acknowledged and is cut off. A damaged frame before an intact one is reported as damage. Removed
 //! records stay in the file. It grows by about 16 bytes for each id, and is deleted when the job is done.
 
-use std::fs::{File, OpenOptions, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io::{BufReader, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -46,13 +46,7 @@ pub(in crate::journal) struct FileMedium {
 impl FileMedium {
     pub(in crate::journal) fn open(dir: &Path) -> Result<Self> {
         let path = dir.join("log");
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .mode(0o600)
-            .open(&path)
+        let file = crate::disk::open_private(&path)
             .doing(|| format!("cannot open `{}`", path.display()))?;
         lock(&file, &path)?;
         Ok(FileMedium { file, path })

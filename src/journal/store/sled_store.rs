@@ -52,6 +52,10 @@ fn make_private(dir: &Path) -> Result<()> {
     let doing = || format!("cannot set the permissions of `{}`", dir.display());
     for entry in fs::read_dir(dir).doing(doing)? {
         let path = entry.doing(doing)?.path();
+        if path.is_symlink() {
+            continue;
+        }
+        disk::owner::hand_over(&path, None);
         let mode = if path.is_dir() { 0o700 } else { 0o600 };
         disk::set_mode_at(&path, mode).doing(doing)?;
     }
@@ -103,6 +107,7 @@ impl SledMedium {
         let blobs = fs::read_dir(&folder)?.map(|entry| entry.map(|it| it.path()));
         let blobs: BTreeSet<PathBuf> = blobs.collect::<std::io::Result<_>>()?;
         for new in blobs.difference(&self.synced_blobs) {
+            disk::owner::hand_over(new, None);
             match File::open(new) {
                 // A later page has replaced it.
                 Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => {}

@@ -2,6 +2,7 @@
 
 mod choice;
 mod clocks;
+mod correction;
 mod damage;
 mod everything;
 mod last_copies;
@@ -10,3 +11,4 @@ mod predictions;
 mod runbook;
 mod runs;
 mod shop;
+mod surroundings;

@@ -1,0 +1,137 @@
+//! Backups and restores beside other users, unreadable jobs, and the limits of their process.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt as _, symlink};
+
+use support::program::{Ended, Moment, World, start};
+
+use super::shop::{
+    NIGHT, archives, assert_says, contents, new_machine, plain, shop, write_profiles,
+};
+
+/// Runs a line of the shell, in which `$0` is the program.
+fn shell(world: &World, line: &str) -> Ended {
+    let mut command = world.command_of("/bin/sh");
+    command
+        .env("PATH", "/usr/bin:/bin:/usr/sbin")
+        .args(["-c", line])
+        .arg(world.command("").get_program());
+    start(command).wait()
+}
+
+/// Only root can give files away, so for any other user this shows that they stay that user's.
+#[test]
+#[ignore = "thorough"]
+fn new_files_get_the_owner_of_the_jobs_and_archives_beside_them() {
+    let world = plain(&["A"]);
+    let me = fs::metadata(world.path()).unwrap().uid();
+    let owner = if me == 0 { 54_321 } else { me };
+    let not_of = |user: u32, places: &str| {
+        shell(&world, &format!("find {places} -mindepth 1 ! -user {user}"))
+            .with(0)
+            .stdout
+    };
+    world.run(NIGHT).with(0);
+    shell(
+        &world,
+        &format!("mkdir empty elsewhere && chown -R {owner} state out empty"),
+    )
+    .with(0);
+    world.run(&format!("{NIGHT} --differential")).with(0);
+    let restore = "col restore --from out --latest A --name B --on-success true";
+    world.run_killed(restore, 1, ("POST", "/v1/batch/objects"), Moment::After);
+    assert_eq!(not_of(owner, "state out"), "");
+    let resumed = world
+        .run(&format!("jobs resume {}", world.unfinished().unwrap()))
+        .with(0);
+    assert_eq!(
+        resumed.stderr.contains("the hook --on-success"),
+        me != owner,
+        "{resumed:#?}"
+    );
+    assert_eq!(not_of(owner, "state out"), "");
+
+    world.run("key new out/key").with(0);
+    assert_eq!(fs::metadata(world.at("out/key")).unwrap().uid(), me);
+    world.run("col backup A -o empty").with(0);
+    fs::remove_dir_all(world.at("out/.runs")).unwrap();
+    symlink("../elsewhere", world.at("out/.runs")).unwrap();
+    assert_eq!(
+        world
+            .run(NIGHT)
+            .with(0)
+            .stderr
+            .contains("still belongs to root"),
+        me != owner
+    );
+    assert_eq!(not_of(me, "empty elsewhere"), "");
+}
+
+#[test]
+fn an_unreadable_job_and_an_unreadable_cache_stop_no_backup() {
+    let world = plain(&["A"]);
+    fs::create_dir_all(world.state_dir().join("jobs/0badc0de/state.json")).unwrap();
+    fs::create_dir_all(world.at("out/.backup_catalog.json")).unwrap();
+    let ended = world
+        .run(&format!("{NIGHT} --differential --keep-last 1"))
+        .with(0);
+    assert_says(&ended, "job 0badc0de cannot be read");
+    assert_eq!(archives(&world, "A").len(), 1);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_restore_may_have_more_collections_than_the_soft_limit_on_files() {
+    let world = plain(&[]);
+    (0..40).for_each(|at| world.store().fill(&format!("C{at}"), 1, 4, 1));
+    world.run("col backup --all -o out").with(0);
+    let new = new_machine(&world);
+    let restore = |limit| {
+        shell(
+            &new,
+            &format!("ulimit {limit} 40 && \"$0\" col restore --all --from out --resume"),
+        )
+    };
+    assert_says(&restore("-n").with(5), "`ulimit -n`");
+    restore("-S -n").with(0);
+    assert_eq!(contents(&new), contents(&world));
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_variable_can_turn_the_activation_of_a_profile_off_but_not_on() {
+    let world = shop();
+    write_profiles(&world, &[("default", &world, "activate_tenants = true")]);
+    let (backup, writes) = (
+        |value| {
+            shell(
+                &world,
+                &format!("ELYSIACTL_ACTIVATE_TENANTS={value} \"$0\" col backup --skip-inactive"),
+            )
+        },
+        world.writes(),
+    );
+    backup(1).with(2);
+    backup(0).with(0);
+    assert_eq!(world.writes(), writes);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_cron_line_of_status_prints_only_problems() {
+    let world = plain(&["A"]);
+    let init = world.run("config init -o out").with(0);
+    let line = init
+        .stdout
+        .lines()
+        .find_map(|it| it.strip_prefix("30 8 * * * "))
+        .unwrap();
+    assert!(
+        shell(&world, line)
+            .stdout
+            .contains("no complete archive: A")
+    );
+    world.run("col backup").with(0);
+    let quiet = shell(&world, line).with(0);
+    assert_eq!(quiet.stdout + &quiet.stderr, "");
+}
