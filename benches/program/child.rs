@@ -32,11 +32,11 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
             let client = server.client().await?;
             report(ceiling::discard(client, collection, 1, 10_000, true)).await;
         }
-        ("load", [objects, dimensions]) => {
+        ("load" | "load-clusters", [objects, dimensions]) => {
             let objects = objects.parse()?;
-            let messages: Vec<_> = set(collection, objects, dimensions.parse()?)
-                .batches(1_000)
-                .collect();
+            let mut data = set(collection, objects, dimensions.parse()?);
+            data.is_clustered = *work == "load-clusters";
+            let messages: Vec<_> = data.batches(1_000).collect();
             let client = server.client().await?;
             report(async move {
                 ceiling::send(client, GrpcMethod::BatchObjects, messages.into_iter(), 4).await?;

@@ -9,6 +9,8 @@ use uuid::Uuid;
 
 use crate::wire;
 
+const CLUSTERS: u64 = 200;
+
 /// How ids are made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ids {
@@ -29,6 +31,8 @@ pub struct DataSet {
     pub ids: Ids,
     /// The vector index is built while the objects are stored.
     pub has_index: bool,
+    /// The vectors form clusters, like real embeddings. Uniform ones are much more work for an HNSW index.
+    pub is_clustered: bool,
     pub replicas: u32,
     /// Another revision has the same ids with other contents.
     pub revision: u64,
@@ -80,7 +84,7 @@ impl DataSet {
         wire::bytes(&mut object, 1, self.id(index).to_string().as_bytes());
         wire::bytes(&mut object, 4, self.collection.as_bytes());
         wire::bytes(&mut object, 3, &properties(index, random));
-        wire::bytes(&mut object, 6, &unit_vector(self.dimensions, random));
+        wire::bytes(&mut object, 6, &unit_vector(self, random));
         object
     }
 }
@@ -134,8 +138,15 @@ fn word(random: &mut fastrand::Rng) -> String {
         .collect()
 }
 
-fn unit_vector(dimensions: usize, random: &mut fastrand::Rng) -> Vec<u8> {
-    let numbers: Vec<f32> = (0..dimensions).map(|_| random.f32() * 2.0 - 1.0).collect();
+fn unit_vector(set: &DataSet, random: &mut fastrand::Rng) -> Vec<u8> {
+    let draw = |random: &mut fastrand::Rng| random.f32() * 2.0 - 1.0;
+    let mut numbers: Vec<f32> = (0..set.dimensions).map(|_| draw(random)).collect();
+    if set.is_clustered {
+        let mut centre = fastrand::Rng::with_seed(random.u64(..CLUSTERS));
+        numbers
+            .iter_mut()
+            .for_each(|it| *it = draw(&mut centre) + *it / 2.0);
+    }
     let length = numbers
         .iter()
         .map(|number| number * number)

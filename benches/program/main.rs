@@ -216,6 +216,7 @@ fn set(collection: &str, objects: u64, dimensions: usize) -> DataSet {
         dimensions,
         ids: Ids::Random,
         has_index: false,
+        is_clustered: false,
         replicas: 1,
         revision: 0,
     }
@@ -373,7 +374,12 @@ impl Run {
             ..set("BenchIndexLoad", objects, 384)
         };
         self.server.create(&source).await?;
-        let words = ["load", "BenchIndexLoad", &objects.to_string(), "384"];
+        let words = [
+            "load-clusters",
+            "BenchIndexLoad",
+            &objects.to_string(),
+            "384",
+        ];
         table.add(
             "load, indexed, encoded before",
             "",

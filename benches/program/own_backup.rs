@@ -10,22 +10,28 @@ use crate::{Failure, Server};
 const MODULE: &str = "backup-filesystem";
 
 impl Server {
-    /// Backs the collection up, deletes it, and times its restore. `None` if the server lacks the module.
-    pub async fn restore_own_backup(
-        &self,
-        collection: &str,
-        objects: u64,
-    ) -> Result<Option<Measured>, Failure> {
+    /// Backs the collection up, and returns the path of the backup. `None` if the server lacks the module.
+    pub async fn make_own_backup(&self, collection: &str) -> Result<Option<String>, Failure> {
         if self.ask("meta", None).await?["modules"][MODULE].is_null() {
             return Ok(None);
         }
-        let id = format!("bench-{}", std::process::id());
+        let id = format!("bench-{}", fastrand::u32(..));
         let (backup, wish) = (
             format!("backups/filesystem/{id}"),
             json!({"id": id, "include": [collection]}),
         );
         self.ask("backups/filesystem", Some(wish)).await?;
         self.wait_for(&backup).await?;
+        Ok(Some(backup))
+    }
+
+    /// Deletes the collection, and times its restore.
+    pub async fn restore_own_backup(
+        &self,
+        backup: &str,
+        collection: &str,
+        objects: u64,
+    ) -> Result<Measured, Failure> {
         self.drop_collection(collection).await?;
         let (restore, began) = (format!("{backup}/restore"), Instant::now());
         self.ask(&restore, Some(json!({}))).await?;
@@ -33,13 +39,13 @@ impl Server {
         // The server loads the index when the collection is first used.
         self.ask(&format!("objects?class={collection}&limit=1"), None)
             .await?;
-        Ok(Some(Measured {
+        Ok(Measured {
             seconds: began.elapsed().as_secs_f64(),
             cpu_seconds: 0.0,
             peak_mb: 0.0,
             objects,
             disk_mb: 0.0,
-        }))
+        })
     }
 
     async fn wait_for(&self, path: &str) -> Result<(), Failure> {

@@ -1,4 +1,4 @@
-//! `col restore --replace` of a collection in which one object in a hundred is spoilt, against its restore into HNSW.
+//! The server's own restore and `col restore --replace` of one object in a hundred, against a restore into HNSW.
 
 use elysiactl::weaviate::GrpcMethod;
 
@@ -7,13 +7,16 @@ use crate::table::Table;
 use crate::{Failure, JSON_LINES, Run, ceiling, measure, set};
 
 pub const COLLECTION: &str = "BenchReplace";
-const RESTORE: &str = "col restore of D1 into HNSW";
+const RESTORE: &str = "col restore --verify of D1 into HNSW";
 
 impl Run {
     /// The index is built only once, by the restore. Each round spoils its result again.
     pub async fn restore_and_replace(&self, table: &mut Table) -> Result<(), Failure> {
         let (data, folder) = (
-            set(COLLECTION, self.args.d1, 384),
+            DataSet {
+                is_clustered: true,
+                ..set(COLLECTION, self.args.d1, 384)
+            },
             tempfile::tempdir_in(&self.folder)?,
         );
         self.load(&data).await?;
@@ -26,7 +29,7 @@ impl Run {
         let mut restore = self.command_in(
             folder.path(),
             &self.server,
-            "col restore --schema-patch index.json",
+            "col restore --verify --schema-patch index.json",
         )?;
         restore.arg(unindexed);
         table.add(RESTORE, "", 0.0, measure::watched(restore, data.objects)?);
@@ -48,23 +51,36 @@ impl Run {
                 )
                 .await?;
             }
-            let mut replace =
-                self.command_in(folder.path(), &self.server, "col restore --replace --force")?;
+            let mut own_seconds = None;
+            if let Some(backup) = self.server.make_own_backup(COLLECTION).await? {
+                let own = self
+                    .server
+                    .restore_own_backup(&backup, COLLECTION, data.objects)
+                    .await?;
+                own_seconds = Some(own.seconds);
+                table.add("the restore of the server's own backup", RESTORE, 0.0, own);
+            }
+            let mut replace = self.command_in(
+                folder.path(),
+                &self.server,
+                "col restore --replace --force --verify",
+            )?;
             replace.arg(&archive);
-            // The table compares rates: a tenth of the time is ten times the rate.
+            let replaced = measure::watched(replace, data.objects)?;
+            let both = own_seconds.map(|own| measure::Measured {
+                seconds: own + replaced.seconds,
+                ..replaced
+            });
             table.add(
-                "col restore --replace, 1 % spoilt",
+                "col restore --replace --verify, 1 % changed",
                 RESTORE,
-                10.0,
-                measure::watched(replace, data.objects)?,
+                0.0,
+                replaced,
             );
-        }
-        if let Some(own) = self
-            .server
-            .restore_own_backup(COLLECTION, data.objects)
-            .await?
-        {
-            table.add("the restore of the server's own backup", RESTORE, 0.0, own);
+            if let Some(both) = both {
+                // The table compares rates: a tenth of the time is ten times the rate.
+                table.add("both, one after the other", RESTORE, 10.0, both);
+            }
         }
         self.server.drop_collection(COLLECTION).await
     }

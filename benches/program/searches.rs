@@ -18,6 +18,7 @@ impl Run {
     pub async fn restore_and_check(&self, table: &mut Table) -> Result<(), Failure> {
         let data = DataSet {
             has_index: true,
+            is_clustered: true,
             ..set(COLLECTION, (self.args.d1 / 10).max(1), 384)
         };
         self.load(&data).await?;
@@ -30,7 +31,9 @@ impl Run {
                 if turn == CEILING {
                     self.server.create(&data).await?;
                     let objects = data.objects.to_string();
-                    let loaded = self.server.measure(&["load", COLLECTION, &objects, "384"]);
+                    let loaded =
+                        self.server
+                            .measure(&["load-clusters", COLLECTION, &objects, "384"]);
                     table.add(CEILING, "", 0.0, loaded);
                 } else {
                     self.server.drop_collection(COLLECTION).await?;
