@@ -358,6 +358,12 @@ fn from_io(cause: std::io::Error, doing: &str) -> Error {
             ),
         ),
         std::io::ErrorKind::NotFound => (Kind::NotFound, None),
+        std::io::ErrorKind::PermissionDenied => (
+            Kind::Failed,
+            Some(
+                "check its owner and mode; if root has created it in the folders of this user, give it to this user with `chown -R`",
+            ),
+        ),
         // The file itself is sound, so no caller may skip it as unreadable.
         _ if lacks_files(&cause) => (Kind::Exhausted, Some(MORE_FILES)),
         _ => (Kind::Failed, None),
@@ -369,7 +375,8 @@ fn from_io(cause: std::io::Error, doing: &str) -> Error {
     }
 }
 
-const MORE_FILES: &str = "raise the limit on open files (`ulimit -n`) or select fewer collections, then run the command again with --resume";
+const MORE_FILES: &str =
+    "raise the limit on open files (`ulimit -n`), then run the command again with --resume";
 
 /// Libraries pass this cause on only as text, and musl has its own words for it.
 fn lacks_files(cause: &dyn std::error::Error) -> bool {

@@ -169,6 +169,10 @@ pub struct Claim {
 impl Claim {
     /// Fails with [`Kind::Locked`] if another run holds the claim.
     pub(super) fn take(path: &Path, what: &str) -> Result<Claim> {
+        // A killed process of another user must not hold up this work for ever. Its job is ignored, too.
+        if File::open(path).is_err_and(|it| it.kind() == std::io::ErrorKind::PermissionDenied) {
+            let _ = fs::remove_file(path);
+        }
         let mut tries = TRIES;
         loop {
             match Lock::take(path, what) {

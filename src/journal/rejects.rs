@@ -130,7 +130,7 @@ mod tests {
         // /dev/null cannot be synced, and /dev/full is always full.
         rejects.file = File::open("/dev/null").unwrap();
         assert!(rejects.sync().is_err());
-        rejects.file = OpenOptions::new().write(true).open("/dev/full").unwrap();
+        rejects.file = File::options().write(true).open("/dev/full").unwrap();
         assert_eq!(rejects.append(["x"]).unwrap_err().kind(), Kind::Exhausted);
         assert_eq!(rejects.length(), 0);
     }

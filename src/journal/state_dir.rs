@@ -51,7 +51,7 @@ pub struct Listed {
 impl StateDir {
     /// Creates the directory if it is missing. Checks that it is writable, supports locks, and has enough free space.
     pub fn open(path: &Path) -> Result<Self> {
-        disk::owner::respect(path, |name| name == "jobs");
+        StateDir::respect_owner(path);
         let jobs = path.join("jobs");
         let refused = |error: Error| {
             // `NotFound` would tell the caller that the requested job or collection does not exist.
@@ -85,7 +85,7 @@ impl StateDir {
 
     /// Opens the directory for reading only. Nothing is created or checked; a missing directory has no jobs.
     pub fn look(path: &Path) -> Self {
-        disk::owner::respect(path, |name| name == "jobs");
+        StateDir::respect_owner(path);
         StateDir {
             jobs: path.join("jobs"),
             job_index: Arc::new(Index::of(path.join("jobs"), false)),
@@ -93,6 +93,11 @@ impl StateDir {
             hooks: Hooks::default(),
             warning: None,
         }
+    }
+
+    /// If this directory is that of another user, what root creates in it from now on belongs to that user.
+    pub(crate) fn respect_owner(path: &Path) {
+        disk::owner::respect(path, |name| ["jobs", "scratch"].contains(&name));
     }
 
     /// A warning about the file system of this directory, if there is one.

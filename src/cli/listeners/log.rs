@@ -43,6 +43,8 @@ pub struct Log {
 impl Log {
     /// Appends to the file at `path`, which is created with mode 0600; its folder must exist.
     pub fn open(path: &Path, format: LogFormat, verbosity: u8, clock: Clock) -> Result<Self> {
+        // A new file gets the right owner. An existing one may also be a link or a device.
+        let _ = crate::disk::new_file(path);
         let file = OpenOptions::new()
             .append(true)
             .create(true)

@@ -20,11 +20,13 @@ pub(super) struct JobPlace(pub Option<Arc<Checkpoint>>);
 impl JobPlace {
     /// Sends no request.
     pub fn open(line: &CommandLine, environment: &Environment) -> Result<Self> {
+        let home = connect::state_dir(&line.globals, environment);
+        let home = home.inspect(|it| StateDir::respect_owner(it));
         let Some(typed) = line.command.checkpoint() else {
             return Ok(JobPlace(None));
         };
         let place = commands::absolute(&destination(typed)?)?;
-        let home = connect::state_dir(&line.globals, environment)?;
+        let home = home?;
         let scratch = match line.command.is_dry_run() {
             true => std::env::temp_dir(),
             false => home.join("scratch"),

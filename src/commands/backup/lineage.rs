@@ -258,12 +258,15 @@ fn last_base<'a>(
     let mut related = earlier.archives.iter().filter(is_related);
     let is_base = |it: &&Archived| it.entry.is_complete && earlier.outline(it).features.is_base();
     let base = related.clone().rfind(is_base);
-    if let Some((file, _)) = earlier
+    if let Some((file, error)) = earlier
         .unreadable
         .last()
         .filter(|it| !is_differential(&it.0) && base.is_none_or(|base| it.0 > base.entry.file))
     {
-        return Err(format!("`{file}` is damaged"));
+        return Err(match error.kind() {
+            Kind::Difference => format!("`{file}` is damaged"),
+            _ => format!("`{file}` cannot be read"),
+        });
     }
     let base = base.ok_or("there is no complete base that was made with these flags")?;
     let (name, age) = (&base.entry.file, now.duration_since(base.entry.timestamp));

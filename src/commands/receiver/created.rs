@@ -1,6 +1,6 @@
 //! Finds the collection that an earlier run created, and removes it only if its identity is proven.
 
-use crate::commands::live::identity::{Doubt, Marks, Same, ask, refused};
+use crate::commands::live::identity::{Doubt, Marks, Same, ask, ask_activating, refused};
 use crate::commands::live::obligations::definition::active;
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
@@ -56,12 +56,17 @@ impl Created {
         Ok(all)
     }
 
-    pub async fn find(&self, session: &Session, client: &Client) -> Result<Ownership> {
+    pub async fn find(
+        &self,
+        session: &Session,
+        client: &Client,
+        folder: &JobFolder,
+    ) -> Result<Ownership> {
         let policy = session.context().policy;
         let Collection::Found(found) = session.at(client).collection(&self.name).await? else {
             return Ok(Ownership::Missing);
         };
-        match ask(&policy, client, &self.name, &self.marks).await? {
+        match identify_own(session, client, &self.name, &self.marks, folder).await? {
             Same::Yes(_) => return Ok(Ownership::Ours(found)),
             Same::No(why) => return Ok(Ownership::NotIdentified(why)),
             // The job wrote objects that could be checked; if they are missing, this is probably another collection.
@@ -94,6 +99,21 @@ impl Created {
     }
 }
 
+/// Identifies a target of the job. After its count, the job may itself have deactivated the tenants of all witnesses.
+pub(super) async fn identify_own(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+    marks: &Marks,
+    folder: &JobFolder,
+) -> Result<Same> {
+    let policy = session.context().policy;
+    if marks.left.is_some() && !session.is_dry_run {
+        return Box::pin(ask_activating(&policy, client, name, marks, folder)).await;
+    }
+    ask(&policy, client, name, marks).await
+}
+
 /// What to do if the collection that a job has created may have been replaced.
 pub(super) fn cancel_hint(state: &State) -> String {
     let (job, server) = (&state.job, state.address.as_deref().unwrap_or("the target"));
@@ -108,12 +128,12 @@ pub(super) async fn remove_all(
     session: &Session,
     client: &Client,
     all: &[Created],
-    state: &State,
+    (folder, state): (&JobFolder, &State),
     may_keep: bool,
 ) -> Result<bool> {
     let (mut found, mut has_bare) = (Vec::new(), false);
     for created in all {
-        match created.find(session, client).await? {
+        match created.find(session, client, folder).await? {
             Ownership::Missing => {}
             Ownership::Ours(_) => found.push(&created.name),
             Ownership::Bare if may_keep => has_bare = true,

@@ -8,7 +8,7 @@ use crate::commands::live::identity::{
     is_home, is_vouched_at_home, may_continue, record_move, refused, unfinished_writers,
 };
 use crate::commands::live::obligations;
-use crate::commands::receiver::created::{cancel_hint, has_only_active_tenants};
+use crate::commands::receiver::created::{cancel_hint, has_only_active_tenants, identify_own};
 use crate::commands::receiver::properties::check_merge;
 use crate::commands::receiver::{Created, TargetPlan};
 use crate::commands::session::Session;
@@ -208,10 +208,10 @@ impl TargetPlan {
         };
         let policy = session.context().policy;
         let is_claimed = Created::claim(&folder.obligations()?, name).is_some();
-        // After its count, the job may itself have deactivated the tenants of all witnesses.
+
         let is_own = is_claimed || state.spec.identity.kind == JobKind::Copy;
-        let same = if is_own && marks.left.is_some() && !session.is_dry_run {
-            ask_activating(&policy, client, name, &marks, folder).await?
+        let same = if is_own && marks.left.is_some() {
+            identify_own(session, client, name, &marks, folder).await?
         } else {
             self.identify(session, folder, &marks).await?
         };

@@ -63,7 +63,7 @@ pub(in crate::commands) async fn restart_questions(
     check_earlier(session, client, Some(earlier)).await?;
     let (job, noun, mut questions) = (&state.job, state.spec.identity.noun(), Vec::new());
     for created in Created::all(folder, state)? {
-        let definition = match created.find(session, client).await? {
+        let definition = match created.find(session, client, folder).await? {
             Ownership::Missing | Ownership::Bare => continue,
             Ownership::NotIdentified(why) => return Err(created.not_identified(state, &why)),
             Ownership::Ours(definition) => definition,
@@ -96,7 +96,7 @@ pub(in crate::commands) async fn make_room(
         let (folder, state) = earlier.job();
         let all = Created::all(folder, state)?;
         let owed = obligations::owed_at(folder, client)?;
-        let has_bare = remove_all(session, client, &all, state, true).await?;
+        let has_bare = remove_all(session, client, &all, (folder, state), true).await?;
         let created = Vec::from_iter(all.iter().map(|it| &it.name));
         obligations::put_back_except(session, (folder, state), client, &created).await?;
         if has_bare {
@@ -255,7 +255,7 @@ pub(in crate::commands) async fn cancel(
         indexes::put_back(session, client, &folder).await?;
         let all = Created::all(&folder, state)?;
         if remove_target {
-            remove_all(session, client, &all, state, false).await?;
+            remove_all(session, client, &all, (&folder, state), false).await?;
         }
         for Created { name, .. } in all.iter().filter(|_| !remove_target) {
             let note = if let Ok(Collection::Missing) = client.collection(name).await {

@@ -10,7 +10,7 @@ use crate::commands::inventory::quoted;
 use crate::commands::live::identity::Marks;
 use crate::commands::run::jobs::run_of;
 use crate::commands::run::{RunState, RunStatus};
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::job::{JobId, JobKind};
 use crate::journal::{Obligation, State, StateDir};
 use crate::model::CollectionName;
@@ -62,7 +62,10 @@ impl LocalState {
                     self.findings.push(Finding::problem(
                         "jobs",
                         message,
-                        format!("`elysiactl jobs show {}`", it.id),
+                        error
+                            .hint()
+                            .filter(|_| error.kind() == Kind::Failed)
+                            .map_or(format!("`elysiactl jobs show {}`", it.id), str::to_owned),
                     ));
                     continue;
                 }

@@ -297,7 +297,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (mut ledger, ..) =
             Ledger::open(FileMedium::open(dir.path()).unwrap(), &JobId::random()).unwrap();
-        ledger.medium_mut().file = OpenOptions::new().write(true).open(device).unwrap();
+        ledger.medium_mut().file = File::options().write(true).open(device).unwrap();
         let error = ledger.append(&[Step::Planned.into()]).unwrap_err();
         let closed = ledger.append(&[Step::Planned.into()]).unwrap_err();
         assert!(closed.message().contains("closed by an earlier error"));

@@ -77,11 +77,11 @@ impl Client {
             };
             let service = self.address.service;
             let fewer = without_refused(features, action, &cause);
-            // MinIO calls expired credentials unknown.
+            // MinIO calls expired credentials unknown, and denies revoked ones.
             let has_expired = |it: Reply| {
                 matches!(
                     it.trouble(),
-                    Trouble::ExpiredToken | Trouble::WrongCredentials
+                    Trouble::ExpiredToken | Trouble::WrongCredentials | Trouble::Denied
                 )
             };
             let is_renewed = Reply::of(&cause).is_some_and(has_expired)

@@ -12,6 +12,7 @@ use futures_util::future::join_all;
 use reqwest::{Method, StatusCode};
 use serde::Serialize;
 
+use super::search::Query;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::pipe::Walk;
@@ -398,7 +399,33 @@ impl Mender {
             StatusCode::NO_CONTENT | StatusCode::NOT_FOUND => Ok(()),
             _ => Err(client.unexpected("index an object again", &reply)),
         });
+        if sent
+            .as_ref()
+            .is_err_and(|it| it.message().contains("update vector index"))
+        {
+            Box::pin(self.renew_entry_points(points)).await;
+        }
         client.explain_read_only(name, sent).await
+    }
+
+    /// An HNSW index that was emptied and loaded again may start at a deleted object (1.39). It then fails every write of its
+    /// only object, until a search makes it choose another entry point.
+    async fn renew_entry_points(&self, points: &Points) {
+        for node in self.client.searchers(&self.name) {
+            for (index, near) in &points.values {
+                let query = Query {
+                    collection: &self.name,
+                    tenant: &points.key.tenant,
+                    index,
+                    near,
+                    among: &[],
+                    limit: 1,
+                    with_distances: false,
+                };
+                // The caller reports the failure of the write, and repeats it.
+                let _ = node.hits(query).await;
+            }
+        }
     }
 }
 

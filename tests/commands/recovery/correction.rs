@@ -79,7 +79,10 @@ fn a_moved_alias_stops_only_its_collection() {
     for name in ["New", "Old"] {
         world.store().fill(name, 1, 4, 2);
     }
-    assert_says(&world.run(CORRECT).with(2), "`Live` now leads to `Old`");
+    assert_says(
+        &world.run(CORRECT).with(2),
+        "point it to `New` with `curl -X PUT",
+    );
     assert_eq!(counts(&world), "New=11 Old=10");
 }
 

@@ -37,7 +37,11 @@ fn new_files_get_the_owner_of_the_jobs_and_archives_beside_them() {
         &format!("mkdir empty elsewhere && chown -R {owner} state out empty"),
     )
     .with(0);
-    world.run(&format!("{NIGHT} --differential")).with(0);
+    world
+        .run(&format!(
+            "{NIGHT} --differential --checkpoint points --log-file state/elysiactl/log"
+        ))
+        .with(0);
     let restore = "col restore --from out --latest A --name B --on-success true";
     world.run_killed(restore, 1, ("POST", "/v1/batch/objects"), Moment::After);
     assert_eq!(not_of(owner, "state out"), "");

@@ -46,6 +46,8 @@ table! {
     references_that_a_cancelled_job_owes_are_a_loss: Merge MergingCopy;
     some_properties_erase_no_others: Merge MergingCopy;
     a_job_restarts_before_its_first_write: Restore Merge Copy MergingCopy;
+    a_job_restarts_after_it_has_deactivated_its_tenants: Restore;
+    a_property_that_appears_during_the_job_is_kept: Replace;
     a_job_resumes_in_empty_tenants: Merge Replace MergingCopy;
     a_refused_reference_costs_no_other: MergingCopy;
     an_empty_selection_is_verified: Restore Merge Copy MergingCopy;
@@ -300,4 +302,35 @@ fn a_refused_reference_costs_no_other(scene: &Scene) {
     scene.store().put("User", "a", id(101), None);
     scene.run("").with(0);
     assert_eq!(scene.properties("a", 4).matches("beacon").count(), 2);
+}
+
+fn a_job_restarts_after_it_has_deactivated_its_tenants(scene: &Scene) {
+    let world = &scene.world;
+    for tenant in ["a", "b"] {
+        scene.store().set_activity("Doc", tenant, Cold);
+    }
+    world
+        .run("col backup Doc -o cold --activate-tenants")
+        .with(0);
+    let restore = "col restore --from cold --latest Doc --name Next --force --restart";
+    world.run_killed(
+        restore,
+        1,
+        ("PUT", "/v1/schema/Next/tenants"),
+        support::program::Moment::After,
+    );
+    assert_eq!(scene.store().tenants("Next"), scene.store().tenants("Doc"));
+    world.run(restore).with(0);
+    scene.assert_complete();
+}
+
+fn a_property_that_appears_during_the_job_is_kept(scene: &Scene) {
+    scene.spoil();
+    scene.kill("", 1, WRITE);
+    scene.put("Doc", "b", 2, &json!({"title": "later", "mood": "fine"}));
+    assert_says(
+        &scene.run("--resume").with(3),
+        "changed after the comparison",
+    );
+    assert!(scene.properties("b", 2).contains("fine"));
 }

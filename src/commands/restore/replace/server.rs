@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::commands::inventory::SAME_SERVER;
 use crate::commands::receiver::{has_aliases, visible_aliases};
 use crate::commands::request::LeftOut;
 use crate::commands::restore::opening::OpenedArchives;
@@ -27,13 +28,21 @@ impl OpenedArchives {
         for (place, planned) in group.iter().enumerate() {
             let (target, mut checked) = (
                 &planned.target,
-                planned.check_aliases_lead_here(session).await,
+                planned.check_aliases_lead_here(session, true).await,
             );
             let mut referred = target.fitted.definition.referred_collections()?;
             if let Some(found) = target.merged_into() {
                 referred.extend(found.referred_collections()?);
                 if !target.rules.force_schema {
-                    checked = checked.and_then(|()| target.check_schema(session, found));
+                    let hint = format!(
+                        "pass --force-schema to add missing properties and keep the other settings; or, to get the archived schema, delete the collection with `elysiactl col rm {}{SAME_SERVER}` and run this command again",
+                        target.name
+                    );
+                    checked = checked.and(
+                        target
+                            .check_schema(session, found)
+                            .map_err(|it| it.with_hint(hint)),
+                    );
                 }
             }
             let places = referred
@@ -108,10 +117,15 @@ async fn warn_of_others(
     collections.retain(|it| !is_excluded(it) && archive_of(it).is_none());
     if has_aliases(&first.version) {
         for (alias, name) in visible_aliases(&policy, &first.client).await? {
-            if !is_excluded(&name)
-                && archive_of(&name).is_none_or(|it| !it.archive.aliases().contains(&alias))
-            {
-                aliases.push(format!("{alias} (of {name})"));
+            let has_it = |it: &ArchivePlan| it.archive.aliases().contains(&alias);
+            match group.iter().find(|it| has_it(it)) {
+                _ if archive_of(&name).is_some_and(has_it) => {}
+                Some(it) => session.warn(&format!(
+                    "alias `{alias}` leads to `{name}`, but to `{}` in the backup",
+                    it.archive.header().collection
+                )),
+                None if is_excluded(&name) => {}
+                None => aliases.push(format!("{alias} (of {name})")),
             }
         }
     }

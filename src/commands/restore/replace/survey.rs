@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use serde_json::json;
+
 use crate::archive::{Assurance, Selection};
 use crate::commands::compare::diff::{self, Surveyed};
 use crate::commands::driver::NewJob;
@@ -15,7 +17,7 @@ use crate::commands::live::lookup;
 use crate::commands::live::obligations::definition::active;
 use crate::commands::live::tenants::WINDOW;
 use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::receiver::{Additions, Caution, OTHER_WRITERS};
+use crate::commands::receiver::{Additions, Caution, OTHER_WRITERS, put_by_hand};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::precheck::selection::archived_tenants;
 use crate::commands::restore::precheck::tenants::status_of;
@@ -103,7 +105,7 @@ impl ArchivePlan {
             let message = "the backup has read none of these tenants, because they were inactive";
             return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was changed"));
         }
-        self.check_aliases_lead_here(session).await?;
+        self.check_aliases_lead_here(session, false).await?;
         self.target
             .check_writable(session, earlier.map(|it| &it.state.job))
             .await?;
@@ -227,7 +229,11 @@ impl ArchivePlan {
     }
 
     /// After a switch, the archived name is no longer that of the collection which applications use.
-    pub(super) async fn check_aliases_lead_here(&self, session: &Session) -> Result<()> {
+    pub(super) async fn check_aliases_lead_here(
+        &self,
+        session: &Session,
+        is_all: bool,
+    ) -> Result<()> {
         if self.request.name.is_some() {
             return Ok(());
         }
@@ -242,9 +248,23 @@ impl ArchivePlan {
                 let message = format!(
                     "the archive has `{name}`, whose alias `{alias}` now leads to `{other}`"
                 );
+                let hint = if is_all {
+                    let command = put_by_hand(
+                        &self.target.client,
+                        &format!("aliases/{alias}"),
+                        &json!({"class": name.as_str()}),
+                    );
+                    format!(
+                        "point it to `{name}` with {command}, and run this command again; to leave it at `{other}`, pass --name {name}={name}"
+                    )
+                } else {
+                    format!(
+                        "say which collection is replaced: --name {name}={other} or --name {name}={name}"
+                    )
+                };
                 return Err(Error::new(Kind::Usage, message)
                     .with_kept("nothing was changed")
-                    .with_hint(format!("say which collection is replaced: --name {name}={other} or --name {name}={name}")));
+                    .with_hint(hint));
             }
         }
         Ok(())
