@@ -1,19 +1,8 @@
 //! Finds archives that a lifecycle rule has moved to cold storage. Such rules spare small files, so the archive still opens.
 
-use crate::archive::Archive;
 use crate::commands::inventory::listing::{Listing, in_parallel};
 use crate::error::Error;
 use crate::storage::{Storage, is_cold, is_remote};
-
-/// The path of the largest file in a folder archive.
-pub(super) fn largest_part(archive: &Archive) -> Option<String> {
-    let files = match archive.envelope() {
-        Some(envelope) => envelope.files(),
-        None => &archive.trailer()?.integrity.frames,
-    };
-    let largest = files.iter().max_by_key(|it| (it.count > 0, it.length))?;
-    Some(largest.path.clone()).filter(|it| !it.is_empty())
-}
 
 impl Listing {
     /// Those of these archives that cannot be read at once, or whose bases cannot, each with the refusal of the store.

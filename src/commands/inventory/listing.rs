@@ -57,7 +57,7 @@ impl Origin {
     fn of(archive: &Archive) -> Self {
         Origin {
             traits: archive.header().options.incarnation.clone(),
-            largest_part: super::cold::largest_part(archive),
+            largest_part: largest_part(archive),
             finished: archive.header().finished,
             collection: archive.header().collection.to_string(),
             inactive: inactive_tenants(archive),
@@ -305,6 +305,16 @@ fn unrecognisable(path: &Path) -> Error {
 /// A document that was written again has another length. The length of a folder says nothing.
 fn is_as_known(entry: &Entry, length: u64) -> bool {
     entry.format != "json" || entry.size == length
+}
+
+/// The path of the largest file in a folder archive.
+fn largest_part(archive: &Archive) -> Option<String> {
+    let files = match archive.envelope() {
+        Some(envelope) => envelope.files(),
+        None => &archive.trailer()?.integrity.frames,
+    };
+    let largest = files.iter().max_by_key(|it| (it.count > 0, it.length))?;
+    Some(largest.path.clone()).filter(|it| !it.is_empty())
 }
 
 /// Applies `look` to all items by several threads; returns the results with the places of their items, in order.

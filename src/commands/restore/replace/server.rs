@@ -65,9 +65,13 @@ impl OpenedArchives {
             .iter()
             .find(|it| places.contains(&it.0) && !places.contains(&it.1))
         {
+            let kind = errors
+                .iter()
+                .find(|it| it.0 == cause)
+                .map_or(Kind::Failed, |it| it.1.kind());
             let (name, cause) = (&group[place].target.name, &group[cause].target.name);
             let error = Error::new(
-                Kind::Declined,
+                kind,
                 format!("`{name}` is not replaced, because references link it to `{cause}`"),
             );
             errors.push((
