@@ -410,7 +410,7 @@ impl Mender {
 
     /// An HNSW index that was emptied and loaded again may start at a deleted object (1.39). It then fails every write of its
     /// only object, until a search makes it choose another entry point.
-    async fn renew_entry_points(&self, points: &Points) {
+    pub(in crate::weaviate) async fn renew_entry_points(&self, points: &Points) {
         for node in self.client.searchers(&self.name) {
             for (index, near) in &points.values {
                 let query = Query {

@@ -309,6 +309,17 @@ impl CollectionSink {
 
     /// Leaves objects of the range unsettled if the lookout spares others after the displacement.
     async fn send(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
+        let sent = self.displace_and_store(batch, range).await;
+        if sent
+            .as_ref()
+            .is_err_and(|it| it.message().contains("pick entrypoint"))
+        {
+            Box::pin(self.renew_entry_points(batch)).await?;
+        }
+        sent
+    }
+
+    async fn displace_and_store(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
         let displaced = Box::pin(self.displace(batch, &range)).await?;
         if !displaced.is_empty() && batch.spare(range.clone()).await? {
             return Ok(());

@@ -174,6 +174,15 @@ impl LeaseRequest<'_> {
         let storage = &**self.storage;
         for (place, text) in in_parallel(storage, &keys, |key| read(storage, key)) {
             let key = keys[place].clone();
+            // A job of this state directory that cannot be read is ignored, and so is its lease.
+            let job = key.rsplit('.').nth(1).and_then(|id| JobId::parse(id).ok());
+            if text.is_err()
+                && job
+                    .and_then(|id| self.session.state.job(&id))
+                    .is_some_and(|it| it.state.is_err())
+            {
+                continue;
+            }
             match text? {
                 None => {}
                 Some(text) => match Note::parse(&text) {

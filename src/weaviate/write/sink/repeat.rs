@@ -92,6 +92,23 @@ impl CollectionSink {
         Ok(nudged)
     }
 
+    /// Calls [`Mender::renew_entry_points`] for each index of each tenant in the batch.
+    pub(super) async fn renew_entry_points(&self, batch: &Batch) -> Result<()> {
+        let Some(Repeats { mender, .. }) = &self.repeats else {
+            return Ok(());
+        };
+        let mut seen = BTreeSet::new();
+        for page in &batch.pages {
+            for mut points in Points::of(&**page, &mender.indexes().geo)? {
+                points
+                    .values
+                    .retain(|index, _| seen.insert((points.key.tenant.clone(), index.clone())));
+                mender.renew_entry_points(&points).await;
+            }
+        }
+        Ok(())
+    }
+
     /// False if the key may not delete, or if applications may use the collection.
     async fn delete(&self, keys: &BTreeSet<Key>) -> Result<bool> {
         if self.client.is_behind_alias(&self.name).await? {
