@@ -205,6 +205,8 @@ impl Frame {
 impl Trailer {
     /// The note of an archive that has got new checksums after an edit. This text is part of the format.
     pub(crate) const EDITED: &str = "edited and resealed";
+    /// Begins the note with a hash of each tenant that the backup has not read. This text is part of the format.
+    pub(crate) const LEFT_OUT: &str = "left-out tenants: ";
 
     /// The table of contents for `frames`, whose batches have these `receipts`.
     pub(crate) fn new(

@@ -132,6 +132,10 @@ pub(super) fn outline(state: &Trailer, files: Vec<Frame>, features: &Features) -
             ..state.integrity
         },
     };
+    // Retention has no key, and must find the last archive that holds each of these tenants.
+    let is_list = |note: &&String| note.starts_with(Trailer::LEFT_OUT);
+    let list = state.notes.iter().find(is_list);
+    outline.notes.extend(list.cloned());
     if features.encryption.is_some() {
         // A tenant that is neither active nor inactive was not read, and so belongs to the selection.
         let is_read = |it: &TenantState| matches!(it.status.as_str(), "HOT" | "COLD");
