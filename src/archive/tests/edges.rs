@@ -116,6 +116,21 @@ fn a_header_that_was_half_written_at_a_power_failure_is_repaired() {
 }
 
 #[test]
+fn an_unfinished_document_is_resumed_wherever_a_block_ends_in_its_header() {
+    let mut header = Header::new(definition(), Contents::Full, ending().finished).unwrap();
+    let fills_a_block = 0xffff - header.metadata(false).len();
+    for length in (fills_a_block..fills_a_block + 60).step_by(12) {
+        let storage: Arc<dyn Storage> = Arc::new(Memory::default());
+        header.options.filter = Some("x".repeat(length));
+        let made =
+            UnfinishedArchive::new(storage.clone(), header.clone(), Format::Json, Codec::Gzip);
+        made.create(SinkOptions::default()).unwrap();
+        let found = UnfinishedArchive::resume(storage, made.name(), &made.header_hash());
+        assert_eq!(found.unwrap().header_hash(), made.header_hash());
+    }
+}
+
+#[test]
 fn an_unfinished_document_with_a_long_definition_is_resumed() {
     let storage: Arc<dyn Storage> = Arc::new(Memory::default());
     let text = format!(

@@ -131,7 +131,7 @@ impl Subset {
             plan.member("objects_to_read", all);
         }
         if let Some(filter) = &self.filter {
-            plan.field("where", filter);
+            plan.typed("where", Filter::abridged(filter), filter.as_str());
         }
         if let Some(ids) = &self.ids {
             plan.number("ids", ids.len() as u64);
@@ -148,7 +148,7 @@ impl Subset {
             1 => " with the given id".to_owned(),
             count => format!(" with one of the {} given ids", grouped(count as u64)),
         });
-        let filter = self.filter.as_ref();
+        let filter = self.filter.as_deref().map(Filter::abridged);
         let filter = filter.map(|filter| format!(" that match `{filter}`"));
         let which: String = ids.into_iter().chain(filter).collect();
         let objects = (!which.is_empty()).then(|| format!("objects{which}: {}", grouped(found)));

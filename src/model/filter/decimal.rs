@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 /// The number 0.`digits` × 10^`point`, with its sign.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Decimal {
     is_negative: bool,
     /// ASCII digits without zeros at either end; empty for zero.

@@ -14,6 +14,7 @@ mod token;
 mod tree;
 
 use std::cmp::Ordering;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use serde_json::value::RawValue;
@@ -52,7 +53,8 @@ struct TypedTest {
 enum TypedCheck {
     IsNull,
     Compare(Relation, Operand),
-    In(Vec<Operand>),
+    /// The values of a list, which has no type if it is empty.
+    In(Option<Order>, HashSet<Operand>),
     Like(String),
 }
 
@@ -92,6 +94,21 @@ impl Filter {
     /// The filter as typed.
     pub fn text(&self) -> &str {
         &self.0.text
+    }
+
+    /// The text of a filter for a message. The middle of a long one is left out.
+    pub(crate) fn abridged(text: &str) -> String {
+        const AT_EACH_END: usize = 120;
+        let count = text.chars().count();
+        if count <= 4 * AT_EACH_END {
+            return text.to_owned();
+        }
+        let start = String::from_iter(text.chars().take(AT_EACH_END));
+        let end = String::from_iter(text.chars().skip(count - AT_EACH_END));
+        format!(
+            "{start} … {} more characters … {end}",
+            count - 2 * AT_EACH_END
+        )
     }
 
     /// Starts to evaluate objects.
@@ -201,12 +218,9 @@ impl TypedCheck {
                     Relation::GreaterOrEqual => order != Ordering::Less,
                 })
             }
-            TypedCheck::In(operands) => {
-                let mut is_in = false;
-                for operand in operands {
-                    is_in |= operand.compare(json)? == Ordering::Equal;
-                }
-                Some(is_in)
+            TypedCheck::In(None, _) => Some(false),
+            TypedCheck::In(Some(order), operands) => {
+                Some(operands.contains(&Operand::read(*order, json)?))
             }
             TypedCheck::Like(pattern) => Some(matches_glob(pattern, &operand::text(json)?)),
         }
@@ -238,7 +252,10 @@ fn typed(test: Test, properties: &[PropertyType]) -> Result<TypedTest, Mistake> 
         Check::IsNull => TypedCheck::IsNull,
         Check::In(values) => {
             let operands = values.iter().map(operand);
-            TypedCheck::In(operands.collect::<Result<_, _>>()?)
+            TypedCheck::In(
+                order.filter(|_| !values.is_empty()),
+                operands.collect::<Result<_, _>>()?,
+            )
         }
         Check::Compare(relation, value) => {
             let is_ordered = !matches!(relation, Relation::Equal | Relation::NotEqual);

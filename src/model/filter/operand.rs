@@ -46,7 +46,7 @@ impl Order {
 }
 
 /// A value that others are compared with.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Operand {
     Text(String),
     Number(Decimal),
@@ -70,6 +70,17 @@ impl Operand {
             (Order::Date, Literal::Text(text)) => instant(text).map(Operand::Date),
             (Order::Id, Literal::Text(text)) => ObjectId::parse(text).ok().map(Operand::Id),
             _ => None,
+        }
+    }
+
+    /// Reads a value of an object from its JSON text; `None` if it has another type.
+    pub fn read(order: Order, json: &str) -> Option<Self> {
+        match order {
+            Order::Text => Some(Operand::Text(text(json)?.into_owned())),
+            Order::Number => Decimal::parse(json).map(Operand::Number),
+            Order::Boolean => json.parse().ok().map(Operand::Boolean),
+            Order::Date => instant(&text(json)?).map(Operand::Date),
+            Order::Id => ObjectId::parse(&text(json)?).ok().map(Operand::Id),
         }
     }
 

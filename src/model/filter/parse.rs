@@ -3,8 +3,8 @@
 use super::token::{Mistake, Sort, Token, tokens};
 use super::tree::Tree;
 
-/// The maximum length of a filter in bytes. The header of an archive and the state of a job hold it.
-const MAX_LENGTH: usize = 16 << 10;
+/// The maximum length of a filter in bytes. Linux and macOS pass no longer argument to a command.
+const MAX_LENGTH: usize = 1 << 20;
 /// The maximum depth of parentheses and `not`, because the functions for a [`Tree`] are recursive.
 const MAX_DEPTH: usize = 32;
 
@@ -66,7 +66,7 @@ pub(super) enum Literal {
 pub(super) fn parse(text: &str) -> Result<Tree<Test>, Mistake> {
     if text.len() > MAX_LENGTH {
         let what = format!("a filter has at most {MAX_LENGTH} bytes");
-        return Err(Mistake::new(0, what).with_hint("pass a long list of ids with --ids @FILE"));
+        return Err(Mistake::new(0, what).with_hint("split a long list over several commands; if it has the ids of objects, pass it with --ids @FILE"));
     }
     let mut parser = Parser {
         tokens: tokens(text)?,

@@ -159,7 +159,9 @@ fn a_mistake_is_explained_at_its_place() {
         ),
         ("tags in \"a\"", 9, "hint: write the values in brackets"),
         ("in = 3", 1, "write it in backticks: `in`"),
-        ("place.latitude = 3", 6, "hint: name a property itself"),
+        ("place.latitude = 3", 6, "cannot test a nested property"),
+        ("place.latitude = 3", 6, "pass --ids @ids.txt"),
+        ("score = .5", 9, "a digit before the point"),
         ("yaer = 3", 1, "hint: did you mean `year`?"),
         (
             "year = \"x\"",
@@ -186,13 +188,30 @@ fn a_mistake_is_explained_at_its_place() {
 }
 
 #[test]
+fn a_long_list_finds_its_values_in_any_spelling() {
+    let ids = Value::from_iter((10..3_000).map(|it| ObjectId::from_u128(it).to_string()));
+    let text = format!("owner in {ids}");
+    for (number, expected) in [(9, false), (0xab, true)] {
+        let owner = ObjectId::from_u128(number).to_string().to_uppercase();
+        check(&text, &json!({"owner": owner}), expected);
+    }
+    assert!(Filter::abridged(&text).len() < 300);
+    let object = json!({"score": 100.0, "open": true, "day": "2026-02-01T02:00:00+02:00"});
+    check(
+        "score in [1, 1e2] and open in [true] and day in ['2026-02-01']",
+        &object,
+        true,
+    );
+}
+
+#[test]
 fn length_and_depth_are_limited() {
     let nested = |depth: usize| "(".repeat(depth) + "year = 1" + &")".repeat(depth);
     assert!(Filter::new(&nested(32), &definition()).is_ok());
     for text in [
         nested(33),
         "not ".repeat(5_000) + "year = 1",
-        "year = 1 or ".repeat(5_000) + "year = 1",
+        "year = 1 or ".repeat(100_000) + "year = 1",
     ] {
         assert_eq!(Filter::check(&text).unwrap_err().kind(), Kind::Usage);
     }

@@ -129,7 +129,10 @@ fn unexpected(text: &str, first: char) -> Mistake {
     let mistake = Mistake::new(0, format!("unexpected `{first}`"));
     match first {
         '“' | '”' | '„' | '‘' | '’' => mistake.with_hint("use straight quotes: \"text\""),
-        '.' => mistake.with_hint("name a property itself, not a property within it"),
+        '.' if text[1..].starts_with(|it: char| it.is_ascii_digit()) => mistake.with_hint("write a digit before the point: 0.5"),
+        '.' => Mistake::new(0, "a filter cannot test a nested property").with_hint(
+            "list the ids from a JSON backup, as in `jq -r '.objects[] | select(.properties.A.B == \"x\") | .id' ARCHIVE > ids.txt`, and pass --ids @ids.txt",
+        ),
         _ => mistake,
     }
 }

@@ -107,6 +107,16 @@ pub(crate) fn recover_header(storage: &dyn Storage, key: &str) -> Result<Option<
     let within = |most: usize| -> Result<_> {
         let mut start = vec![0; handle.length()?.min(most as u64) as usize];
         handle.read_exact_at(&mut start, 0)?;
+        // A long header has several blocks. Resetting a field that lies in two of them would damage an intact header.
+        let intact = read_head(codec, start.as_slice()).and_then(|(metadata, schema)| {
+            let mut metadata = metadata.into_bytes();
+            header::unpatch(&mut metadata);
+            let metadata = String::from_utf8(metadata).ok()?;
+            mark(&metadata).map(|_| (metadata, schema))
+        });
+        if intact.is_some() {
+            return Ok(intact);
+        }
         header::unpatch(&mut start);
         Ok(read_head(codec, start.as_slice()))
     };

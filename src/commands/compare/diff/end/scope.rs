@@ -7,7 +7,7 @@ use crate::commands::compare::diff::end::Seen;
 use crate::commands::compare::diff::report::EndTally;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::model::Tenant;
+use crate::model::{Filter, Tenant};
 
 /// What is compared: the tenants, vectors and objects that both ends can have.
 #[derive(Clone, Debug)]
@@ -83,7 +83,8 @@ impl Scope {
             && others.and_then(|other| other.filter.as_ref()) != Some(filter)
         {
             self.narrow(format!(
-                "objects that do not match `{filter}`, the filter of {}",
+                "objects that do not match `{}`, the filter of {}",
+                Filter::abridged(filter),
                 seen.title
             ));
         }
