@@ -21,6 +21,7 @@ pub(crate) use access::{AccessItem, AccessRules, Assignment, HolderKind, Permiss
 pub use beacon::{Beacon, Renames};
 pub use filter::{Evaluation, Filter};
 pub use ids::IdSet;
+pub(crate) use json::is_same_setting;
 pub use json::{
     DEPTH_LIMIT, TOO_DEEP, is_too_deep, plain_json_string, set_member, write_json_string,
 };

@@ -1,4 +1,4 @@
-//! Limits the nesting depth of external JSON, reads and writes simple strings, and sets members in JSON values.
+//! Limits the nesting depth of external JSON, reads and writes simple strings, and compares and changes JSON values.
 
 use serde_json::{Map, Value};
 
@@ -97,10 +97,56 @@ pub fn set_member(root: &mut Value, path: &[&str], member: Value) -> Result<()> 
     Ok(())
 }
 
+/// True if two settings of a schema have the same value, however their numbers are spelled. The server keeps some
+/// fractions with single precision, so fractions are compared with that.
+pub(crate) fn is_same_setting(one: &Value, two: &Value) -> bool {
+    match (one, two) {
+        (Value::Number(one), Value::Number(two)) if one.is_f64() || two.is_f64() => {
+            one.as_f64().zip(two.as_f64()).is_some_and(|(one, two)| {
+                one == two || one.fract() != 0.0 && two.fract() != 0.0 && one as f32 == two as f32
+            })
+        }
+        (Value::Array(one), Value::Array(two)) => {
+            one.len() == two.len()
+                && one
+                    .iter()
+                    .zip(two)
+                    .all(|(one, two)| is_same_setting(one, two))
+        }
+        (Value::Object(one), Value::Object(two)) => {
+            one.len() == two.len()
+                && one
+                    .iter()
+                    .all(|(name, one)| two.get(name).is_some_and(|two| is_same_setting(one, two)))
+        }
+        _ => one == two,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn settings_are_compared_by_value() {
+        for (one, two, expected) in [
+            ("0.0", "0", true),
+            ("1e12", "1000000000000", true),
+            ("1.2000000476837158", "1.2", true),
+            (r#"{"a":[2.0]}"#, r#"{"a":[2]}"#, true),
+            ("1e12", "1000000000001", false),
+            ("9007199254740993", "9007199254740992", false),
+            ("0.75", "0.7501", false),
+            ("1", r#""1""#, false),
+            ("[1]", "[1,1]", false),
+            (r#"{"a":1}"#, r#"{"a":1,"b":1}"#, false),
+        ] {
+            let [one, two] = [one, two].map(|it| it.parse::<Value>().unwrap());
+            assert_eq!(is_same_setting(&one, &two), expected, "{one} {two}");
+            assert_eq!(is_same_setting(&two, &one), expected, "{two} {one}");
+        }
+    }
 
     #[test]
     fn depth_counts_only_brackets_outside_of_strings() {

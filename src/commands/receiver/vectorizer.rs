@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::commands::receiver::patch::{names_properties, refusal};
 use crate::error::Result;
-use crate::model::{DataType, Definition, PropertyType, set_member};
+use crate::model::{DataType, Definition, PropertyType, is_same_setting, set_member};
 
 /// True for a module that computes a vector from the references of an object at every write. It calls no service.
 pub(in crate::commands) fn reads_references(module: &str) -> bool {
@@ -104,7 +104,7 @@ impl Vectorizer {
         let mut settings = both.into_iter().flatten().flatten();
         settings.find_map(|(name, _)| {
             let (old, new) = (&self.settings[name], &new.settings[name]);
-            let differs = old != new && !(has_defaults && old.is_null());
+            let differs = !is_same_setting(old, new) && !(has_defaults && old.is_null());
             let shapes = shapes_vectors(name)
                 || name == "vectorizeClassName" && !old.is_null() && !new.is_null();
             (differs && shapes).then(|| format!("`{name}` from {old} to {new}"))
@@ -242,7 +242,9 @@ fn inherit_one(
 ) -> Result<()> {
     let is_moved = |it: &&Vectorizer| it.module != new.module || it.vector != new.vector;
     let successor_of = earlier.filter(is_moved);
-    if earlier.is_some_and(|it| successor_of.is_none() && it.settings == new.settings) {
+    if earlier
+        .is_some_and(|it| successor_of.is_none() && is_same_setting(&it.settings, &new.settings))
+    {
         return Ok(());
     }
     if let Some(earlier) = successor_of.filter(|_| new.module.starts_with("text2")) {

@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::{Map, Value};
 
 use crate::error::{Error, Kind, Result};
-use crate::model::{Definition, set_member};
+use crate::model::{Definition, is_same_setting, set_member};
 use crate::weaviate::api::quantization::forget_declining;
 
 /// Members that the server adds to the definitions it returns. On creation they are refused or have no meaning.
@@ -379,7 +379,7 @@ fn compare(
                 );
             }
         }
-        _ if one == two || (is_void(one) && is_void(two)) => {}
+        _ if is_same_setting(one, two) || (is_void(one) && is_void(two)) => {}
         (Value::Bool(false), Value::Null) | (Value::Null, Value::Bool(false))
             if OMITTED_IF_FALSE.iter().any(|name| path.ends_with(name)) => {}
         // A class with only named vectors has no member `vectorizer`, which means the same as no module.

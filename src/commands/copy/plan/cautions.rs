@@ -9,6 +9,7 @@ use crate::commands::receiver::{Computing, Expiry, NewModel, undefined_vectors, 
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::Result;
+use crate::model::is_same_setting;
 
 impl CollectionPlan {
     /// Leaves out the vectors of an old model if the server may compute new ones, and those that only the target has. A
@@ -103,7 +104,10 @@ impl CollectionPlan {
         let there = self.target.merged_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
         let target = &self.request.reshape.with_old_names(source, target)?;
-        let is_same = source.value()?["objectTtlConfig"] == target.value()?["objectTtlConfig"];
+        let is_same = is_same_setting(
+            &source.value()?["objectTtlConfig"],
+            &target.value()?["objectTtlConfig"],
+        );
         if is_same || self.is_standby {
             return Ok(());
         }
