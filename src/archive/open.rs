@@ -124,6 +124,12 @@ impl Archive {
         self
     }
 
+    /// A file of another program of which only the definition, the tenants and the aliases are wanted.
+    pub(crate) fn without_objects(mut self) -> Self {
+        self.1.skips_objects = !self.is_ours();
+        self
+    }
+
     /// The tenant that [`Archive::moved`] has moved.
     pub(crate) fn tenant_move(&self) -> Option<&TenantMove> {
         self.1.tenant.as_ref().map(|it| &it.moved)
@@ -419,14 +425,17 @@ impl Archive {
         foreign
             .into_iter()
             .chain(notes.cloned())
-            .chain(self.0.doubt.clone())
+            .chain(self.doubt().map(str::to_owned))
             .collect()
     }
 
     /// Why the archive is incomplete or may be: it lacks objects, or it was written by another program and its number
     /// of objects is wrong or some objects belong to another collection.
     pub fn doubt(&self) -> Option<&str> {
-        self.0.doubt.as_deref()
+        match self.1.skips_objects {
+            true => self.0.units.doubt_beside_objects(),
+            false => self.0.doubt.as_deref(),
+        }
     }
 
     /// The storage of the archive, and its name there.

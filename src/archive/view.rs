@@ -15,6 +15,8 @@ use crate::pipe::{Convert, Page, Selection, TenantMove};
 pub(super) struct View {
     pub tenant: Option<Arc<MovedTenant>>,
     pub conversion: Option<Arc<Conversion>>,
+    /// True if the objects of another program's file are not wanted, so that their faults do not count.
+    pub skips_objects: bool,
 }
 
 /// The only tenant that is shown.

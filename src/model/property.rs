@@ -115,6 +115,16 @@ pub struct PropertyType {
 }
 
 impl PropertyType {
+    /// True if the server accepts this name for a property. It reserves no names for nested ones.
+    pub(crate) fn is_valid_name(name: &str, is_nested: bool) -> bool {
+        const RESERVED: [&str; 3] = ["id", "_id", "_additional"];
+        name.starts_with(|it: char| !it.is_ascii_digit())
+            && name
+                .chars()
+                .all(|it| it.is_ascii_alphanumeric() || it == '_')
+            && (is_nested || !RESERVED.contains(&super::stored_name(name).as_str()))
+    }
+
     /// A property with a data type as written in a definition, such as `int[]`, without nested properties.
     pub fn new(name: &str, data_type: &str) -> Self {
         let element = data_type.strip_suffix("[]");

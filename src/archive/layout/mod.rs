@@ -257,6 +257,11 @@ pub(crate) trait Units: Send + Sync {
         None
     }
 
+    /// Why a file of another program is not restored whole even if its objects are not wanted.
+    fn doubt_beside_objects(&self) -> Option<&str> {
+        None
+    }
+
     /// What an archive of version 2.0 shows without a key.
     fn envelope(&self) -> Option<&Arc<folder::version_2::Envelope>> {
         None

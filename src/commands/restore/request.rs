@@ -1,5 +1,7 @@
 //! The archives of a restore, and what a later run of its job must match.
 
+use serde_json::json;
+
 use crate::archive::{Archive, ColumnOptions, Selection};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
@@ -58,6 +60,9 @@ impl Part {
         let Some(foreign) = self.archive.foreign() else {
             return Ok(part);
         };
+        if request.skip_data {
+            part.archive = part.archive.without_objects();
+        }
         // An unknown state is found before anything is written.
         foreign_tenants(&self.archive, &Selection::default())?;
         if !foreign.lacks_definition || request.reshape.schema.is_some() {
@@ -84,13 +89,40 @@ impl Part {
         told.reading.definitions = vec![definition.clone()];
         told.reading.collections = vec![self.archive.header().collection.clone()];
         part.archive = self.archive.defined_by(&told)?;
+        let mut definition = definition.clone();
+        if request.force_schema
+            && let Some(wider) = with_columns_of(&definition, &part.archive)?
+        {
+            told.reading.definitions = vec![wider.clone()];
+            (part.archive, definition) = (self.archive.defined_by(&told)?, wider);
+        }
         if let Some(moved) = self.archive.tenant_move() {
             part.archive = part.archive.moved(moved.clone());
         }
-        request.subset.check_properties(definition)?;
-        part.wanted.definition = request.subset.narrow(definition.clone())?;
+        request.subset.check_properties(&definition)?;
+        part.wanted.definition = request.subset.narrow(definition)?;
         Ok(part)
     }
+}
+
+/// The definition with a property for each column of the file that it lacks; `None` if there is nothing to add.
+fn with_columns_of(definition: &Definition, file: &Archive) -> Result<Option<Definition>> {
+    let Some(columns) = file.columns().filter(|it| !it.undeclared.is_empty()) else {
+        return Ok(None);
+    };
+    let mut class = definition.value()?;
+    let declared = class["properties"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .cloned();
+    let added = columns
+        .undeclared
+        .iter()
+        .map(|(name, data_type)| json!({"name": name, "dataType": [data_type]}));
+    let all = declared.chain(added).collect();
+    set_member(&mut class, &["properties"], all)?;
+    Definition::parse(class.to_string()).map(Some)
 }
 
 /// The definition with the properties of another one.
@@ -139,10 +171,7 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
         settings.push((READING.to_owned(), reading));
     }
     if request.columns != ColumnOptions::default() {
-        settings.push((
-            COLUMNS.to_owned(),
-            serde_json::json!(request.columns).to_string(),
-        ));
+        settings.push((COLUMNS.to_owned(), json!(request.columns).to_string()));
     }
     if request.skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));

@@ -158,7 +158,9 @@ impl ForeignReader {
             let note = notes.into_iter().flatten().find(|note| note.key == key);
             note.and_then(|note| note.value.clone())
         };
-        if note(NOTE).is_some() {
+        // pyarrow keeps our note when it saves an edited part, but names itself as the writer.
+        let writer = metadata.file_metadata().created_by();
+        if note(NOTE).is_some() && writer.is_none_or(|it| it.starts_with("elysiactl")) {
             let message = "the file is a part of an archive of elysiactl";
             return Err(Error::new(Kind::Incompatible, message)
                 .with_hint("restore the folder that has a `manifest.json`"));

@@ -24,6 +24,7 @@ mod file;
 mod fill;
 mod foreign;
 mod numbers;
+mod own_names;
 mod pages;
 mod read;
 mod scalars;
@@ -36,6 +37,7 @@ mod write;
 pub(crate) use cells::Tagged;
 pub use columns::Columns;
 pub use foreign::{ColumnNames, ForeignReader, Input};
+pub(crate) use own_names::{OwnColumn, OwnNames};
 pub use read::{PartReader, Rows};
 pub use write::PartWriter;
 

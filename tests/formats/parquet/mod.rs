@@ -11,6 +11,7 @@ use elysiactl::commands::{backup, restore};
 use elysiactl::format::Codec;
 use elysiactl::sandbox::{Sandbox, Settings};
 use serde_json::{Value, json};
+use support::program::World;
 use support::{backup_request, folder_and_session, restore_request};
 use uuid::Uuid;
 
@@ -102,4 +103,72 @@ async fn an_archive_without_objects_is_a_table_without_rows() {
     let (parts, document) = archive_of(folder.path(), &[]).await;
     let said = compare(&parts, &document).unwrap();
     assert_eq!(said.matches("0 objects are equal").count(), 4, "{said}");
+}
+
+/// Sets `title` in the table of an archive, and saves it with each library.
+const EDIT: &str = r#"
+import os, sys, duckdb, pandas, polars, pyarrow.parquet
+parts = sys.argv[1]
+os.chdir(sys.argv[2])
+pandas.read_parquet(parts).assign(title="edited").to_parquet("pandas.parquet")
+polars.read_parquet(parts + "/*").with_columns(title=polars.lit("edited")).write_parquet("polars.parquet")
+duckdb.sql(f"copy (select * replace ('edited' as title) from '{parts}/*.parquet') to 'duckdb.parquet'")
+table = pyarrow.parquet.read_table(parts)
+table = table.set_column(table.column_names.index("title"), "title", [["edited"] * len(table)])
+pyarrow.parquet.write_table(table, "pyarrow.parquet")
+"#;
+
+#[test]
+#[ignore = "needs python3 and the Python package index: cargo test --test formats parquet:: -- --ignored"]
+fn an_edited_table_is_merged_without_flags_and_changes_only_what_was_edited() {
+    let world = World::with(0);
+    let mut objects: Vec<Value> = (0..16).map(object).collect();
+    // DuckDB keeps no nanoseconds of a time with a zone.
+    for object in objects
+        .iter_mut()
+        .filter(|it| it["properties"]["flag"].is_boolean())
+    {
+        object["properties"]["when"] = json!("2020-01-01T00:00:00.123456Z");
+    }
+    // With a missing value, pandas turns a column of integers into floats.
+    objects[1]["properties"] = json!({});
+    let restore = |objects: &[Value], name: &str| {
+        let document = json!({"schema": definition(), "objects": objects});
+        std::fs::write(world.path().join("a.json"), document.to_string()).unwrap();
+        world
+            .run(&format!("col restore a.json --name {name}"))
+            .with(0);
+    };
+    restore(&objects, "All");
+    let archive = world
+        .run("col backup All -o b --format parquet")
+        .with(0)
+        .path();
+    let parts = world.path().join(&archive).join("objects.parquet");
+    let arguments = [
+        "-c".as_ref(),
+        EDIT.as_ref(),
+        parts.as_os_str(),
+        world.path().as_os_str(),
+    ];
+    support::python::with_arguments(env!("CARGO_TARGET_TMPDIR"), &arguments).unwrap();
+    let mut edited = objects.clone();
+    edited
+        .iter_mut()
+        .for_each(|it| it["properties"]["title"] = json!("edited"));
+    restore(&edited, "Expected");
+    for library in ["pandas", "polars", "duckdb", "pyarrow"] {
+        let name = library.to_uppercase();
+        restore(&objects, &name);
+        world
+            .run(&format!(
+                "col restore {library}.parquet --name {name} --merge --force"
+            ))
+            .with(0);
+        assert_eq!(
+            world.store().dump(&name),
+            world.store().dump("Expected"),
+            "{library}"
+        );
+    }
 }

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::mapping::{Context, Mapping, OF_DUMPS, Target};
+use super::guess::Guess;
+use super::mapping::{BY_FLAG, Context, Mapping, OF_DUMPS, Target};
 use super::reading::Told;
 use crate::error::{Error, Kind, Result};
 use crate::format::values::cells::Origin;
 use crate::format::values::json::{MAX_COLUMNS, beginning, is_uuid, some_of};
-use crate::model::stored_name;
+use crate::model::{PropertyType, stored_name};
 use crate::pipe::{decode_vector, dimensions};
 
 /// What becomes of the columns of a file.
@@ -17,6 +18,10 @@ pub(crate) struct ColumnPlan {
     pub lines: Vec<String>,
     /// The properties that get values.
     pub properties: BTreeSet<String>,
+    /// The properties that the definition lacks and that can be added to it, each with its data type.
+    pub undeclared: BTreeMap<String, String>,
+    /// The column from which the ids are derived, if no property keeps its values.
+    pub unstored_keys: Option<String>,
     pub advice: Advice,
 }
 
@@ -53,6 +58,19 @@ fn typed(name: &str) -> String {
     shlex::try_quote(name).map_or_else(|_| name.to_owned(), String::from)
 }
 
+const STORED_NOWHERE: &str =
+    "stored nowhere, and an id cannot be turned back into the value that it is derived from";
+
+/// The warning for a column from which only the ids are derived.
+fn lost_keys(name: &str) -> String {
+    let (shown, word) = (beginning(name), typed(name));
+    let remedy = match PropertyType::is_valid_name(name, false) {
+        true => format!("declare a property `{}`", stored_name(shown)),
+        false => format!("declare a property and pass --id-column {word} --column {word}=PROPERTY"),
+    };
+    format!("`{shown}` is {STORED_NOWHERE}; to keep it, {remedy}")
+}
+
 /// The columns of a file, each with the first value that it has.
 #[derive(Clone, Default)]
 pub(super) struct Columns(BTreeMap<String, Column>);
@@ -70,10 +88,21 @@ struct Column {
     next_number: Option<u64>,
     /// True if a cell is `\N`.
     has_null_mark: bool,
+    guess: Guess,
+    /// True if it has lists of integers that differ in length, such as those of categories.
+    is_ragged: bool,
 }
 
 impl Column {
     fn see(&mut self, value: &str) {
+        self.guess.see(value, self.context.origin);
+        if self.guess != Guess::Nothing
+            && self.may_be_vector()
+            && !self.has_fractions()
+            && value.contains(',')
+        {
+            self.is_ragged = self.dimensions != Some(value.split(',').count());
+        }
         self.has_null_mark |= value == r#""\\N""# && matches!(self.context.origin, Origin::Text(_));
         if let Some(next) = self.next_number.filter(|_| value != "null") {
             // Each file of a folder may count from 0 or 1.
@@ -82,10 +111,14 @@ impl Column {
         }
     }
 
-    fn is_list_of_numbers(&self) -> bool {
+    fn has_fractions(&self) -> bool {
+        self.guess == Guess::List(Some("number")) || self.sample.contains('.')
+    }
+
+    fn may_be_vector(&self) -> bool {
         let is_list =
             self.kind == "list" || ["\"[", "\"{"].iter().any(|it| self.sample.starts_with(it));
-        is_list && self.dimensions.is_some_and(|count| count > 0)
+        is_list && !self.is_ragged && self.dimensions.is_some_and(|count| count > 0)
     }
 }
 
@@ -121,6 +154,13 @@ impl Columns {
             dimensions,
             next_number: Some(0),
             has_null_mark: false,
+            is_ragged: false,
+            // Only a column that may become a new property is worth the time.
+            guess: match mapping.target(name, value, context).0 {
+                Target::Property(name) if mapping.property(&name).is_none() => Guess::Any,
+                Target::Id if mapping.told.reading.derive_ids => Guess::Any,
+                _ => Guess::Nothing,
+            },
         };
         column.see(value);
         self.0.insert(name.to_owned(), column);
@@ -128,7 +168,9 @@ impl Columns {
 
     pub fn join(&mut self, other: Columns) {
         for (name, column) in other.0 {
-            self.0.entry(name).or_insert(column);
+            let guess = column.guess;
+            let known = self.0.entry(name).or_insert(column);
+            known.guess = known.guess.and(guess);
         }
     }
 
@@ -233,7 +275,7 @@ impl Columns {
         }
         if vectors.is_none() && mapping.named_vectors.len() <= 1 {
             offer("--vector-column", &|_: &str, column: &Column| {
-                column.is_list_of_numbers()
+                column.may_be_vector()
             });
         }
         let has_other_ids =
@@ -243,15 +285,68 @@ impl Columns {
         }
         strange.retain(|it| !(names_properties && OF_DUMPS.contains(&it.0.as_str())));
         let is_defined = mapping.property_names().next().is_some();
-        advice.other = strange.first().filter(|_| is_defined).map(|it| typed(it.0));
+        // A column whose name no property can have needs the flag in any case.
+        let invalid = strange
+            .iter()
+            .find(|it| !PropertyType::is_valid_name(it.0, false));
+        advice.other = invalid
+            .or(strange.first().filter(|_| is_defined))
+            .map(|it| typed(it.0));
         advice.names_properties = names_properties;
         advice
+    }
+
+    /// The column of the ids, unless a property keeps its values or the user has left it out.
+    fn unstored_keys(&self, mapping: &Mapping) -> Option<&String> {
+        let renames = &mapping.told.columns.renames;
+        let mut ids = self.0.iter().filter(|(name, it)| {
+            mapping.target(name, &it.sample, it.context) == (Target::Id, None)
+        });
+        ids.next()
+            .map(|it| it.0)
+            .filter(|name| !renames.get(*name).is_some_and(String::is_empty))
+    }
+
+    /// The properties that the definition lacks, with their types. `keys` is a column of ids that needs a property, too.
+    fn undeclared(&self, mapping: &Mapping, keys: Option<&String>) -> BTreeMap<String, String> {
+        let all = self.targets(mapping);
+        let has_vectors = all.iter().any(|it| {
+            matches!(
+                it.2,
+                Target::Vector | Target::NamedVector(_) | Target::Vectors
+            )
+        });
+        let mut found = BTreeMap::new();
+        for (name, column, target) in all {
+            let (property, guess) = match target {
+                // As a property, an embedding would leave its object without a vector.
+                _ if !has_vectors && column.may_be_vector() && column.has_fractions() => continue,
+                Target::Property(property) => (property, column.guess),
+                Target::Id if keys == Some(name) => (
+                    stored_name(mapping.told.columns.renames.get(name).unwrap_or(name)),
+                    column.guess,
+                ),
+                _ => continue,
+            };
+            if mapping.property(&property).is_none()
+                && mapping.is_selected(&property)
+                && PropertyType::is_valid_name(&property, false)
+            {
+                let known = found.entry(property).or_insert(Guess::Any);
+                *known = known.and(guess);
+            }
+        }
+        found
+            .into_iter()
+            .filter_map(|(name, guess)| Some((name, guess.data_type()?)))
+            .collect()
     }
 
     /// Adds to `notes` what the user may not expect, and to `doubts` what is lost.
     pub fn plan(
         &self,
         mapping: &Mapping,
+        has_derived_ids: bool,
         notes: &mut Vec<String>,
         doubts: &mut Vec<String>,
     ) -> ColumnPlan {
@@ -266,7 +361,19 @@ impl Columns {
                 beginning(name)
             ));
         }
-        let mut plan = ColumnPlan::default();
+        let keys = self.unstored_keys(mapping).filter(|_| has_derived_ids);
+        notes.extend(keys.map(|name| lost_keys(name)));
+        if has_derived_ids && !self.has_ids(mapping) {
+            notes.push(format!("the keys of the objects are {STORED_NOWHERE}"));
+        }
+        let mut plan = ColumnPlan {
+            undeclared: self.undeclared(mapping, keys),
+            unstored_keys: keys
+                .filter(|it| PropertyType::is_valid_name(it, false))
+                .cloned(),
+            ..ColumnPlan::default()
+        };
+        let mut times = Vec::new();
         for (name, column) in &self.0 {
             let (target, also) = mapping.target(name, &column.sample, column.context);
             let shown = match name.as_str() {
@@ -284,6 +391,15 @@ impl Columns {
             plan.properties.extend(also.clone());
             match &target {
                 _ if column.kind == "empty" => {}
+                // Without the column of the property itself, most objects would lack their value.
+                Target::Exact(name)
+                    if self
+                        .targets(mapping)
+                        .iter()
+                        .any(|it| it.2 == Target::Property(name.clone())) =>
+                {
+                    plan.properties.extend([name.clone()])
+                }
                 Target::Property(name) => plan.properties.extend([name.clone()]),
                 _ => {}
             }
@@ -297,10 +413,16 @@ impl Columns {
                 Target::Properties => "properties".to_owned(),
                 Target::Additional => "id and vectors".to_owned(),
                 Target::Created | Target::Updated => {
+                    // Other names than those of the server may be data of the user.
+                    times.extend(
+                        (!name.ends_with("Unix") && column.kind != "empty").then_some(name),
+                    );
                     "left out: the server sets the times".to_owned()
                 }
                 _ if column.kind == "empty" => "left out: no values".to_owned(),
                 Target::Property(name) => property(&name),
+                Target::Exact(name) => format!("{}, where its column is empty", property(&name)),
+                Target::Extra => "further properties and vectors".to_owned(),
                 Target::Index if column.next_number.is_some() => {
                     notes.push(format!("{shown} is left out: it numbers the rows"));
                     "left out: it numbers the rows".to_owned()
@@ -322,7 +444,7 @@ impl Columns {
                     "left out: no data of the object".to_owned()
                 }
                 Target::LeftOut(reason) => {
-                    if !mapping.told.columns.renames.contains_key(name) {
+                    if reason != BY_FLAG {
                         notes.push(format!("{shown} is left out: {reason}"));
                     }
                     format!("left out: {reason}")
@@ -331,6 +453,12 @@ impl Columns {
             words.extend(also.map(|name| format!(" and {}", property(&name))));
             plan.lines
                 .push(format!("{shown} ({}) -> {words}", column.kind));
+        }
+        if !times.is_empty() {
+            notes.push(format!(
+                "left out, because the server sets the times of an object: {}",
+                some_of(times.into_iter())
+            ));
         }
         plan.advice = self.advice(mapping);
         plan

@@ -6,15 +6,18 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use serde_json::value::RawValue;
+
 use super::columns::Columns;
 use super::mapping::{Context, Mapping, Target};
 use crate::archive::wrong_class::class_of;
 use crate::error::{Error, Kind, Result};
+use crate::format::parquet::OwnNames;
 use crate::format::values::cells::{Origin, ValueConversion, word_for_missing};
 use crate::format::values::dates;
 use crate::format::values::json::{
     Line, MAX_COLUMNS, Member, beginning, is_map_of_vectors, is_uuid, key_alone, members_of, named,
-    number, replace_bare_numbers, too_many_columns, vector_refusal,
+    number, plain_text, replace_bare_numbers, too_many_columns, vector_refusal,
 };
 use crate::model::{CollectionName, DataType, ObjectId};
 
@@ -57,6 +60,8 @@ pub(super) struct Row {
     pub fault: Option<String>,
     /// True if its first member is an index that only the metadata of its file has.
     pub has_index: bool,
+    /// What the header of its table shows, if it has one.
+    pub own_names: Option<OwnNames>,
 }
 
 impl Row {
@@ -94,6 +99,8 @@ pub(super) struct Converted<'a> {
     pub lacks_id: bool,
     /// True if it has no id, and gets one that is derived from its values.
     pub has_invented_id: bool,
+    /// True if its id is derived from a key that is no UUID.
+    pub has_derived_id: bool,
     /// Its words for missing values, each after its property; `None` for a vector. Only the first pass gets them.
     pub missing: Vec<(Option<String>, String)>,
 }
@@ -123,6 +130,10 @@ struct Parts<'a> {
     holder: Option<&'a str>,
     /// Each with the name of its property.
     properties: Vec<(Member<'a>, String)>,
+    /// Cells with the JSON of a value, each with the name of its property.
+    exact: Vec<(Member<'a>, String)>,
+    /// The cell with the properties and vectors for which an archive had no column.
+    extra: Option<&'a str>,
     /// The first property that is not within `properties`.
     flat: Option<String>,
     /// Members without a meaning, which are no properties either.
@@ -214,7 +225,7 @@ impl Converter {
         members: Vec<Member<'_>>,
         mut seen: Option<&mut Columns>,
     ) -> Result<Converted<'a>> {
-        let context = self.mapping.context(&members, row.origin);
+        let context = self.mapping.context(&members, row.origin, row.own_names);
         let conversion = self.mapping.conversion(context);
         let holder = members
             .iter()
@@ -240,12 +251,31 @@ impl Converter {
         let mut within = context;
         within.is_inner = true;
         self.sort(&inner.unwrap_or_default(), within, &mut parts, &mut seen)?;
+        let extra = parts.extra.filter(|it| *it != "null").map(plain_text);
+        for (name, value) in extra.as_deref().map_or(Ok(Vec::new()), members_of)? {
+            match &*name {
+                "properties" => self.sort(&members_of(value)?, within, &mut parts, &mut seen)?,
+                "vectors" => parts.vectors.extend(named(value)?),
+                "vector" if matches!(parts.vector, None | Some("null")) => {
+                    parts.vector = Some(value)
+                }
+                _ => parts.unknown.push((name, value)),
+            }
+        }
 
         let (id, id_fault) = self.id(row, parts.id, conversion);
         let lacks_id = id_fault.is_some() && row.fault.is_none();
         let has_invented_id = id_fault.is_none()
             && row.name.is_empty()
             && matches!(parts.id, None | Some("null" | "\"\""));
+        // A UUID that the file spells out is taken as it is.
+        let has_derived_id = self.mapping.told.reading.derive_ids
+            && id_fault.is_none()
+            && !has_invented_id
+            && parts
+                .id
+                .map_or(Ok(row.name.clone()), |it| conversion.text(it))
+                .is_ok_and(|key| ObjectId::parse(key.trim()).is_err());
         let fault =
             row.fault
                 .clone()
@@ -266,6 +296,7 @@ impl Converter {
             is_recognised: parts.id.is_some() || context.has_properties,
             lacks_id,
             has_invented_id,
+            has_derived_id,
             missing: Vec::new(),
         };
         if seen.is_some() && !self.is_trusted(row, conversion) {
@@ -313,8 +344,14 @@ impl Converter {
         };
         if converted.refusal.is_none() {
             line.raw("properties", properties.as_deref().ok());
-            line.raw("creationTimeUnix", parts.created.and_then(number));
-            line.raw("lastUpdateTimeUnix", parts.updated.and_then(number));
+            line.raw(
+                "creationTimeUnix",
+                parts.created.and_then(milliseconds).as_deref(),
+            );
+            line.raw(
+                "lastUpdateTimeUnix",
+                parts.updated.and_then(milliseconds).as_deref(),
+            );
         }
         converted.line = Cow::Owned(line.close());
         Ok(converted)
@@ -366,6 +403,8 @@ impl Converter {
                     parts.flat.get_or_insert_with(|| name.to_string());
                     parts.properties.push(((name, value), property));
                 }
+                Target::Exact(property) => parts.exact.push(((name, value), property)),
+                Target::Extra => parts.put(|parts| &mut parts.extra, &name, value),
                 Target::Unknown => parts.unknown.push((name, value)),
                 Target::Properties => parts.put(|parts| &mut parts.holder, &name, value),
                 Target::LeftOut(_) | Target::Index => {}
@@ -427,7 +466,31 @@ impl Converter {
     ) -> Result<String, String> {
         let is_trusted = self.is_trusted(row, conversion);
         let (mut all, mut names) = (Line::default(), BTreeSet::new());
-        for ((column, value), name) in &parts.properties {
+        for ((column, cell), name) in &parts.exact {
+            let mut typed = parts.properties.iter();
+            if *cell == "null"
+                || typed.any(|((_, value), it)| it == name && *value != "null")
+                || !names.insert(name)
+            {
+                continue;
+            }
+            let json = plain_text(cell);
+            let of_json = ValueConversion {
+                origin: Origin::Json,
+                is_of_server: true,
+                ..conversion
+            };
+            let converted = serde_json::from_str::<&RawValue>(&json)
+                .map_err(|_| format!("`{}` is not JSON", beginning(&json)))
+                .and_then(|it| of_json.property(it.get(), self.mapping.property(name)));
+            match converted {
+                Ok(converted) => all.raw(name, Some(&converted)),
+                Err(_) if !self.mapping.is_selected(name) => {}
+                Err(reason) => return Err(row.refusal(column, &reason)),
+            }
+        }
+        let exact = std::mem::take(&mut names);
+        for ((column, value), name) in parts.properties.iter().filter(|it| !exact.contains(&it.1)) {
             if !names.insert(name) {
                 return Err(format!("it has the property `{name}` twice"));
             }
@@ -543,6 +606,14 @@ impl Converter {
         }
         Ok(None)
     }
+}
+
+/// The creation or update time of an object in Unix milliseconds, from that number or from a date.
+fn milliseconds(value: &str) -> Option<String> {
+    number(value).map(str::to_owned).or_else(|| {
+        let time: jiff::Timestamp = dates::complete(&plain_text(value))?.text.parse().ok()?;
+        Some(time.as_millisecond().to_string())
+    })
 }
 
 /// True if two vectors have the same numbers, however these are spelled.

@@ -39,6 +39,8 @@ pub(super) struct Findings {
     /// Those without an id that get one from their values, and where the first is.
     invented: u64,
     first_invented: Option<String>,
+    /// True if an id is derived from a key that is no UUID.
+    pub has_derived_ids: bool,
     /// Members without a meaning, with the number of objects that have them.
     unknown: BTreeMap<String, u64>,
     /// The words for missing values in each property, or in vectors: their number, and the first with its place.
@@ -76,6 +78,7 @@ impl Findings {
         self.recognised += u64::from(converted.is_recognised);
         self.flat += u64::from(converted.flat.is_some());
         self.first_flat = self.first_flat.take().or(converted.flat);
+        self.has_derived_ids |= converted.has_derived_id;
         if converted.has_invented_id {
             self.invented += 1;
             self.first_invented.get_or_insert_with(|| row.place());
@@ -108,6 +111,7 @@ impl Findings {
         self.first_flat = self.first_flat.take().or(other.first_flat);
         self.refused += other.refused;
         self.first_refusal = self.first_refusal.take().or(other.first_refusal);
+        self.has_derived_ids |= other.has_derived_ids;
         self.invented += other.invented;
         self.first_invented = self.first_invented.take().or(other.first_invented);
         self.failure = self.failure.take().or(other.failure);
@@ -176,8 +180,11 @@ impl Findings {
     }
 
     /// Names those whose id is empty and is derived from their values.
-    pub fn invented_ids(&self) -> Option<String> {
+    pub fn invented_ids(&self, mapping: &Mapping) -> Option<String> {
         let first = self.first_invented.as_ref()?;
+        if !self.columns.has_ids(mapping) {
+            return Some("the file has no ids, so --derive-ids derives them from all values of a row, and a corrected row becomes a second object at the next merge; --id-column <NAME> derives them from one column".to_owned());
+        }
         Some(format!(
             "the id is empty in {}, first in {first}; --derive-ids derives it from the other values",
             counted(self.invented, "object")

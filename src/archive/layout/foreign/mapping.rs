@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::reading::Told;
 use crate::error::Result;
+use crate::format::parquet::{OwnColumn, OwnNames};
 use crate::format::values::cells::{Origin, ValueConversion};
 use crate::format::values::json::{Member, is_client_metadata, plain_text};
 use crate::model::{CollectionName, Definition, PropertyType, stored_name};
@@ -17,6 +18,9 @@ use crate::model::{CollectionName, Definition, PropertyType, stored_name};
 /// What a dump of another database says of an object beside its data.
 pub(super) const OF_DUMPS: [&str; 6] =
     ["_index", "_type", "_score", "_version", "score", "version"];
+
+/// The reason for a column that the user has left out.
+pub(super) const BY_FLAG: &str = "by --column";
 
 /// What a column is used for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +35,10 @@ pub(super) enum Target {
     /// The member that holds the properties.
     Properties,
     Property(String),
+    /// The JSON of a value that the column of this property could not hold. It counts where that column is empty.
+    Exact(String),
+    /// The properties and vectors for which an archive had no column.
+    Extra,
     Created,
     Updated,
     /// The member of a GraphQL reply that holds what is not a property.
@@ -53,6 +61,7 @@ pub(super) struct Context {
     pub is_inner: bool,
     /// True if the column is an index that only the metadata of the file has.
     pub is_index: bool,
+    own_names: OwnNames,
     has_id: bool,
     has_uuid: bool,
 }
@@ -103,6 +112,14 @@ fn declared(definition: Option<&Definition>, patched: Option<&Value>) -> Result<
         }
     }
     Ok(all)
+}
+
+/// True if the value begins as an archive writes the column `extra`.
+fn is_extra(value: &str) -> bool {
+    value == "null"
+        || [r#""{\"properties\":"#, r#""{\"vector"#]
+            .iter()
+            .any(|start| value.starts_with(start))
 }
 
 impl Mapping {
@@ -164,6 +181,12 @@ impl Mapping {
         ignores_case.then(|| self.folded.get(&name.to_lowercase()).cloned())?
     }
 
+    /// The name of that property, or the name that the server would give to a new one.
+    pub fn stored(&self, name: &str) -> String {
+        self.declared(name, true)
+            .unwrap_or_else(|| stored_name(name))
+    }
+
     /// True for the name of the member that holds the properties.
     pub fn holds_properties(&self, name: &str, origin: Origin) -> bool {
         match &self.told.columns.properties_from {
@@ -175,7 +198,13 @@ impl Mapping {
         }
     }
 
-    pub fn context(&self, members: &[Member<'_>], origin: Origin) -> Context {
+    /// `own_names` comes from the header of a table, because its rows lack their empty cells.
+    pub fn context(
+        &self,
+        members: &[Member<'_>],
+        origin: Origin,
+        own_names: Option<OwnNames>,
+    ) -> Context {
         let renames = &self.told.columns.renames;
         let has = |wanted: &str| {
             let mut names = members.iter().map(|(name, _)| &**name);
@@ -188,6 +217,8 @@ impl Mapping {
                 .any(|(name, _)| self.holds_properties(name, origin)),
             is_inner: false,
             is_index: false,
+            own_names: own_names
+                .unwrap_or_else(|| OwnNames::of(members.iter().map(|(name, _)| &**name))),
             has_id: has("id"),
             has_uuid: has("uuid"),
         }
@@ -210,12 +241,22 @@ impl Mapping {
         } = &self.told;
         let is_beside = context.has_properties && !context.is_inner && !context.origin.is_table();
         // `--column id=…` means the `id` among the properties, if the object has both.
-        let is_own = is_beside && matches!(column, "id" | "vector");
+        // With `--id-column id`, it names the property that keeps the key of the object.
+        let is_key = is_beside
+            && reading.id_column.as_deref() == Some(column)
+            && columns.renames.contains_key(column);
+        let is_own = is_beside && matches!(column, "id" | "vector") && !is_key;
         let renamed = columns.renames.get(column).filter(|_| !is_own);
         let name = renamed.map_or(column, String::as_str);
         let is_of_server = self.conversion(context).is_of_server && !context.origin.is_table();
         let declared = self.declared(name, !is_of_server);
-        let declared = declared.filter(|_| !(is_beside && is_of_server));
+        let declared = declared.filter(|_| is_key || !(is_beside && is_of_server));
+        let own_names = if context.is_inner {
+            OwnNames::default()
+        } else {
+            context.own_names
+        };
+        let declared = declared.filter(|_| renamed.is_some() || !own_names.has_namesake(name));
         let is_named =
             |flag: &Option<String>| flag.as_deref().is_some_and(|it| it == column || it == name);
         let may_be_reserved = !context.is_inner || renamed.is_some();
@@ -231,10 +272,25 @@ impl Mapping {
                     && (declared.is_none() || context.origin == Origin::Parquet)
             }
         };
+        if let Some(OwnColumn::Exact(property)) = own_names.column(column) {
+            // It follows the column of its property, if that is renamed or left out.
+            let mut renames = columns.renames.iter();
+            let of_property = renames.find(|(old, _)| match own_names.column(old) {
+                Some(OwnColumn::Property(old)) => old == property,
+                _ => *old == property && !own_names.has_namesake(old),
+            });
+            return match renamed
+                .or(of_property.map(|it| it.1))
+                .map_or(property, String::as_str)
+            {
+                "" => (Target::LeftOut(BY_FLAG), None),
+                name => (Target::Exact(self.stored(name)), None),
+            };
+        }
         let target = match declared {
             _ if is_named(&reading.id_column) => return (Target::Id, declared),
             _ if is_named(&reading.vector_column) => return (Target::Vector, declared),
-            _ if renamed.is_some_and(String::is_empty) => Target::LeftOut("by --column"),
+            _ if renamed.is_some_and(String::is_empty) => Target::LeftOut(BY_FLAG),
             _ if !context.is_inner && self.holds_properties(column, context.origin) => {
                 Target::Properties
             }
@@ -252,7 +308,14 @@ impl Mapping {
             None if is("vector") && reading.vector_column.is_none() => Target::Vector,
             None if is("tenant") => Target::Tenant,
             None if context.is_inner => Target::Property(stored_name(name)),
-            None => self.undeclared(name, value, context),
+            None => match own_names.column(column).filter(|_| renamed.is_none()) {
+                Some(OwnColumn::Created) => Target::Created,
+                Some(OwnColumn::Updated) => Target::Updated,
+                Some(OwnColumn::Extra) if is_extra(value) => Target::Extra,
+                Some(OwnColumn::Property(name)) => Target::Property(self.stored(name)),
+                Some(OwnColumn::Vector(name)) => Target::NamedVector(name.to_owned()),
+                _ => self.undeclared(name, value, context),
+            },
         };
         (target, None)
     }

@@ -15,6 +15,7 @@ mod findings;
 mod folder;
 #[cfg(test)]
 mod fuzz_tests;
+mod guess;
 mod hash;
 mod mapping;
 mod outline;
@@ -50,7 +51,7 @@ use crate::archive::trailer::{TenantState, broken_seal};
 use crate::archive::wrong_class::WrongClass;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::format::values::json::some_of;
+use crate::format::values::json::{beginning, some_of};
 use crate::format::{Codec, Lines};
 use crate::model::CollectionName;
 use crate::pipe::{Budget, Buffers, Reject};
@@ -79,6 +80,8 @@ pub(crate) struct Survey {
     pub(crate) object_count: u64,
     /// Why it may not be whole.
     doubt: Option<String>,
+    /// The part of that which concerns tenants and aliases.
+    doubt_beside_objects: Option<String>,
     /// The objects of the file that are not read, one sentence for each reason.
     pub(in crate::archive) unread: Vec<String>,
     /// Objects of other collections.
@@ -194,13 +197,14 @@ impl Survey {
             let is_defined = !foreign.lacks_definition && findings.flat == 0;
             findings.columns.check(&mapping, is_defined)?;
         }
-        let mut columns = findings
-            .columns
-            .plan(&mapping, &mut foreign.notes, &mut doubts);
+        let mut columns = findings.columns.plan(
+            &mapping,
+            findings.has_derived_ids,
+            &mut foreign.notes,
+            &mut doubts,
+        );
         findings.check(&columns.advice)?;
-        if findings.columns.has_ids(&mapping) {
-            foreign.notes.extend(findings.invented_ids());
-        }
+        foreign.notes.extend(findings.invented_ids(&mapping));
         if !foreign.lacks_definition && findings.flat == 0 && told.columns.is_plain() {
             columns.lines.clear();
         }
@@ -262,13 +266,16 @@ impl Survey {
         if header.contents == Contents::Full && is_empty && total == 0 {
             doubts.push("the document has no objects".to_owned());
         }
+        let mut of_belongings = Vec::new();
         if !is_ours {
-            foreign.take_belongings(&outline, &header.collection, &mut doubts);
+            foreign.take_belongings(&outline, &header.collection, &mut of_belongings);
         }
+        doubts.extend_from_slice(&of_belongings);
         let wrong_class = findings.classes.clone().wrong_class(&header.collection);
         doubts.extend(wrong_class.doubt());
         Ok(Survey {
             doubt: (!doubts.is_empty()).then(|| doubts.join("; ")),
+            doubt_beside_objects: (!of_belongings.is_empty()).then(|| of_belongings.join("; ")),
             unread,
             wrong_class,
             object_count: findings.objects,
@@ -358,23 +365,44 @@ fn take_lists(
             Owner::Other(_) | Owner::Unknown => {}
         }
     }
+    if let Some(key) = outline
+        .first_key
+        .as_ref()
+        .filter(|_| places.is_empty() && total == 0)
+    {
+        let message = format!(
+            "the file has no list of objects, but members under keys such as `{}`",
+            beginning(key)
+        );
+        return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was written").with_hint(
+            "if each member is one object, restore the output of `jq '{objects: .}' FILE`; the keys become the ids, with --derive-ids if they are no UUIDs",
+        ));
+    }
     if total == 0 && !(elsewhere.is_empty() && outline.unknown.is_empty()) {
         elsewhere.append(&mut outline.unknown);
         return Err(Error::new(
             Kind::Incompatible,
             format!(
                 "no objects of `{own}` were found; the file has {}",
-                elsewhere.join(", ")
+                first_of(&elsewhere)
             ),
         )
         .with_kept("nothing was written")
-        .with_hint("the objects of a document are a list with the name `objects`"));
+        .with_hint("the objects of a document are a list with the name `objects`; `jq '{objects: .NAME}' FILE` takes them from another member"));
     }
     elsewhere.append(&mut outline.skipped);
     if !elsewhere.is_empty() {
-        doubts.push(format!("not restored: {}", elsewhere.join(", ")));
+        doubts.push(format!("not restored: {}", first_of(&elsewhere)));
     }
     Ok((places, findings, total))
+}
+
+/// Joins the first few of these places for a message.
+fn first_of(places: &[String]) -> String {
+    match places.split_at_checked(10) {
+        Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => places.join(", "),
+    }
 }
 
 /// A count is all the integrity that such a document may have.
@@ -497,6 +525,10 @@ impl Units for WholeDocument {
 
     fn columns(&self) -> Option<&ColumnPlan> {
         Some(&self.survey.columns)
+    }
+
+    fn doubt_beside_objects(&self) -> Option<&str> {
+        self.survey.doubt_beside_objects.as_deref()
     }
 
     fn defined_by(&self, told: &Told) -> Option<Result<Found>> {

@@ -91,6 +91,8 @@ pub(super) struct Outline {
     pub next_page: Option<String>,
     /// True if a member is a list of plain values, or has them by row number.
     has_column: bool,
+    /// The first name of a text that has several members, all of which are objects with names of no known meaning.
+    pub first_key: Option<String>,
 }
 
 impl Outline {
@@ -108,9 +110,16 @@ impl Outline {
         } else if text.peek_token()? == Some(b'[') {
             outline.descend(&mut text, Vec::new(), converter)?;
         } else {
+            let (mut first, mut count, mut are_keys) = (None, 0_u64, true);
             each_member(&mut text, |text, name| {
+                first.get_or_insert_with(|| name.to_owned());
+                count += 1;
+                are_keys &= text.peek_token()? == Some(b'{')
+                    && !LISTS.contains(&name)
+                    && !matches!(name, "schema" | "metadata");
                 outline.take_member(text, name, converter)
             })?;
+            outline.first_key = first.filter(|_| are_keys && count > 1);
         }
         match text.peek_token()? {
             Some(byte) => Err(text.unexpected(Some(byte))),
@@ -297,7 +306,7 @@ impl List {
         while list.findings.failure.is_none() && rows.next(&mut row)? {
             list.add(converter, &row);
         }
-        let context = converter.mapping.context(&[], row.origin);
+        let context = converter.mapping.context(&[], row.origin, row.own_names);
         for name in &rows.names {
             list.findings
                 .columns

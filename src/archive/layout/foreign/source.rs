@@ -14,7 +14,7 @@ use super::table::{self, Table};
 use super::text::{Shape, Text, next_object};
 use crate::archive::layout::Location;
 use crate::error::{Error, Kind, Result};
-use crate::format::parquet::ForeignReader;
+use crate::format::parquet::{ForeignReader, OwnNames};
 use crate::format::values::cells::Origin;
 use crate::format::values::json::{MAX_COLUMNS, too_many_columns};
 use crate::format::{Codec, Decoder, Scanner};
@@ -213,7 +213,9 @@ impl Rows {
             if self.source.file().is_none() {
                 row.file = self.source.files.all[index].name().to_owned();
             }
-            self.current = Some(self.open(index)?);
+            let reader = self.open(index)?;
+            row.own_names = reader.own_names();
+            self.current = Some(reader);
             if self.names.len() > MAX_COLUMNS {
                 return Err(too_many_columns());
             }
@@ -242,6 +244,15 @@ impl Rows {
 }
 
 impl Reader {
+    /// What the header of the table shows; `None` if it has no header.
+    fn own_names(&self) -> Option<OwnNames> {
+        match self {
+            Reader::Csv(table) => Some(OwnNames::of(table.names.iter().map(String::as_str))),
+            Reader::Parquet(reader) => Some(OwnNames::of(reader.cell_names())),
+            Reader::Lines(_) | Reader::ByColumns(_) => None,
+        }
+    }
+
     fn next(&mut self, row: &mut Row) -> Result<bool> {
         let text = match self {
             Reader::Csv(table) => return table.next(row),

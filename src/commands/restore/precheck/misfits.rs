@@ -5,8 +5,12 @@ use crate::commands::receiver::incompatible;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::Result;
-use crate::model::Definition;
+use crate::format::values::json::some_of;
+use crate::model::{Definition, PropertyType};
 use crate::pipe::HINT_FOR_TYPES;
+
+/// Up to this number of undeclared columns, a refusal names some objects for each.
+const FEW_COLUMNS: usize = 2;
 
 /// The name of a vector, as text.
 pub(super) fn vector_words(name: &str) -> String {
@@ -25,10 +29,25 @@ pub(super) fn check_fit(
 ) -> Result<()> {
     let is_reshaped = !request.reshape.is_empty();
     let mut misfits: Vec<String> = Vec::new();
-    for (name, some) in &contents.strange_properties {
+    let strange = &contents.strange_properties;
+    let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
+    let are_many = lacks_definition && strange.len() > FEW_COLUMNS;
+    if are_many {
+        misfits.push(format!(
+            "objects have properties that the definition lacks: {}",
+            some_of(strange.keys())
+        ));
+    }
+    for (name, some) in strange.iter().filter(|_| !are_many) {
         misfits.push(format!(
             "objects have the property `{name}`, which the definition lacks: {}",
             some.words()
+        ));
+    }
+    let columns = archive.columns().filter(|_| !misfits.is_empty());
+    if let Some(name) = columns.and_then(|it| it.unstored_keys.as_ref()) {
+        misfits.push(format!(
+            "the definition also lacks `{name}`, from which the ids are derived"
         ));
     }
     for (what, some) in &contents.unfit_values {
@@ -55,8 +74,15 @@ pub(super) fn check_fit(
             some.words()
         ));
     }
-    let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
+    let can_add =
+        columns.is_some_and(|it| strange.keys().all(|name| it.undeclared.contains_key(name)));
     let hint = match (there.is_some(), is_reshaped) {
+        (true, false) if lacks_definition && can_add => {
+            "pass --force-schema to add them to the collection"
+        }
+        (true, _) if lacks_definition => {
+            "add them to the collection first, or declare them with --schema <FILE> and pass --force-schema"
+        }
         // The server's auto-schema would guess their types from the first value.
         (true, _) => {
             "add them to the collection first, or restore into a new collection with --name <NEW> and --schema-patch"
@@ -65,10 +91,12 @@ pub(super) fn check_fit(
         (false, true) => "correct --schema or --schema-patch, or restore without them",
         (false, false) => "add them to the definition with --schema or --schema-patch",
     };
-    let columns = archive
-        .columns()
-        .filter(|_| !contents.strange_properties.is_empty());
+    let is_valid = |path: &String| {
+        path.split('.')
+            .all(|it| PropertyType::is_valid_name(it, true))
+    };
     let hint = match columns.and_then(|it| it.advice.hint()) {
+        Some(advice) if !strange.keys().any(is_valid) => advice,
         Some(advice) => format!("{advice}; or {hint}"),
         None if is_only_types => HINT_FOR_TYPES.to_owned(),
         None => hint.to_owned(),

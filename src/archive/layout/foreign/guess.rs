@@ -1,0 +1,119 @@
+//! The data type for a column that no property declares. It holds every value of the column exactly.
+
+use crate::format::parquet::Tagged;
+use crate::format::values::cells::Origin;
+use crate::format::values::dates;
+use crate::format::values::json::elements_of;
+
+/// What the values of a column have in common.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Guess {
+    /// There was no value yet.
+    Any,
+    One(&'static str),
+    /// The type of the elements is unknown while all lists are empty.
+    List(Option<&'static str>),
+    /// The values are objects or of several types, so the user has to declare the property.
+    Nothing,
+}
+
+impl Guess {
+    /// Takes in one value.
+    pub fn see(&mut self, json: &str, origin: Origin) {
+        if *self != Guess::Nothing {
+            *self = self.and(Guess::of(json, origin));
+        }
+    }
+
+    fn of(json: &str, origin: Origin) -> Self {
+        if !json.starts_with('[') {
+            return Guess::of_element(json, origin);
+        }
+        let elements = elements_of(json).into_iter().flatten();
+        match elements
+            .map(|it| Guess::of_element(it, origin))
+            .fold(Guess::Any, Guess::and)
+        {
+            Guess::Any => Guess::List(None),
+            Guess::One(name) if name != "blob" => Guess::List(Some(name)),
+            _ => Guess::Nothing,
+        }
+    }
+
+    fn of_element(json: &str, origin: Origin) -> Self {
+        let is_date = |text| dates::complete(text).is_some_and(|it| it.text == text);
+        Guess::One(match json.as_bytes().first() {
+            None | Some(b'n') => return Guess::Any,
+            // A cell such as `007` would not survive as a number.
+            _ if matches!(origin, Origin::Text(_)) => "text",
+            Some(b'"') if is_date(json.trim_matches('"')) => "date",
+            Some(b'"') => "text",
+            Some(b't' | b'f') => "boolean",
+            Some(b'[' | b'{') => match Tagged::parse(json).filter(|_| origin == Origin::Parquet) {
+                Some(Tagged::Bytes(_)) => "blob",
+                Some(Tagged::Uuid(_)) => "uuid",
+                Some(Tagged::Day(_)) => "date",
+                Some(Tagged::F32(_) | Tagged::F64(_)) => return Guess::List(Some("number")),
+                Some(Tagged::Unreadable(_)) | None => return Guess::Nothing,
+            },
+            Some(_) if json.parse::<i64>().is_ok() => "int",
+            Some(_) => "number",
+        })
+    }
+
+    /// The type that holds the values of both.
+    pub fn and(self, other: Guess) -> Self {
+        let wider = |one: &'static str, two: &'static str| match (one.min(two), one.max(two)) {
+            ("int", "number") => Some("number"),
+            ("date", "text") => Some("text"),
+            _ => (one == two).then_some(one),
+        };
+        match (self, other) {
+            (Guess::Any, it) | (it, Guess::Any) => it,
+            (Guess::One(one), Guess::One(two)) => {
+                wider(one, two).map_or(Guess::Nothing, Guess::One)
+            }
+            (Guess::List(Some(one)), Guess::List(Some(two))) => {
+                wider(one, two).map_or(Guess::Nothing, |it| Guess::List(Some(it)))
+            }
+            (Guess::List(one), Guess::List(two)) => Guess::List(one.or(two)),
+            _ => Guess::Nothing,
+        }
+    }
+
+    /// The type as a definition spells it.
+    pub fn data_type(self) -> Option<String> {
+        match self {
+            Guess::One(name) => Some(name.to_owned()),
+            Guess::List(name) => Some(format!("{}[]", name.unwrap_or("text"))),
+            Guess::Any | Guess::Nothing => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_type_holds_every_value_and_not_only_the_first() {
+        for (values, expected) in [
+            ("1 null 2", Some("int")),
+            ("1 2.5", Some("number")),
+            ("true", Some("boolean")),
+            (r#""2024-03-05T10:30:00Z""#, Some("date")),
+            (r#""2024-03-05T10:30:00Z" "soon""#, Some("text")),
+            (r#""2024-03-05""#, Some("text")),
+            ("[] [1] [2,0.5]", Some("number[]")),
+            (r#"1 "a""#, None),
+            ("1 [1]", None),
+            ("[[1]]", None),
+            ("{}", None),
+            ("null", None),
+        ] {
+            let mut guess = Guess::Any;
+            values.split(' ').for_each(|it| guess.see(it, Origin::Json));
+            assert_eq!(guess.data_type().as_deref(), expected, "{values}");
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Recognises the columns of an archive in a table that another program has saved again, for example after an edit.
+
+use super::{CREATED, EXACT, EXTRA, FIXED, ID, NAMED_VECTOR, PROPERTY, UPDATED};
+
+/// What a column of an archive holds, if its name is not that of a property, the id, the tenant or the vector.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OwnColumn<'a> {
+    Created,
+    Updated,
+    Extra,
+    Property(&'a str),
+    Exact(&'a str),
+    Vector(&'a str),
+}
+
+/// What the names of all columns of a table show. The default is a table that does not come from an archive.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct OwnNames {
+    is_ours: bool,
+    /// For each of the fixed columns, whether a property of its name has a column beside it.
+    has_namesake: [bool; FIXED.len()],
+}
+
+impl OwnNames {
+    pub fn of<'a>(names: impl Iterator<Item = &'a str>) -> Self {
+        let (mut found, mut fixed) = (OwnNames::default(), 0);
+        for name in names {
+            fixed += usize::from([ID, CREATED, UPDATED].contains(&name));
+            let column = prefixed(name);
+            found.is_ours |= column.is_some() || fixed == 3;
+            if let Some(OwnColumn::Property(name) | OwnColumn::Exact(name)) = column {
+                for (fixed, has_namesake) in FIXED.iter().zip(&mut found.has_namesake) {
+                    *has_namesake |= fixed.eq_ignore_ascii_case(name);
+                }
+            }
+        }
+        found
+    }
+
+    /// True if the column does not fill the property of its name, because that has another column.
+    pub fn has_namesake(self, name: &str) -> bool {
+        FIXED
+            .iter()
+            .zip(self.has_namesake)
+            .any(|(fixed, has_namesake)| has_namesake && *fixed == name)
+    }
+
+    pub fn column(self, name: &str) -> Option<OwnColumn<'_>> {
+        match name {
+            _ if !self.is_ours => None,
+            CREATED => Some(OwnColumn::Created),
+            UPDATED => Some(OwnColumn::Updated),
+            EXTRA => Some(OwnColumn::Extra),
+            name => prefixed(name),
+        }
+    }
+}
+
+fn prefixed(name: &str) -> Option<OwnColumn<'_>> {
+    let after = |prefix| name.strip_prefix(prefix).filter(|rest| !rest.is_empty());
+    after(PROPERTY)
+        .map(OwnColumn::Property)
+        .or_else(|| after(EXACT).map(OwnColumn::Exact))
+        .or_else(|| after(NAMED_VECTOR).map(OwnColumn::Vector))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_familiar_name_does_not_make_a_table_ours() {
+        for (names, is_ours) in [
+            ("id creation_time extra", false),
+            ("creation_time update_time", false),
+            ("id creation_time update_time", true),
+            ("creation_time exact:a", true),
+        ] {
+            assert_eq!(
+                OwnNames::of(names.split(' ')).column(CREATED).is_some(),
+                is_ours,
+                "{names}"
+            );
+        }
+    }
+}
