@@ -6,16 +6,19 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::session::Session;
-use crate::archive::Archive;
+use crate::archive::{Archive, Told};
+use crate::commands::inventory::SAME_SERVER;
 use crate::commands::live::obligations::definition;
 use crate::commands::live::{lookup, permissions};
-use crate::commands::receiver::bad_reference;
+use crate::commands::receiver::{bad_reference, check_handwritten, lacking_modules, lacking_nodes};
 use crate::commands::restore::drill::is_scratch;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::event::{Event, Plan};
 use crate::model::{CollectionName, DataType, Definition, PropertyType, Tenant, is_meant};
+use crate::storage::hurried;
 use crate::weaviate::{
-    Client, Collection, Connection, Role, TenantStatus, creatable, definition_holds, with_name,
+    Client, Collection, Connection, Role, TenantStatus, creatable_as_it_is, definition_holds,
+    with_name,
 };
 
 /// A collection in the list.
@@ -219,7 +222,7 @@ pub async fn create_collection(
     }
     let client = Client::new(connection, Role::Target)?;
     let names: Vec<CollectionName> = all.iter().map(Definition::name).collect::<Result<_>>()?;
-    check_creatable(session, &client, &names, &all).await?;
+    check_creatable(session, &client, &names, &all, file).await?;
     // A reference to a collection that does not exist yet is added afterwards.
     let (mut postponed, mut made) = (Vec::new(), Vec::new());
     for (index, wanted) in all.iter().enumerate() {
@@ -257,12 +260,15 @@ async fn check_creatable(
     client: &Client,
     names: &[CollectionName],
     all: &[Definition],
+    file: &Path,
 ) -> Result<()> {
+    if all.len() > 1 {
+        refuse_any_existing(session, client, names, file).await?;
+    }
     let together: Vec<(&CollectionName, &Definition)> = names.iter().zip(all).collect();
-    for (name, definition) in &together {
-        if all.len() > 1 {
-            refuse_existing(session, client, name).await?;
-        }
+    for definition in all {
+        check_handwritten(definition)?;
+        check_server(session, client, definition, Some(file)).await?;
         let bad = bad_reference(session, client, definition, &together).await?;
         if let Some((target, message)) = bad {
             let hint =
@@ -275,14 +281,80 @@ async fn check_creatable(
     Ok(())
 }
 
+/// Refuses a definition for which the server lacks a module or nodes.
+async fn check_server(
+    session: &Session,
+    client: &Client,
+    definition: &Definition,
+    file: Option<&Path>,
+) -> Result<()> {
+    let remedy = |flag: &str, edit: &str| match file {
+        None => format!("pass {flag}"),
+        Some(file) => restore_command(file, flag).unwrap_or_else(|| edit.to_owned()),
+    };
+    let error = if let Some(lacking) = lacking_modules(session, client, definition).await? {
+        let remedy = remedy("--vectorizer none", "remove it from the file");
+        Error::new(Kind::TargetRefused, lacking.message)
+            .with_hint(format!("enable the module on the server, or {remedy}"))
+    } else if let Some((nodes, error)) = lacking_nodes(session, client, definition).await? {
+        let edit = format!("set `replicationConfig.factor` to {nodes} in the file");
+        error.with_hint(remedy(&format!("--replication-factor {nodes}"), &edit))
+    } else {
+        return Ok(());
+    };
+    Err(error.with_kept("nothing was created"))
+}
+
+/// The advice to create the collections of a file by a restore, which has more flags; `None` if it cannot read the file.
+fn restore_command(file: &Path, flag: &str) -> Option<String> {
+    let is_readable = match Archive::open(file) {
+        Ok(archive) => archive.foreign().is_none_or(|it| !it.lacks_definition),
+        Err(_) => Archive::collections_at(file, &hurried(), &Told::default())
+            .is_ok_and(|all| !all.is_empty()),
+    };
+    let path = shlex::try_quote(file.to_str()?).ok()?;
+    is_readable
+        .then(|| format!("run `elysiactl col restore {path} --skip-data {flag}{SAME_SERVER}`"))
+}
+
+/// Refuses a file with several collections of which one exists, and says how to create the others.
+async fn refuse_any_existing(
+    session: &Session,
+    client: &Client,
+    names: &[CollectionName],
+    file: &Path,
+) -> Result<()> {
+    let (mut existing, mut missing) = (None, None);
+    for name in names {
+        match session.at(client).collection(name).await? {
+            Collection::Missing => missing.get_or_insert(name),
+            _ => existing.get_or_insert(name),
+        };
+    }
+    let Some(existing) = existing else {
+        return Ok(());
+    };
+    let error = exists_already(existing).with_kept("nothing was created");
+    Err(error.with_hint(match (missing, restore_command(file, "--merge")) {
+        (None, _) => "all collections of the file exist; `elysiactl col show NAME` prints the schema of one".to_owned(),
+        (Some(name), None) => format!("create each missing collection by itself, such as with --name {name}"),
+        (Some(name), Some(run)) => format!("{run} to create the missing collections, or choose one with --name {name}"),
+    }))
+}
+
+fn exists_already(name: &CollectionName) -> Error {
+    Error::new(
+        Kind::TargetRefused,
+        format!("collection `{name}` already exists"),
+    )
+}
+
 async fn refuse_existing(session: &Session, client: &Client, name: &CollectionName) -> Result<()> {
     match session.at(client).collection(name).await? {
         Collection::Missing => Ok(()),
-        _ => Err(Error::new(
-            Kind::TargetRefused,
-            format!("collection `{name}` already exists"),
-        )
-        .with_hint("pass --name <NEW> to create it under another name")),
+        _ => {
+            Err(exists_already(name).with_hint("pass --name <NEW> to create it under another name"))
+        }
     }
 }
 
@@ -304,10 +376,14 @@ pub(crate) async fn create_defined(
     lookup::describe_definition(&mut plan, &wanted);
     session.show_plan(&plan);
     refuse_existing(session, &client, &name).await?;
+    // The definitions of a file were checked together, before the first one was created.
+    if file.is_none() {
+        check_server(session, &client, &wanted, None).await?;
+    }
     if session.is_dry_run {
         return Ok(wanted);
     }
-    let creatable = creatable(&wanted)?;
+    let creatable = creatable_as_it_is(&wanted)?;
     creatable
         .left_out
         .iter()
@@ -352,16 +428,33 @@ pub fn definitions_in(session: &Session, file: &Path) -> Result<Vec<Definition>>
 }
 
 fn read_definitions(file: &Path) -> Result<Vec<Definition>> {
-    if file.is_file() {
-        let read = |text: String| {
-            let kept = definition::definition_in(&text).map(|one| vec![one]);
-            kept.or_else(|| Definition::all_in(&text).ok())
-        };
-        if let Some(definitions) = read_small(file)?.and_then(read) {
-            return Ok(definitions);
-        }
+    let text = if file.is_file() {
+        read_small(file)?
+    } else {
+        None
+    };
+    let read = |text: &str| {
+        let kept = definition::definition_in(text).map(|one| vec![one]);
+        kept.or_else(|| Definition::all_in(text).ok())
+    };
+    if let Some(definitions) = text.as_deref().and_then(read) {
+        return Ok(definitions);
     }
-    Ok(vec![Archive::open(file)?.definition().clone()])
+    match Archive::open(file) {
+        Ok(archive) => Ok(vec![archive.definition().clone()]),
+        // The flags in such a hint say how a restore reads objects, and none are read here.
+        Err(error)
+            if file.is_file()
+                && error.kind() == Kind::Incompatible
+                && error.hint().is_some_and(|it| it.contains("--")) =>
+        {
+            let document = text.and_then(|it| it.parse::<Value>().ok());
+            document.and_then(|it| read(&it["schema"].to_string())).ok_or_else(|| {
+                error.with_hint("pass a file with only the schema: a JSON object with the members `class` and `properties`")
+            })
+        }
+        Err(error) => Err(error),
+    }
 }
 
 /// No definition is larger than this. A larger file must be an archive, and is not read as a whole.

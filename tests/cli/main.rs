@@ -24,6 +24,7 @@ mod foreign;
 mod group_copies;
 mod groups;
 mod half_filled;
+mod imports;
 mod library;
 mod library_ids;
 mod migrations;

@@ -8,11 +8,11 @@ use crate::commands::live::lookup;
 use crate::commands::live::permissions::{self, Step};
 use crate::commands::live::tenants::presence::visible_tenants;
 use crate::commands::receiver::by_hand::put_by_hand;
-use crate::commands::receiver::modules::check_modules;
+use crate::commands::receiver::modules::lacking_modules;
 use crate::commands::receiver::{Caution, TargetPlan, Wording, incompatible};
 use crate::commands::session::Session;
 use crate::commands::session::question::{Question, Risk};
-use crate::count::some_of;
+use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::model::{CollectionName, DataType, Definition, Tenant};
@@ -31,12 +31,33 @@ impl TargetPlan {
         matches!(self.there, Collection::Found(_))
     }
 
-    /// Refuses a server that lacks a setting or a module of the definition. `is_new` if the job creates the collection.
+    /// Refuses a server that lacks a setting, a module or nodes for the definition. `is_new` if the job creates the collection.
     pub async fn check_server(&self, session: &Session, is_new: bool) -> Result<()> {
         self.check_lacks(session)?;
-        if is_new {
-            let (definition, words) = (&self.fitted.definition, self.rules.words);
-            check_modules(session, &self.client, definition, words).await?;
+        if !is_new {
+            return Ok(());
+        }
+        let (definition, verb) = (&self.fitted.definition, self.rules.words.verb);
+        // A merge accepts a patch, but not the flags that stand for one.
+        let has_flags = !self.rules.merge;
+        let by_patch = |patch| format!("pass --schema-patch <FILE> with a file that holds {patch}");
+        if let Some(lacking) = lacking_modules(session, &self.client, definition).await? {
+            let without = match lacking.has_vectorizer && has_flags {
+                true => format!("pass --vectorizer none to {verb} without it"),
+                false => format!("{verb} without it: {}", by_patch(lacking.patch)),
+            };
+            return Err(incompatible(
+                lacking.message,
+                format!("enable the module on the server, or {without}"),
+            ));
+        }
+        if let Some((nodes, error)) = lacking_nodes(session, &self.client, definition).await? {
+            return Err(error
+                .with_kept("nothing was written")
+                .with_hint(match has_flags {
+                    true => format!("pass --replication-factor {nodes}"),
+                    false => by_patch(json!({"replicationConfig": {"factor": nodes}})),
+                }));
         }
         Ok(())
     }
@@ -100,6 +121,29 @@ impl TargetPlan {
         let steps = [Some(Step::ActivateTenants)];
         permissions::check(session, &self.client, name.as_str(), &steps).await
     }
+}
+
+/// The number of nodes and the refusal, if the definition has more replicas than that. If the key may not list the nodes,
+/// the server decides.
+pub(in crate::commands) async fn lacking_nodes(
+    session: &Session,
+    client: &Client,
+    definition: &Definition,
+) -> Result<Option<(usize, Error)>> {
+    let replicas = definition.replicas()?;
+    if replicas < 2 {
+        return Ok(None);
+    }
+    let nodes = session.at(client).node_addresses().await?.len();
+    if nodes >= replicas || nodes < 2 && !session.at(client).is_single_node().await? {
+        return Ok(None);
+    }
+    let (name, address, nodes) = (definition.name()?, client.address(), nodes.max(1));
+    let message = format!(
+        "`{name}` has the replication factor {replicas}, and {address} has only {}",
+        counted(nodes as u64, "node")
+    );
+    Ok(Some((nodes, Error::new(Kind::TargetRefused, message))))
 }
 
 /// Adds to the plans what happens to the tenants that the job writes to or refers to.

@@ -65,7 +65,9 @@ use crate::weaviate::{Client, Collection, Fitted};
 pub(super) use alias::{alias_in_use, visible_aliases};
 pub(super) use batch::{Unwritten, apply_page};
 pub(super) use by_hand::put_by_hand;
-pub(super) use checks::{bad_reference, check_cost, check_references, cost_question, plan_tenants};
+pub(super) use checks::{
+    bad_reference, check_cost, check_references, cost_question, lacking_nodes, plan_tenants,
+};
 pub(super) use compatibility::{lost_blobs, to_server};
 pub(super) use conflicts::lookup::ExistingObjects;
 pub(super) use conflicts::policy::STAYS_DELETED;
@@ -86,8 +88,8 @@ pub(super) use left::{is_done_already, repeated_outcome};
 pub(super) use life::{
     cancel, check_cancel, check_earlier, make_room, notes_of_new_job, put_back, restart_questions,
 };
-pub(super) use modules::{other_modules, without_settings};
-pub(super) use patch_check::check_distances;
+pub(super) use modules::{lacking_modules, other_modules, without_settings};
+pub(super) use patch_check::{check_distances, check_handwritten};
 pub(super) use plan::ConflictCounts;
 pub(super) use properties::Additions;
 pub(super) use searchable::Writer;

@@ -2,66 +2,60 @@
 
 use serde_json::{Value, json};
 
-use crate::commands::receiver::{Wording, incompatible};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::model::Definition;
 use crate::weaviate::Client;
 
-/// Refuses a definition whose modules are missing on the server.
-pub(in crate::commands) async fn check_modules(
+/// The modules of a definition that a server lacks.
+pub(in crate::commands) struct LackingModules {
+    pub message: String,
+    /// True if one of them computes vectors.
+    pub has_vectorizer: bool,
+    /// The merge patch that removes them from the definition.
+    pub patch: Value,
+}
+
+/// Finds the modules for whose lack the server would refuse the definition.
+pub(in crate::commands) async fn lacking_modules(
     session: &Session,
     client: &Client,
     definition: &Definition,
-    words: Wording,
-) -> Result<()> {
+) -> Result<Option<LackingModules>> {
     let (named, mut others) = (definition.vectorizers()?, other_modules(definition)?);
     // Without a named vector or a vectorizer, the server looks at no module (1.39).
     if named.is_empty() && (others.is_empty() || definition.vectors()?.named.is_empty()) {
-        return Ok(());
+        return Ok(None);
     }
     let meta = session.at(client).meta();
     let Some(modules) = meta.await?.modules else {
-        return Ok(());
+        return Ok(None);
     };
     let lacks = |(_, module): &&(String, String)| !modules.contains_key(module);
-    let lacking: Vec<&(String, String)> = named.iter().filter(lacks).collect();
+    let lacking: Vec<(String, String)> = named.iter().filter(lacks).cloned().collect();
     others.retain(|module| !modules.contains_key(module));
     if lacking.is_empty() && others.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
-    if lacking.is_empty() {
-        let (address, name) = (client.address(), definition.name()?);
-        let message = format!(
-            "{address} does not have a module of `{name}`: `{}`",
-            others.join("`, `")
-        );
-        return Err(incompatible(
-            message,
-            format!(
-                "enable the module on the server, or {} without it: pass --schema-patch <FILE> with a file that holds {}",
-                words.verb,
-                without_settings(&others)
-            ),
-        ));
+    let mut patch = without_modules(&lacking);
+    for module in &others {
+        patch["moduleConfig"][module] = Value::Null;
     }
-    let mut names: Vec<String> = lacking
-        .iter()
-        .map(|(_, module)| format!("`{module}`"))
-        .collect();
+    let has_vectorizer = !lacking.is_empty();
+    let (what, mut names) = match has_vectorizer {
+        true => (
+            "the vectorizer module",
+            lacking.into_iter().map(|it| it.1).collect(),
+        ),
+        false => ("a module", others),
+    };
     names.dedup();
-    Err(incompatible(
-        format!(
-            "{} does not have the vectorizer module of `{}`: {}",
-            client.address(),
-            definition.name()?,
-            names.join(", ")
-        ),
-        format!(
-            "enable the module on the server, or pass --vectorizer none to {} without it",
-            words.verb
-        ),
-    ))
+    let (address, name, names) = (client.address(), definition.name()?, names.join("`, `"));
+    Ok(Some(LackingModules {
+        message: format!("{address} does not have {what} of `{name}`: `{names}`"),
+        has_vectorizer,
+        patch,
+    }))
 }
 
 /// The modules that have settings in a definition and compute no vector of it, such as generative ones and rerankers.

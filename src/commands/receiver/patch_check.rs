@@ -1,4 +1,4 @@
-//! Refuses a changed definition that the server would refuse or ignore, so that a dry run ends like the real one.
+//! Refuses a changed or handwritten definition that the server would refuse or ignore, so that a dry run ends like the real one.
 
 use std::collections::BTreeSet;
 
@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use crate::commands::receiver::patch::{fits, refusal, type_of};
 use crate::commands::receiver::vectorizer::Vectorizer;
-use crate::error::Result;
-use crate::model::{DataType, Definition, PropertyType, closest, stored_name};
+use crate::error::{Kind, Result};
+use crate::model::{DataType, Definition, PropertyType, closest, is_same_setting};
 
 const TYPES: [&str; 10] = [
     "text",
@@ -34,7 +34,12 @@ const TOKENIZATIONS: [&str; 9] = [
 ];
 const DISTANCES: [&str; 5] = ["cosine", "dot", "l2-squared", "manhattan", "hamming"];
 const INDEX_TYPES: [&str; 5] = ["hnsw", "flat", "dynamic", "hfresh", "none"];
-const RESERVED: [&str; 3] = ["id", "_id", "_additional"];
+const INDEXES: [&str; 4] = [
+    "indexFilterable",
+    "indexSearchable",
+    "indexRangeFilters",
+    "indexInverted",
+];
 
 /// Checks what a patch has made of the definition of the `source`.
 pub(super) fn check(source: &Value, patch: &Value, patched: &Definition) -> Result<()> {
@@ -48,7 +53,7 @@ pub(super) fn check(source: &Value, patch: &Value, patched: &Definition) -> Resu
         ));
     }
     if patch.get("properties").is_some() {
-        check_properties(&class["properties"], "")?;
+        check_properties(&class["properties"], "", "patch")?;
     }
     for (name, vector) in class["vectorConfig"].as_object().into_iter().flatten() {
         if source["vectorConfig"][name].is_null() && vector["vectorizer"].is_null() {
@@ -70,9 +75,26 @@ pub(super) fn check(source: &Value, patch: &Value, patched: &Definition) -> Resu
     named
         .map(|it| it.1)
         .chain([patch])
-        .try_for_each(check_index)?;
+        .try_for_each(|it| check_index(it, "patch"))?;
     check_members(source, patch)?;
     check_modules(source, patch, patched)
+}
+
+/// Refuses a schema from a file that the server would not create, with the exit code that its refusal would have.
+pub(in crate::commands) fn check_handwritten(definition: &Definition) -> Result<()> {
+    let class = definition.value()?;
+    let named = class["vectorConfig"].as_object().into_iter().flatten();
+    let mut vectors = named.map(|it| it.1).chain([&class]);
+    let name = definition.name()?;
+    definition
+        .check_type_lists()
+        .and_then(|()| check_properties(&class["properties"], "", "schema"))
+        .and_then(|()| vectors.try_for_each(|it| check_index(it, "schema")))
+        .map_err(|error| {
+            error
+                .with_kind(Kind::TargetRefused)
+                .within(format_args!("collection `{name}`"))
+        })
 }
 
 /// Checks a definition that a person or another program has written.
@@ -101,15 +123,15 @@ fn check_distance(vector: &Value, place: &str) -> Result<()> {
     Ok(())
 }
 
-fn check_index(vector: &Value) -> Result<()> {
-    check_distance(vector, "patch")?;
+fn check_index(vector: &Value, place: &str) -> Result<()> {
+    check_distance(vector, place)?;
     // Any name that is not similar may be a type of a newer server.
     if let Some(name) = vector["vectorIndexType"]
         .as_str()
-        .filter(|it| !INDEX_TYPES.contains(it))
+        .filter(|it| !it.is_empty() && !INDEX_TYPES.contains(it))
         && let Some(meant) = closest(name, INDEX_TYPES)
     {
-        let message = format!("in the patch, the index type `{name}` does not exist");
+        let message = format!("in the {place}, the index type `{name}` does not exist");
         return Err(refusal(message, format!("did you mean `{meant}`?")));
     }
     Ok(())
@@ -145,7 +167,10 @@ fn check_members(source: &Value, patch: &Value) -> Result<()> {
 fn check_modules(source: &Value, patch: &Value, patched: &Definition) -> Result<()> {
     let (all, class) = (Vectorizer::all(patched)?, patched.value()?);
     for (module, settings) in patch["moduleConfig"].as_object().into_iter().flatten() {
-        let is_changed = class["moduleConfig"][module] != source["moduleConfig"][module];
+        let is_changed = !is_same_setting(
+            &class["moduleConfig"][module],
+            &source["moduleConfig"][module],
+        );
         let users = Vec::from_iter(all.iter().filter(|it| it.module == *module));
         let is_ignored = users.iter().all(|it| !it.vector.is_empty());
         if settings.is_null() || !is_changed || !is_ignored {
@@ -176,37 +201,51 @@ fn check_modules(source: &Value, patch: &Value, patched: &Definition) -> Result<
     Ok(())
 }
 
-fn check_properties(list: &Value, within: &str) -> Result<()> {
+/// `place` is "patch" or "schema". Only a patch can drop a property with null.
+fn check_properties(list: &Value, within: &str, place: &str) -> Result<()> {
+    let is_patch = place == "patch";
     let mut names = BTreeSet::new();
     for property in list.as_array().into_iter().flatten() {
         let name = property["name"].as_str().unwrap_or_default();
         let path = format!("{within}{name}");
-        let is_part = |it: char| it.is_ascii_alphanumeric() || it == '_';
-        let is_valid =
-            name.starts_with(|it: char| !it.is_ascii_digit()) && name.chars().all(is_part);
-        if !is_valid || within.is_empty() && RESERVED.contains(&stored_name(name).as_str()) {
+        if !PropertyType::is_valid_name(name, !within.is_empty()) {
             return Err(refusal(
-                format!("in the patch, `{path}` is not a valid name of a property"),
+                format!("in the {place}, `{path}` is not a valid name of a property"),
                 "use letters, digits and `_`, and no digit first; `id`, `_id` and `_additional` are reserved",
             ));
         }
-        if !names.insert(name.to_lowercase()) {
-            return Err(refusal(
-                format!("after the patch, two properties are called `{path}`"),
-                "choose another name, or drop the other property with null",
-            ));
+        // The server tells nested properties apart by their case (1.39).
+        let folded = if within.is_empty() {
+            name.to_lowercase()
+        } else {
+            name.to_owned()
+        };
+        if !names.insert(folded) {
+            return Err(match is_patch {
+                true => refusal(
+                    format!("after the patch, two properties are called `{path}`"),
+                    "choose another name, or drop the other property with null",
+                ),
+                false => refusal(
+                    format!("in the schema, two properties are called `{path}`"),
+                    "rename or remove one of them",
+                ),
+            });
         }
         let Some(kind) = type_of(property) else {
             return Err(refusal(
-                format!("in the patch, `{path}` has no `dataType`"),
-                format!(
-                    "a list replaces all properties; to change one, use the form {}",
-                    json!({"properties": {name: without_name(property)}})
-                ),
+                format!("in the {place}, `{path}` has no `dataType`"),
+                match is_patch {
+                    true => format!(
+                        "a list replaces all properties; to change one, use the form {}",
+                        json!({"properties": {name: without_name(property)}})
+                    ),
+                    false => r#"add one, such as "dataType": ["text"]"#.to_owned(),
+                },
             ));
         };
-        check_settings(&path, property, &kind)?;
-        check_properties(&property["nestedProperties"], &format!("{path}."))?;
+        check_settings(&path, property, &kind, place)?;
+        check_properties(&property["nestedProperties"], &format!("{path}."), place)?;
     }
     Ok(())
 }
@@ -219,7 +258,7 @@ pub(super) fn without_name(property: &Value) -> Value {
         .collect()
 }
 
-fn check_settings(path: &str, property: &Value, kind: &PropertyType) -> Result<()> {
+fn check_settings(path: &str, property: &Value, kind: &PropertyType, place: &str) -> Result<()> {
     if let DataType::Other(name) = &kind.data_type {
         let meant = match name.as_str() {
             "integer" | "long" => Some("int"),
@@ -231,41 +270,53 @@ fn check_settings(path: &str, property: &Value, kind: &PropertyType) -> Result<(
             name => closest(name, TYPES),
         };
         if let Some(meant) = meant {
-            let message = format!("in the patch, the type `{name}` of `{path}` does not exist");
+            let message = format!("in the {place}, the type `{name}` of `{path}` does not exist");
             return Err(refusal(message, format!("did you mean `{meant}`?")));
         }
     }
     for (name, value) in property.as_object().into_iter().flatten() {
-        if name.starts_with("index") && !value.is_boolean() && !value.is_null() {
-            let message = format!("in the patch, `{name}` of `{path}` is {value}");
+        if INDEXES.contains(&name.as_str()) && !value.is_boolean() && !value.is_null() {
+            let message = format!("in the {place}, `{name}` of `{path}` is {value}");
             return Err(refusal(message, "write true or false, without quotes"));
         }
-        let is_off = value.is_null() || *value == false || *value == "" || *value == json!([]);
+        let is_off = value.is_null()
+            || *value == false
+            || *value == ""
+            || *value == json!([])
+            || *value == json!({});
         if !is_off && !fits(name, kind) {
             return Err(refusal(
                 format!(
                     "`{path}` has the type {}, which cannot have `{name}`",
                     kind.type_name()
                 ),
-                format!("remove `{name}` from `{path}` in the patch"),
+                format!("remove `{name}` from `{path}` in the {place}"),
             ));
         }
     }
     if kind.data_type == DataType::Object && property["nestedProperties"][0].is_null() {
-        return Err(refusal(
-            format!("after the patch, the object `{path}` has no nested properties"),
-            format!("declare them in `nestedProperties`, or drop `{path}` with null"),
-        ));
+        let (what, hint) = (
+            format!("the object `{path}` has no nested properties"),
+            "declare them in `nestedProperties`",
+        );
+        return Err(match place {
+            "patch" => refusal(
+                format!("after the patch, {what}"),
+                format!("{hint}, or drop `{path}` with null"),
+            ),
+            _ => refusal(format!("in the {place}, {what}"), hint),
+        });
     }
     if let Some(name) = property["tokenization"]
         .as_str()
-        .filter(|it| !TOKENIZATIONS.contains(it))
+        .filter(|it| !it.is_empty() && !TOKENIZATIONS.contains(it))
         && let Some(meant) =
             closest(name, TOKENIZATIONS).or(matches!(name, "keyword" | "none").then_some("field"))
         && !name.starts_with("gse_")
         && !name.starts_with("kagome_")
     {
-        let message = format!("in the patch, the tokenization `{name}` of `{path}` does not exist");
+        let message =
+            format!("in the {place}, the tokenization `{name}` of `{path}` does not exist");
         return Err(refusal(message, format!("did you mean `{meant}`?")));
     }
     Ok(())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::commands::backup::safety::SafetyBackup;
 use crate::commands::compare::diff::{self, RestoredPart};
 use crate::commands::earlier::Earlier;
-use crate::commands::receiver::ConflictCounts;
+use crate::commands::receiver::{ConflictCounts, check_handwritten};
 use crate::commands::restore::precheck::SelectedPart;
 use crate::commands::restore::retry::recognise;
 use crate::commands::restore::{ArchivePlan, plan};
@@ -60,6 +60,10 @@ async fn decide(
     }
     let mut taken = planned.precheck(session).inspect().await?;
     let Collection::Found(found) = &planned.target.there else {
+        // The job hears this from the server, when it creates the collection.
+        if !planned.archive.is_ours() || planned.request.reshape.schema.is_some() {
+            check_handwritten(&planned.target.fitted.definition)?;
+        }
         return Ok(None);
     };
     let target = &planned.target;

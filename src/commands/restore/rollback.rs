@@ -14,12 +14,8 @@ fn flag(request: &RestoreOptions) -> Option<&'static str> {
 
 const RESHAPING: &str = "changes of the definition";
 
-pub(super) fn check_options(request: &RestoreOptions) -> Result<()> {
-    let refuse =
-        |message: String| Err(Error::new(Kind::Usage, message).with_kept("nothing was changed"));
-    if request.backup_to.is_some() && !request.replace {
-        return refuse("--backup-to needs --replace".to_owned());
-    }
+/// The options that cannot be used with [`flag`], each after whether the request has it.
+fn excluded(request: &RestoreOptions) -> Vec<(bool, &'static str)> {
     let mut excluded = vec![
         (request.skip_data, "--skip-data"),
         (request.subset.selects_objects(), "--where or --ids"),
@@ -45,6 +41,48 @@ pub(super) fn check_options(request: &RestoreOptions) -> Result<()> {
             (!request.tenants.is_empty(), "--tenant"),
         ]);
     }
+    excluded
+}
+
+/// Completes a hint that advises options which this restore would refuse. The checks that write such hints serve every
+/// kind of restore and copy.
+pub(super) fn complete_hint(request: &RestoreOptions, error: Error) -> Error {
+    let (Some(flag), Some(hint)) = (flag(request), error.hint()) else {
+        return error;
+    };
+    // A command in backticks has its own options.
+    let outside = hint.split('`').step_by(2);
+    let words = Vec::from_iter(outside.flat_map(|it| it.split([' ', ',', ';', ':'])));
+    let options = excluded(request)
+        .into_iter()
+        .flat_map(|(_, options)| match options {
+            RESHAPING => {
+                "--schema --schema-patch --vectorizer --replication-factor --shards".split(' ')
+            }
+            options => options.split(' '),
+        });
+    let refused = Vec::from_iter(options.filter(|it| it.starts_with("--") && words.contains(it)));
+    if refused.is_empty()
+        || words.contains(&flag)
+        || words.contains(&"--revectorize") && !request.replace
+    {
+        return error;
+    }
+    let change = match request.replace {
+        true => "pass --merge in the place of --replace",
+        false => "leave out --switch-alias",
+    };
+    let hint = format!("{hint}; to use {}, {change}", refused.join(" or "));
+    error.with_hint(hint)
+}
+
+pub(super) fn check_options(request: &RestoreOptions) -> Result<()> {
+    let refuse =
+        |message: String| Err(Error::new(Kind::Usage, message).with_kept("nothing was changed"));
+    if request.backup_to.is_some() && !request.replace {
+        return refuse("--backup-to needs --replace".to_owned());
+    }
+    let excluded = excluded(request);
     match flag(request).zip(excluded.iter().find(|(is_set, _)| *is_set)) {
         Some((flag, (_, other))) => {
             let refused = refuse(format!("{flag} cannot be used with {other}"));

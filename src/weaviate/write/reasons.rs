@@ -43,6 +43,12 @@ const OF_DEFINITION: [(&str, &str); 7] = [
 
 const TYPES: &str = "give the property the type of its values with --schema-patch, or restore into a new collection with --name <NEW>";
 
+/// The server's text for a vector of another length than the first one of its index, with the hint.
+const OF_DIMENSIONS: (&str, &str) = (
+    "Existing nodes have vectors with length",
+    "an index keeps the length of its first vector, even after a clear by id; if it is empty, deactivate and activate its tenant, or without tenants run `elysiactl col clear` with --method recreate",
+);
+
 /// Determines the cause from the text for one object.
 pub fn reason_of(words: &str) -> Reason {
     if let Some((what, _)) = words.split_once(": ")
@@ -55,9 +61,10 @@ pub fn reason_of(words: &str) -> Reason {
         };
     }
     let known = OF_DEFINITION.iter().find(|(part, _)| is_about(words, part));
+    let of_dimensions = words.contains(OF_DIMENSIONS.0).then_some(&OF_DIMENSIONS);
     Reason {
         words: without_values(words),
-        hint: known.map(|(_, hint)| *hint),
+        hint: known.or(of_dimensions).map(|(_, hint)| *hint),
         is_of_definition: known.is_some(),
     }
 }

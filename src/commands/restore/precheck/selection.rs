@@ -131,13 +131,19 @@ impl Precheck<'_> {
         let stop = || self.session.stop.check();
         let (words, count) = dimensions::misfits(self.archive, selection, stop).await?;
         if count == contents.count {
+            let other_way = match self.request.replace {
+                true => {
+                    "first clear what is replaced, with `elysiactl col clear` and its --backup-to"
+                }
+                false => "leave out the vectors with --skip-vectors",
+            };
             return Err(incompatible(
                 format!(
                     "no object matches the vector dimensions of `{}`: {}",
                     self.name,
                     words.join("; ")
                 ),
-                "restore into a new collection with --name <NEW>, or leave out the vectors with --skip-vectors",
+                format!("restore into a new collection with --name <NEW>, or {other_way}"),
             ));
         }
         // A real run prints each of a few objects when it rejects them.
