@@ -287,13 +287,17 @@ fn a_replace_with_other_dimensions_advises_a_clear() {
     write(&world, "wide.json", document(&bird(), &[1, 0, 0, 0]));
     world.run("col restore wide.json --merge --force").with(0);
     let replace = "col restore --from b --latest Bird --replace --force";
-    assert!(
-        !says(&world, replace, 14, "col clear")
-            .stderr
-            .contains("--skip-vectors")
-    );
-    world.run("col clear Bird --force").with(0);
-    world.run(replace).with(0);
+    let said = says(&world, replace, 14, "col clear").stderr;
+    assert!(!said.contains("--skip-vectors"), "{said}");
+    for command in said
+        .split('`')
+        .filter_map(|it| it.strip_prefix("elysiactl "))
+    {
+        world
+            .run(&format!("{} --force", command.replace("<DEST>", "b")))
+            .with(0);
+    }
+    assert_eq!(world.store().dump("Bird")[0].vector.len(), 3);
 }
 
 #[test]
@@ -389,4 +393,26 @@ fn many_undeclared_columns_make_one_list_and_ragged_lists_are_no_vectors() {
         "the definition lacks: `a`, `b`, `genres`",
     );
     assert!(!ended.stderr.contains("--vector-column"), "{ended:#?}");
+}
+
+#[test]
+fn a_merged_table_with_a_column_of_tenants_is_advised_to_rename_it() {
+    let world = world();
+    world.run("col create bird.json").with(0);
+    write(&world, "a.csv", format!("id,tenant\n{},wren\n", id(1)));
+    let merge = format!("col restore a.csv {MERGE}");
+    says(&world, &merge, 14, "hint: --column tenant=PROPERTY");
+    world.run(&format!("{merge} --column tenant=name")).with(0);
+}
+
+#[test]
+fn a_sorted_table_of_an_archive_names_its_exact_values_and_not_its_index_as_keys() {
+    let world = world();
+    write(
+        &world,
+        "rings.csv",
+        format!(",id,name,exact:name\n7,{},,12\n", id(1)),
+    );
+    let ended = says(&world, RINGS, 0, "values of `name` come from `exact:name`");
+    assert!(!ended.stderr.contains("may hold keys"), "{ended:#?}");
 }

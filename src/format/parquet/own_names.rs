@@ -16,7 +16,7 @@ pub(crate) enum OwnColumn<'a> {
 /// What the names of all columns of a table show. The default is a table that does not come from an archive.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct OwnNames {
-    is_ours: bool,
+    pub is_ours: bool,
     /// For each of the fixed columns, whether a property of its name has a column beside it.
     has_namesake: [bool; FIXED.len()],
 }

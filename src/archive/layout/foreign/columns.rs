@@ -421,9 +421,20 @@ impl Columns {
                 }
                 _ if column.kind == "empty" => "left out: no values".to_owned(),
                 Target::Property(name) => property(&name),
-                Target::Exact(name) => format!("{}, where its column is empty", property(&name)),
+                Target::Exact(name) => {
+                    if column.sample != r#""null""# {
+                        notes.push(format!("some values of `{name}` come from {shown}; an edit that leaves `{name}` empty in these rows does not change them"));
+                    }
+                    format!("{}, where its column is empty", property(&name))
+                }
                 Target::Extra => "further properties and vectors".to_owned(),
-                Target::Index if column.next_number.is_some() => {
+                // The table of an archive has no index, so pandas has made this one, whatever order the rows have now.
+                Target::Index
+                    if column.next_number.is_some()
+                        || column.context.own_names.is_ours
+                            && matches!(name.as_str(), "" | "__index_level_0__")
+                            && self.has_ids(mapping) =>
+                {
                     notes.push(format!("{shown} is left out: it numbers the rows"));
                     "left out: it numbers the rows".to_owned()
                 }

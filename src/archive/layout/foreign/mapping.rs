@@ -61,7 +61,7 @@ pub(super) struct Context {
     pub is_inner: bool,
     /// True if the column is an index that only the metadata of the file has.
     pub is_index: bool,
-    own_names: OwnNames,
+    pub own_names: OwnNames,
     has_id: bool,
     has_uuid: bool,
 }

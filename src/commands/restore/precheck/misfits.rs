@@ -96,7 +96,9 @@ pub(super) fn check_fit(
             .all(|it| PropertyType::is_valid_name(it, true))
     };
     let hint = match columns.and_then(|it| it.advice.hint()) {
-        Some(advice) if !strange.keys().any(is_valid) => advice,
+        Some(advice) if !strange.keys().any(is_valid) => {
+            format!("{advice}; the name of a property has only letters, digits and `_`")
+        }
         Some(advice) => format!("{advice}; or {hint}"),
         None if is_only_types => HINT_FOR_TYPES.to_owned(),
         None => hint.to_owned(),

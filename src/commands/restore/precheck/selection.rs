@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::archive::{Archive, Selection};
+use crate::commands::inventory::SAME_SERVER;
 use crate::commands::live::handle::Handle;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{incompatible, lost_blobs};
@@ -132,10 +133,8 @@ impl Precheck<'_> {
         let (words, count) = dimensions::misfits(self.archive, selection, stop).await?;
         if count == contents.count {
             let other_way = match self.request.replace {
-                true => {
-                    "first clear what is replaced, with `elysiactl col clear` and its --backup-to"
-                }
-                false => "leave out the vectors with --skip-vectors",
+                true => self.clear_first()?,
+                false => "leave out the vectors with --skip-vectors".to_owned(),
             };
             return Err(incompatible(
                 format!(
@@ -151,6 +150,19 @@ impl Precheck<'_> {
             words.iter().for_each(|odd| self.session.warn(odd));
         }
         Ok(())
+    }
+
+    /// The advice to clear before a replace. It names the archive, because the backup of the clear may become the latest.
+    fn clear_first(&self) -> Result<String> {
+        let (name, path) = (self.name, self.request.archive.to_string_lossy());
+        let path = shlex::try_quote(&path).unwrap_or_else(|_| path.clone());
+        let (tenant, between) = match self.definition.has_tenants()? {
+            true => (" --tenant <NAME>", " deactivate and activate that tenant,"),
+            false => ("", ""),
+        };
+        Ok(format!(
+            "run `elysiactl col clear {name}{tenant} --backup-to <DEST>{SAME_SERVER}`,{between} and then `elysiactl col restore {path} --name {name}{tenant} --replace{SAME_SERVER}`"
+        ))
     }
 
     /// What a restore of this archive can never bring back, one sentence each.

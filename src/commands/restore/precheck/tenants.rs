@@ -66,6 +66,12 @@ impl Precheck<'_> {
         }
     }
 
+    /// False for a file without a definition that takes the one of the collection to merge into.
+    fn can_be_patched(&self) -> bool {
+        self.request.reshape.schema.is_some()
+            || self.archive.foreign().is_none_or(|it| !it.lacks_definition)
+    }
+
     /// Objects with a tenant cannot be written to a collection without tenants.
     fn refuse_tenants(&self, contents: &Contents) -> Result<()> {
         let Some(first) = contents.tenants.keys().find(|it| **it != Tenant::NONE) else {
@@ -86,7 +92,14 @@ impl Precheck<'_> {
                 "collection `{}` has no tenants, but objects of the archive have tenants, such as `{first}`",
                 self.name
             ),
-            "pass --schema-patch <FILE> with a file that holds {\"multiTenancyConfig\":{\"enabled\":true}} to restore them as tenants, or remove `tenant` from the objects",
+            match self.can_be_patched() {
+                true => {
+                    "pass --schema-patch <FILE> with a file that holds {\"multiTenancyConfig\":{\"enabled\":true}} to restore them as tenants, or remove `tenant` from the objects"
+                }
+                false => {
+                    "--column tenant=PROPERTY stores the column as a property, and --column tenant= leaves it out"
+                }
+            },
         ))
     }
 
@@ -103,7 +116,14 @@ impl Precheck<'_> {
                     "collection `{}` has tenants, but no object of the archive has one",
                     self.name
                 ),
-                "pass --tenant-for-all NAME, give each object a member `tenant`, or pass --schema-patch <FILE> with a file that holds {\"multiTenancyConfig\":{\"enabled\":false}} to restore them without tenants",
+                match self.can_be_patched() {
+                    true => {
+                        "pass --tenant-for-all NAME, give each object a member `tenant`, or pass --schema-patch <FILE> with a file that holds {\"multiTenancyConfig\":{\"enabled\":false}} to restore them without tenants"
+                    }
+                    false => {
+                        "pass --tenant-for-all NAME, or --column NAME=tenant for the column that has the tenants"
+                    }
+                },
             ),
             Some(first) => incompatible(
                 format!("no object has a valid tenant name: `{first}` is invalid"),
