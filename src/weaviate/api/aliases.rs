@@ -7,9 +7,10 @@ use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::CollectionName;
 use crate::weaviate::api::calls::Collection;
+use crate::weaviate::capabilities::Capability;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 
@@ -27,16 +28,31 @@ struct Aliases {
 impl Client {
     /// Every alias that the key may read, with its collection.
     pub(crate) async fn all_aliases(&self) -> Result<BTreeMap<String, String>> {
-        let reply = self.get("aliases").await?;
-        if reply.status == StatusCode::NOT_FOUND {
-            return Ok(BTreeMap::new());
+        let all = self.list_aliases("aliases").await?.into_iter();
+        Ok(all.map(|it| (it.alias, it.class)).collect())
+    }
+
+    /// A server that has aliases always has their list. If that is not found, a gateway keeps it from this client.
+    async fn list_aliases(&self, path: &str) -> Result<Vec<Alias>> {
+        let reply = self.get(path).await?;
+        if reply.status != StatusCode::NOT_FOUND {
+            let Aliases { aliases } = self.parse("list aliases", &reply)?;
+            return Ok(aliases.unwrap_or_default());
         }
-        let Aliases { aliases } = self.parse("list aliases", &reply)?;
-        Ok(aliases
-            .into_iter()
-            .flatten()
-            .map(|it| (it.alias, it.class))
-            .collect())
+        if self.version().version().is_none() {
+            self.meta().await?;
+        }
+        if !Capability::Aliases.is_in(self.version()) {
+            return Ok(Vec::new());
+        }
+        let message = format!(
+            "{} does not allow listing aliases: {}",
+            self.address(),
+            reply.status
+        );
+        Err(Error::new(Kind::Unauthorised, message)
+            .with_reaction(Reaction::Forbidden)
+            .with_hint("let the gateway in front of the server pass on `/v1/aliases`"))
     }
 
     /// The aliases of the collection that this key sees, and the reason if some may be missing.
@@ -58,16 +74,8 @@ impl Client {
 
     /// The aliases of a collection, sorted. Servers before 1.32 do not have aliases.
     pub async fn aliases(&self, name: &CollectionName) -> Result<Vec<String>> {
-        let reply = self.get(&format!("aliases?class={name}")).await?;
-        if reply.status == StatusCode::NOT_FOUND {
-            return Ok(Vec::new());
-        }
-        let aliases: Aliases = self.parse("list aliases", &reply)?;
-        let ours = aliases
-            .aliases
-            .unwrap_or_default()
-            .into_iter()
-            .filter(|alias| alias.class == name.as_str());
+        let all = self.list_aliases(&format!("aliases?class={name}")).await?;
+        let ours = all.into_iter().filter(|alias| alias.class == name.as_str());
         let mut names: Vec<String> = ours.map(|alias| alias.alias).collect();
         names.sort();
         Ok(names)

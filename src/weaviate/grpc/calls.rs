@@ -130,10 +130,12 @@ impl Client {
             answer = send(method, message.clone()).await;
         }
         let mut is_outage = self.shared.routes.has(method);
-        if answer.as_ref().is_err_and(is_unrouted) && !is_outage && method != Method::Health {
-            // A gateway may pass on only some methods, but that of health has worked.
-            let health = send(Method::Health, Bytes::new()).await;
-            is_outage = health.is_err_and(|it| is_unrouted(&it));
+        if answer.as_ref().is_err_and(is_unrouted) && !is_outage {
+            if method != Method::Health {
+                // A gateway may pass on only some methods, but that of health has worked.
+                let health = send(Method::Health, Bytes::new()).await;
+                is_outage = health.is_err_and(|it| is_unrouted(&it));
+            }
             if !is_outage {
                 answer = send(method, message).await;
             }

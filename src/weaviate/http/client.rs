@@ -1,6 +1,7 @@
 //! Sends a request and reads its reply up to a maximum size.
 //!
-//! A request is repeated only if a limit has refused it, or once after status 401 if there is a new key.
+//! A request is repeated only if a limit has refused it, once after status 401 if there is a new key, and once to
+//! confirm a 404 that may be from a gateway.
 //! Replies have a maximum size, so that an endless one cannot exhaust the memory. Redirects are refused,
 //! because they could send the key to another host.
 
@@ -424,10 +425,17 @@ impl Client {
                     .schema_changes
                     .fetch_add(is_of_schema.into(), Ordering::Relaxed);
             }
-            match self.send_at_once(method, path, body, patience).await {
-                Ok(reply) if reply.status.is_client_error() => {
-                    self.expect_ready().await.map(|()| reply)
+            let send = || self.send_at_once(method.clone(), path, body.clone(), patience);
+            let mut answer = send().await;
+            if let Ok(reply) = &answer
+                && reply.status.is_client_error()
+            {
+                self.expect_ready().await?;
+                if reply.is_unconfirmed_absence() {
+                    answer = erased(send()).await;
                 }
+            }
+            match answer {
                 Ok(reply) => Ok(reply),
                 Err(error) => Err(self.believe(error).await),
             }

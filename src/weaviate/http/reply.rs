@@ -71,6 +71,16 @@ impl Reply {
         !body.is_empty() && !matches!(body[0], b'{' | b'[' | b'"')
     }
 
+    /// True for a 404 without a reason in one of the server's forms. The server sends an empty one for what does not exist,
+    /// and so does a gateway that has lost its route for a moment. Neither has carried the request out.
+    pub fn is_unconfirmed_absence(&self) -> bool {
+        let is_of_server = |body: serde_json::Value| {
+            body["error"].is_array() || self.words().starts_with("path /v1/")
+        };
+        self.status == StatusCode::NOT_FOUND
+            && !serde_json::from_slice(&self.body).is_ok_and(is_of_server)
+    }
+
     /// True for a limit on what the server may hold, which does not pass.
     pub fn is_usage_limit(&self) -> bool {
         self.start().contains("USAGE_LIMIT_EXCEEDED")

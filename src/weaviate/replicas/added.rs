@@ -102,10 +102,12 @@ impl Client {
 
     /// The reply; the default if the server refuses the request, or if a gateway does not pass the route on.
     async fn if_told<T: Default + DeserializeOwned>(&self, path: &str) -> Result<T> {
-        let reply = match self
-            .exchange(&Method::GET, path, None, Patience::Read)
-            .await
-        {
+        let ask = || self.exchange(&Method::GET, path, None, Patience::Read);
+        let mut answer = ask().await;
+        if answer.as_ref().is_ok_and(|it| it.is_unconfirmed_absence()) {
+            answer = ask().await;
+        }
+        let reply = match answer {
             Ok(reply) if reply.status == StatusCode::NOT_FOUND => {
                 return self.expect_ready().await.map(|()| T::default());
             }

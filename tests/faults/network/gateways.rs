@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use elysiactl::archive::Archive;
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When};
 use elysiactl::weaviate::Transport;
 use support::Fixture;
@@ -97,5 +98,20 @@ async fn a_404_of_a_gateway_on_a_route_that_has_worked_is_an_outage() {
                 break;
             }
         }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_404_for_the_list_of_aliases_is_confirmed_and_then_counts_as_a_missing_permission() {
+    for (when, code, aliases) in [(When::Nth(1..=1), 0, 1), (When::Always, 3, 0)] {
+        let fixture = Fixture::with_objects(3).start().await;
+        fixture.store().add_alias("News", "Article");
+        fixture
+            .sandbox
+            .faults()
+            .add(Rule::new("GET", "/v1/aliases", when, of_gateway(404, "")));
+        let saved = fixture.back_up().await.unwrap();
+        let archive = Archive::open(&saved.archive.unwrap()).unwrap();
+        assert_eq!((saved.exit_code, archive.aliases().len()), (code, aliases));
     }
 }

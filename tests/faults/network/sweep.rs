@@ -1,5 +1,5 @@
 //! One fault at each request of a job in turn, so that every kind of request is covered. The sample gives each request
-//! one of the faults.
+//! one of the faults, and the empty 404 of a gateway.
 
 use std::path::Path;
 
@@ -11,7 +11,11 @@ use support::{Fixture, status};
 
 use crate::network::calls::{shown, with_everything};
 
-const FAULTS: [fn() -> Fault; 8] = [
+const FAULTS: [fn() -> Fault; 9] = [
+    || Fault::Proxy {
+        status: 404,
+        body: String::new(),
+    },
     || Fault::ResetBefore,
     || Fault::ResetAfter,
     || Fault::Truncate(3),
@@ -21,6 +25,14 @@ const FAULTS: [fn() -> Fault; 8] = [
     || status(503),
     || status(429),
 ];
+
+/// The requests that get the fault with this number. A 404 means something else for each request, so all get that one.
+fn requests(number: usize) -> Box<dyn Iterator<Item = u64>> {
+    match number.checked_sub(1) {
+        None => Box::new(1..),
+        Some(row) => Box::new(support::sample::of_row(row, FAULTS.len() - 1, 1..)),
+    }
+}
 
 fn at(sandbox: &Sandbox, request: u64, fault: Fault) -> usize {
     let rule = Rule::any(When::Nth(request..=request), fault);
@@ -45,7 +57,7 @@ async fn backup_survives(mut fixture: Fixture) {
     let mut failed = Vec::new();
     for (number, fault) in FAULTS.into_iter().enumerate() {
         let mut last = 0;
-        for request in support::sample::of_row(number, FAULTS.len(), 1..) {
+        for request in requests(number) {
             last = request;
             fixture.sandbox.faults().clear();
             let what = format!("{:?} at request {request}", fault());
@@ -110,7 +122,7 @@ async fn restore_survives(mut fixture: Fixture) {
     let mut failed = Vec::new();
     for (number, fault) in FAULTS.into_iter().enumerate() {
         let mut last = 0;
-        for request in support::sample::of_row(number, FAULTS.len(), 1..) {
+        for request in requests(number) {
             last = request;
             // The archive is restored with its own name and alias to a server that has lost all data.
             store.restore(&nothing);
