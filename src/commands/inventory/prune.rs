@@ -347,12 +347,22 @@ fn keep_by_policy(listing: &Listing, places: &[usize], policy: &Policy, fates: &
     };
     let archives = places.iter().map(|at| &listing.archives[*at]);
     let complete = archives.clone().filter(|it| it.status().is_good());
+    let newest_first = Vec::from_iter(complete.rev());
+    // A restart loop may make an archive every half hour. Beyond the newest ones, its first and its last one are enough.
+    let pairs = newest_first
+        .windows(2)
+        .skip(policy.last.saturating_sub(1) as usize);
+    let in_between = pairs.filter(|pair| pair.iter().copied().all(is_repeat));
+    let in_between = BTreeSet::from_iter(in_between.map(|pair| &pair[1].entry.file));
     let policy = Policy {
-        last: archives_of_last_runs(policy.last, complete.rev().map(is_repeat)),
+        last: archives_of_last_runs(policy.last, newest_first.iter().copied().map(is_repeat)),
         ..policy.clone()
     };
     let reasons = policy.reasons(&archives.map(candidate).collect::<Vec<_>>());
-    for (at, why) in places.iter().zip(reasons) {
+    for (at, mut why) in places.iter().zip(reasons) {
+        why.retain(|it| {
+            *it != Reason::Last || !in_between.contains(&listing.archives[*at].entry.file)
+        });
         if !why.is_empty() {
             fates[*at] = Fate::Kept(why);
         }

@@ -2,12 +2,14 @@
 //!
 //! A run lasts at most `--resume-within`. Within it, a restart skips what is done and recent, and retention counts one
 //! archive of each collection. So a restart loop neither repeats work nor pushes earlier nights out.
+//! A backup that has ended with exit code 3 is continued for 30 minutes only. The runs of a longer loop count as one.
 //!
 //! A command with other options never changes or removes a run that has work left: it starts a run of its own. A job
 //! moves to that run only if the driver continues it there.
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use jiff::Timestamp;
 
@@ -66,7 +68,7 @@ impl<'a> Run<'a> {
                 // A collection that was cleared is not cleared again for the same request.
                 let is_current =
                     run.kind == JobKind::Clear || age(run.started) <= session.resume_within;
-                Some((folder, run.started)).filter(|_| is_current)
+                Some((folder, run.clone())).filter(|_| is_current)
             }
             None => to_continue(driver, &key, &options)?,
         };
@@ -79,9 +81,13 @@ impl<'a> Run<'a> {
             Some(run) => Some(Confirmed::read(session, &run.id)?),
             None => Some(Confirmed::inspect(session, &client, &names).await?),
         };
-        let (folder, started) = match continued {
-            Some(continued) => continued,
-            None => (session.state.create_run(&key)?, Timestamp::now()),
+        let (repeats_after, started, folder) = match continued {
+            Some((folder, run)) => (run.repeats_after, run.started, folder),
+            None => (
+                age_of_loop(session, &key, &options)?,
+                Timestamp::now(),
+                session.state.create_run(&key)?,
+            ),
         };
         let state = RunState {
             id: folder.id.clone(),
@@ -93,6 +99,8 @@ impl<'a> Run<'a> {
             address,
             reached: session.reached.clone(),
             exit_code: None,
+            lasted: None,
+            repeats_after,
         };
         confirmed.iter().try_for_each(|it| it.save(&folder))?;
         request.save(request.work.clone(), |name, bytes| folder.save(name, bytes))?;
@@ -237,6 +245,7 @@ impl<'a> Run<'a> {
             outcomes.error = Some((subject, with_resume_hint(error, &self.state.id)));
         }
         self.state.exit_code = Some(code);
+        self.state.lasted = Some(age(self.state.started));
         self.state
             .collections
             .retain(|it| !outcomes.vanished.contains(it));
@@ -292,20 +301,21 @@ fn last_runs(session: &Session, key: &str) -> Result<Vec<RunState>> {
     Ok(runs)
 }
 
-/// The run that a typed command continues, with its start. Refuses to run beside one that is still active.
+/// The run that a typed command continues. Refuses to run beside one that is still active.
 fn to_continue(
     driver: &Driver<'_>,
     key: &str,
     options: &str,
-) -> Result<Option<(RunFolder, Timestamp)>> {
+) -> Result<Option<(RunFolder, RunState)>> {
     let session = driver.session;
     let all = last_runs(session, key)?.into_iter().rev();
     let since_success = all.take_while(|run| run.exit_code != Some(0));
     for run in since_success {
-        let is_wanted = driver.unfinished == Unfinished::Resume && run.options == options;
+        let is_wanted =
+            driver.unfinished == Unfinished::Resume && run.options == options && !run.is_outdated();
         match session.state.open_run(&run.id) {
             Ok(folder) if is_wanted && age(run.started) <= session.resume_within => {
-                return Ok(Some((folder, run.started)));
+                return Ok(Some((folder, run)));
             }
             Ok(_) => {}
             // A run that has hung since an earlier night must not stop this one.
@@ -315,6 +325,15 @@ fn to_continue(
         }
     }
     Ok(None)
+}
+
+/// The age of the restart loop that a new run belongs to. Like a run, a loop lasts at most `--resume-within`.
+fn age_of_loop(session: &Session, key: &str, options: &str) -> Result<Option<Duration>> {
+    let last = last_runs(session, key)?.pop();
+    let age = last
+        .filter(|run| run.options == options)
+        .and_then(|run| run.age_of_loop());
+    Ok(age.filter(|it| *it <= session.resume_within))
 }
 
 fn archive_name(job: &State) -> Option<&str> {

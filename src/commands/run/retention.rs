@@ -17,10 +17,12 @@ use crate::error::Result;
 use crate::job::JobKind;
 
 /// Marks every complete archive of a run except the first one of its collection, so that retention counts the run once.
+/// In a restart loop, an earlier run has made the first one.
 pub(super) fn mark_repeats(session: &Session, run: &RunState) -> Result<()> {
     let (jobs, mut counted) = (session.state.jobs_for_run(&run.id)?, BTreeSet::new());
     for job in run.members(&jobs).filter(|job| job.exit_code == Some(0)) {
-        if run.kind == JobKind::Backup && !counted.insert(job.collection()) {
+        let is_repeat = !counted.insert(job.collection()) || run.repeats_after.is_some();
+        if run.kind == JobKind::Backup && is_repeat {
             put_beside_archive(job, catalog::REPEATED, run.id.as_str().as_bytes())?;
         }
     }

@@ -1,17 +1,22 @@
 //! `run.json`: what is known about a run. Which of its collections are done follows from the jobs that name the run.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::backup::alias::typed_name;
 use crate::commands::run::outcomes::is_resumable;
-use crate::commands::session::notes::RUN;
+use crate::commands::session::notes::{RUN, age};
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind, Verdict};
 use crate::journal::{Listed, Reached, RunFolder, State, StateDir};
 use crate::storage::small_file::rfc3339;
 
 const FILE: &str = "run.json";
+
+/// A command that follows another one within this time is a restart. A later one is the next backup of a schedule.
+const RESTARTS_WITHIN: Duration = Duration::from_mins(30);
 
 /// A command that starts one job for each of several collections.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -30,6 +35,12 @@ pub(crate) struct RunState {
     pub reached: Option<Reached>,
     /// How the last process has ended; `None` while it works, and after a kill.
     pub exit_code: Option<u8>,
+    /// The time from its start to the end of its last process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lasted: Option<Duration>,
+    /// Set if a restart loop has begun it: the time since the start of the first run of that loop.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repeats_after: Option<Duration>,
 }
 
 impl RunState {
@@ -100,6 +111,21 @@ impl RunState {
             .filter(is_for)
             .filter(|job| self.has(job))
             .max_by_key(|job| !job.is_done)
+    }
+
+    /// True for a backup that has reached its end with exit code 3 and did not start a moment ago. The cause may last, and
+    /// must not keep the next backup from saving the other collections.
+    pub(super) fn is_outdated(&self) -> bool {
+        self.kind == JobKind::Backup
+            && self.exit_code == Some(Verdict::Incomplete.exit_code())
+            && age(self.started) > RESTARTS_WITHIN
+    }
+
+    /// If a command that starts now restarts this outdated run: the time since the start of the first run of the loop.
+    pub(super) fn age_of_loop(&self) -> Option<Duration> {
+        let age = age(self.started);
+        let is_restart = self.is_outdated() && age.saturating_sub(self.lasted?) <= RESTARTS_WITHIN;
+        is_restart.then(|| age.saturating_add(self.repeats_after.unwrap_or_default()))
     }
 
     /// The status of a run that no process works on, in one word.

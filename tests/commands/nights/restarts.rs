@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use elysiactl::sandbox::{Rule, Settings, When};
+use elysiactl::sandbox::{Activity, Rule, Settings, When, sample_definition};
 use support::program::World;
 
 const NIGHTLY: &str =
@@ -71,4 +71,23 @@ fn thirty_nights_keep_every_night_of_the_healthy_collections() {
     }
     assert_eq!(world.unfinished(), None);
     assert_eq!(world.archives("backups").len(), 3 * 7);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn after_exit_code_3_an_hourly_backup_saves_the_healthy_collections_and_a_loop_counts_once() {
+    let (world, mut schema) = (World::new(Settings::default()), sample_definition(FAILING));
+    schema["multiTenancyConfig"] = serde_json::json!({"enabled": true});
+    world.store().create(&schema).unwrap();
+    world.store().add_tenant(FAILING, "far", Activity::Frozen);
+    let back_up = |objects, minutes| {
+        world.pass_minutes(minutes);
+        world.store().fill("Article", objects, 2, 1);
+        world.run(&NIGHTLY.replace("last 7", "last 2")).with(3);
+    };
+    (1..=3).for_each(|objects| back_up(objects, 60));
+    assert_eq!(nights(&world)["Article"], [2, 3]);
+    // Every second restart begins a new run.
+    (4..=12).for_each(|objects| back_up(objects, 20));
+    assert_eq!(nights(&world)["Article"], [2, 3, 9, 11]);
 }

@@ -137,6 +137,11 @@ impl World {
 
     /// Lets time pass for all jobs and runs, by moving their starts back.
     pub fn pass_hours(&self, hours: i64) {
+        self.pass_minutes(60 * hours);
+    }
+
+    /// The same in minutes.
+    pub fn pass_minutes(&self, minutes: i64) {
         for (kind, name) in [("jobs", "state.json"), ("runs", "run.json")] {
             let folders = std::fs::read_dir(self.state_dir().join(kind));
             for folder in folders.into_iter().flatten() {
@@ -146,7 +151,7 @@ impl World {
                 };
                 let mut state: Value = serde_json::from_slice(&text).unwrap();
                 let started: jiff::Timestamp = state["started"].as_str().unwrap().parse().unwrap();
-                state["started"] = (started - jiff::SignedDuration::from_hours(hours))
+                state["started"] = (started - jiff::SignedDuration::from_mins(minutes))
                     .to_string()
                     .into();
                 std::fs::write(path, state.to_string()).unwrap();
