@@ -11,6 +11,16 @@ pub(crate) const ALIAS_TAG: &str = "by-alias:";
 /// Begins the tag that names the job which was still filling the collection during the backup.
 pub(crate) const HALF_FILLED_TAG: &str = "half-filled-by:";
 
+/// Ends the selection of an archive that lists the tenants which it has left out. Such archives form one group.
+const NOT_ACTIVE: &str = " that were not active";
+
+/// The last part of the selection of an archive that has left tenants out. `hash` is that of all their names. An archive
+/// of an earlier release is not listed: it may hide which tenants they are, and keeps the group that it had.
+pub(crate) fn without_tenants(count: usize, hash: &str, is_listed: bool) -> String {
+    let end = if is_listed { NOT_ACTIVE } else { "" };
+    format!("without {count} tenants ({hash:.8}){end}")
+}
+
 /// An archive at a destination, as its header and its table of contents describe it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
@@ -67,8 +77,34 @@ impl Entry {
             collection: self.collection.clone(),
             cluster: self.cluster.clone(),
             contents: self.contents.clone(),
-            selection: self.selection.clone(),
+            selection: if self.lacks_tenants() && self.selection.ends_with(NOT_ACTIVE) {
+                let both = format!("{}; without tenants{NOT_ACTIVE}", self.chosen_part());
+                both.trim_start_matches("; ").to_owned()
+            } else {
+                self.selection.clone()
+            },
         }
+    }
+
+    /// What the user has limited the backup to: the selection without the tenants that were left out.
+    pub(crate) fn chosen_part(&self) -> &str {
+        let all = self.selection.as_str();
+        let (start, last) = all.rsplit_once("; ").unwrap_or(("", all));
+        let last = last.trim_end_matches(NOT_ACTIVE);
+        match Vec::from_iter(last.split(' '))[..] {
+            ["without", _, "tenants", hash] if hash.ends_with(')') => start,
+            _ => all,
+        }
+    }
+
+    /// True if the backup has left out inactive or offloaded tenants.
+    pub(crate) fn lacks_tenants(&self) -> bool {
+        self.chosen_part().len() < self.selection.len()
+    }
+
+    /// True if both have the same selection, and have left out the same tenants.
+    pub(crate) fn selects_like(&self, other: &Entry) -> bool {
+        self.selection.trim_end_matches(NOT_ACTIVE) == other.selection.trim_end_matches(NOT_ACTIVE)
     }
 
     /// False if somebody has renamed or copied the archive: a backup puts its start into the name.

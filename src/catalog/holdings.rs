@@ -2,12 +2,14 @@
 //! starts here, and needs no further reading.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 
 use super::entry::Entry;
 use super::losses::{Losses, Step};
 use super::runs::RunRecord;
+use super::tenants::Tenants;
 use super::timeline::{Dated, Timeline};
 
 /// Whether an archive can be relied on.
@@ -22,16 +24,6 @@ pub(crate) enum Condition {
     Unreadable,
     /// Only its name is known, and it may be intact: the store refuses it, or a later release wrote it.
     Refused,
-}
-
-/// What an archive has of the tenants that were inactive during its backup.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum InactiveTenants {
-    None,
-    /// Also if its list of tenants cannot be read.
-    Saved,
-    /// They are all that it lacks.
-    LeftOut,
 }
 
 /// How the collection of an archive is tied to others.
@@ -52,7 +44,8 @@ pub(crate) struct Holding {
     pub traits: Vec<String>,
     /// True if somebody has accepted the loss of what only this archive holds.
     pub is_accepted: bool,
-    pub inactive: InactiveTenants,
+    pub is_verified: bool,
+    pub tenants: Arc<Tenants>,
     /// `None` until an archive of version 2.0 is opened with its key.
     pub links: Option<Links>,
 }
@@ -65,7 +58,8 @@ impl Holding {
             condition,
             traits: Vec::new(),
             is_accepted: false,
-            inactive: InactiveTenants::None,
+            is_verified: false,
+            tenants: Arc::default(),
             links: None,
         }
     }
@@ -81,7 +75,7 @@ impl Holding {
 
     /// True if it was made to hold everything that a backup can read without activating a tenant.
     pub fn is_of_collection(&self) -> bool {
-        self.entry.is_of_everything() || self.inactive == InactiveTenants::LeftOut
+        self.entry.contents == "full" && self.entry.chosen_part().is_empty()
     }
 
     pub fn is_usable(&self) -> bool {
@@ -126,6 +120,7 @@ impl Holdings {
             place,
             entry: &archives[place].entry,
             traits: &archives[place].traits,
+            tenants: &archives[place].tenants,
             is_good: archives[place].condition == Condition::Good,
             is_accepted: archives[place].is_accepted,
         }));

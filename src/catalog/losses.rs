@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::entry::Entry;
 use super::sources::Sources;
+use super::tenants::Tenants;
 
 /// True if half of the objects are gone, or more.
 pub(crate) fn is_loss(before: u64, after: u64) -> bool {
@@ -18,8 +19,24 @@ pub(super) struct Step<'a> {
     pub place: usize,
     pub entry: &'a Entry,
     pub traits: &'a [String],
+    pub tenants: &'a Tenants,
     pub is_good: bool,
     pub is_accepted: bool,
+}
+
+impl Step<'_> {
+    /// A tenant that the `later` archive has left out is taken to have kept its objects.
+    fn is_lost_in(&self, later: &Step<'_>) -> bool {
+        let (before, after) = (self.entry.object_count, later.entry.object_count);
+        let is_gone = |left_out: u64| is_loss(before, after.saturating_add(left_out));
+        is_gone(0)
+            && (!later.entry.lacks_tenants()
+                || self.entry.selects_like(later.entry)
+                || self
+                    .tenants
+                    .objects_left_out_by(later.tenants)
+                    .is_some_and(is_gone))
+    }
 }
 
 /// A loss that nobody has accepted, as places of archives.
@@ -42,7 +59,9 @@ impl History {
         let good = Vec::from_iter(steps.iter().filter(|it| it.is_good));
         let counts = Vec::from_iter(good.iter().map(|it| it.entry.object_count));
         // An accepted archive can still be the one that shows an earlier loss.
-        let mut open = losses(&counts);
+        let mut open = losses(good.len(), |before, after| {
+            good[before].is_lost_in(good[after])
+        });
         open.retain(|it| !good[it.before].is_accepted);
         History {
             places: good.iter().map(|it| it.place).collect(),
@@ -85,7 +104,7 @@ impl Losses {
         for step in steps.filter(|it| it.entry.contents == "full" && it.entry.has_given_name()) {
             let entry = step.entry;
             for name in [entry.collection.as_str()].into_iter().chain(entry.alias()) {
-                let group = [name, &entry.cluster, &entry.selection];
+                let group = [name, &entry.cluster, entry.chosen_part()];
                 groups.entry(group).or_default().push(step);
             }
         }
@@ -178,11 +197,10 @@ struct Loss {
     proof: usize,
 }
 
-/// The losses in a history with these numbers of objects, oldest first.
-fn losses(counts: &[u64]) -> Vec<Loss> {
-    let is_loss = |before: usize, after: usize| is_loss(counts[before], counts[after]);
+/// The losses in a history of this length, oldest first. `is_loss` compares two of its places.
+fn losses(length: usize, is_loss: impl Fn(usize, usize) -> bool) -> Vec<Loss> {
     let mut found: Vec<Loss> = Vec::new();
-    for after in 0..counts.len() {
+    for after in 0..length {
         let since = found.last().map_or(0, |last| last.after);
         if let Some(before) = (since..after).rfind(|before| is_loss(*before, after)) {
             found.push(Loss {
@@ -208,6 +226,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    fn losses(counts: &[u64]) -> Vec<Loss> {
+        super::losses(counts.len(), |before, after| {
+            is_loss(counts[before], counts[after])
+        })
+    }
 
     proptest! {
         #[test]

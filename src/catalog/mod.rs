@@ -32,17 +32,20 @@ mod removal;
 mod retention;
 mod runs;
 mod sources;
+mod tenants;
 mod timeline;
 mod verification;
 
 pub use cache::{FILE, cached, remember};
-pub(crate) use choice::{Absence, Choice, Chosen, Obstacle, choose, choose_each};
+pub(crate) use choice::{
+    Absence, Choice, Chosen, MOST_SECONDS_BACK, Obstacle, choose, choose_each,
+};
 pub(crate) use drill::DrillMark;
 pub(crate) use entry::{
-    ALIAS_TAG, HALF_FILLED_TAG, is_differential, is_in_future, split_name, twin_of,
+    ALIAS_TAG, HALF_FILLED_TAG, is_differential, is_in_future, split_name, twin_of, without_tenants,
 };
 pub use entry::{Entry, Group};
-pub(crate) use holdings::{Condition, Holding, Holdings, InactiveTenants, Links};
+pub(crate) use holdings::{Condition, Holding, Holdings, Links};
 pub(crate) use losses::{OpenLoss, is_loss};
 pub(crate) use mark::is_there;
 pub use mark::leftovers;
@@ -54,4 +57,5 @@ pub use removal::{Removal, remove, remove_rest};
 pub use retention::{Candidate, Policy, Reason};
 pub(crate) use runs::{RunEnd, RunFiles, RunMember, RunRecord, current};
 pub(crate) use sources::Sources;
+pub(crate) use tenants::{TenantHash, TenantSearch, Tenants};
 pub use verification::Verification;

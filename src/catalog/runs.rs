@@ -65,6 +65,9 @@ pub(crate) struct SavedArchive {
     /// Identifies the exact content.
     pub seal: String,
     pub objects: u64,
+    /// True if inactive or offloaded tenants are not among these objects.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_tenants: bool,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -97,6 +100,7 @@ impl RunMember {
 impl From<Entry> for SavedArchive {
     fn from(entry: Entry) -> Self {
         SavedArchive {
+            lacks_tenants: entry.lacks_tenants(),
             file: entry.file,
             seal: entry.seal,
             objects: entry.object_count,

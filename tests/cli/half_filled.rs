@@ -61,14 +61,14 @@ fn reading_a_half_filled_collection_gives_a_warning() {
     let world = World::with(120);
     world.run_killed(COPY, 3, BATCH, Moment::Before);
     let job = world.unfinished().unwrap();
-    let warns = |words: &str| {
-        let ended = world.run(words).with(0);
+    let warns = |words: &str, code| {
+        let ended = world.run(words).with(code);
         let warning = format!("may be incomplete: job {job} is unfinished");
         ended.stderr.contains(&warning)
     };
-    assert!(warns("col backup Copy -o out"));
-    assert!(warns("col copy Copy Second"));
-    assert!(!warns("col backup Article -o out"));
+    assert!(warns("col backup Copy -o out", 3));
+    assert!(warns("col copy Copy Second", 0));
+    assert!(!warns("col backup Article -o out", 0));
     world.run(&format!("jobs resume {job}")).with(0);
-    assert!(!warns("col copy Copy Third"));
+    assert!(!warns("col copy Copy Third", 0));
 }

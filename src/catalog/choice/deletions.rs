@@ -1,7 +1,7 @@
 //! A collection is deleted only if a later run would have saved it and found it gone. An exclusion, a shorter list and
 //! a run that has not ended say nothing about it.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::{Absence, Choice, Chosen};
 use crate::catalog::losses::is_loss;
@@ -57,7 +57,8 @@ impl Choice<'_> {
         }
         lost.retain(|run, lost| {
             let left = self.objects_during(*run);
-            is_loss(left.saturating_add(*lost), left)
+            let lost = lost.saturating_add(self.lost_beside(*run));
+            is_loss(left.saturating_add(lost), left)
         });
         let holdings = self.holdings;
         for chosen in self.collections.values_mut() {
@@ -70,7 +71,54 @@ impl Choice<'_> {
         }
     }
 
-    fn objects(&self, chosen: &Chosen<'_>) -> u64 {
+    /// The objects that the collections which exist today had lost at the time of this run. After the loss of a server, an
+    /// application or a restore may have created them again. The counts are from the records of this run and of the last one
+    /// that saved a deleted collection, because no prune deletes those. An earlier loss counts while it is open.
+    fn lost_beside(&self, rank: usize) -> u64 {
+        let (holdings, run) = (self.holdings, &self.holdings.runs[rank]);
+        let is_gone = |it: &&Chosen<'_>| matches!(it.absence, Some(Absence::Deleted { run, .. }) if run == rank);
+        let gone = self.collections.values().filter(is_gone);
+        let before = gone
+            .filter_map(|it| {
+                it.meant_by
+                    .iter()
+                    .rfind(|earlier| **earlier < rank && holdings.runs[**earlier].end.is_some())
+            })
+            .max();
+        let members: HashMap<&str, _> = run
+            .collections
+            .iter()
+            .flat_map(|it| it.names().map(move |name| (name, it)))
+            .collect();
+        let earlier = before
+            .into_iter()
+            .flat_map(|at| &holdings.runs[*at].collections);
+        let lost = earlier.filter_map(|member| {
+            let chosen = self.named(&member.name).filter(|it| it.absence.is_none())?;
+            let left = match member.names().find_map(|name| members.get(name)) {
+                Some(now) if now.existed() => {
+                    now.archive.as_ref().filter(|it| !it.lacks_tenants)?.objects
+                }
+                _ if run.selector.selects(chosen.collection) => 0,
+                _ => return None,
+            };
+            let intact = self
+                .before_loss(chosen)
+                .filter(|at| holdings.timeline.is_before(*at, rank));
+            let saved = member.archive.as_ref().map(|it| it.objects);
+            saved
+                .max(intact.map(|at| holdings.entry(at).object_count))?
+                .checked_sub(left)
+        });
+        lost.fold(0, u64::saturating_add)
+    }
+
+    /// The last archive before a loss of this collection that nobody has accepted.
+    pub fn before_loss(&self, chosen: &Chosen<'_>) -> Option<usize> {
+        self.holdings.losses.last_intact(chosen.newest?)
+    }
+
+    pub(super) fn objects(&self, chosen: &Chosen<'_>) -> u64 {
         let archive = chosen.archive.map(|at| self.holdings.entry(at));
         archive.map_or(0, |it| it.object_count)
     }

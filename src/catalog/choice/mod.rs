@@ -10,17 +10,19 @@
 mod aliases;
 mod deletions;
 #[cfg(test)]
+mod tenant_tests;
+#[cfg(test)]
 mod tests;
 mod together;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::holdings::{Condition, Holdings, InactiveTenants};
+use super::holdings::{Condition, Holdings};
 use super::runs::{RunRecord, current};
 use crate::model::{Selector, is_meant};
 
 /// How much older an archive may be that is taken because it is better: one night, even if the next one is late.
-const MOST_SECONDS_BACK: i64 = 36 * 3600;
+pub(crate) const MOST_SECONDS_BACK: i64 = 36 * 3600;
 
 /// What can be restored of one server. Archives and runs are places in the `holdings`.
 pub(crate) struct Choice<'a> {
@@ -47,6 +49,8 @@ pub(crate) struct Chosen<'a> {
     pub archive: Option<usize>,
     /// The one that it would take if there were no other collections.
     pub newest: Option<usize>,
+    /// The newest good one, even if it has left tenants out. It tells when the collection was last backed up.
+    pub last_usable: Option<usize>,
     /// The newest one that has the inactive tenants, too.
     pub last_whole: Option<usize>,
     /// The runs of whole collections that were to save it, oldest first.
@@ -58,8 +62,6 @@ pub(crate) struct Chosen<'a> {
     pub has_lost_alias: bool,
     /// A collection that refers to it, so that it is restored despite its absence.
     pub needed_by: Option<&'a str>,
-    /// The collections that it refers to and that have no archive.
-    pub lacks: Vec<&'a str>,
 }
 
 /// Why a collection does not belong to the last state of the server.
@@ -146,16 +148,20 @@ impl<'a> Choice<'a> {
             let own = || chosen.archives.iter().rev().copied();
             let mut usable = own().filter(|at| archives[*at].is_usable());
             let (newest, previous) = (usable.next(), usable.next());
-            // One backup that skips inactive tenants does not hide those that the night before it has saved.
-            let is_better = |previous: &usize| {
-                archives[*previous].inactive == InactiveTenants::Saved
-                    && newest.is_some_and(|it| {
-                        !archives[it].is_whole()
-                            && timeline.seconds_between(*previous, it) <= MOST_SECONDS_BACK
-                    })
+            // One backup that leaves tenants out does not hide those that the backup before it has saved.
+            let is_better = |whole: &usize| {
+                newest.is_some_and(|it| {
+                    !archives[it].is_whole()
+                        && archives[*whole].tenants.may_complete(&archives[it].tenants)
+                        && timeline.seconds_between(*whole, it) <= MOST_SECONDS_BACK
+                })
             };
+            chosen.last_usable = newest;
             chosen.last_whole = own().find(|at| archives[*at].is_whole());
-            chosen.newest = previous.filter(is_better).or(newest);
+            let better = chosen.last_whole.filter(is_better);
+            chosen.newest = better.filter(|it| previous == Some(*it)).or(newest);
+            // Without the archive between them, the choice would go back to the one with all tenants.
+            self.possible.extend(better.and(previous));
             chosen.archive = chosen.newest;
         }
     }
@@ -243,10 +249,18 @@ impl<'a> Choice<'a> {
         let Holdings {
             archives, losses, ..
         } = self.holdings;
+        let shrunk = |chosen: usize| {
+            let intact = losses.last_intact(chosen)?;
+            Some(Obstacle::Shrunk { intact, chosen })
+        };
         if !chosen.is_restored() {
-            let is_loss = matches!(chosen.absence, Some(Absence::Deleted { is_loss: true, .. }));
             let last = chosen.archive.filter(|at| !archives[*at].is_accepted);
-            return last.filter(|_| is_loss).map(Obstacle::Deleted);
+            return match chosen.absence {
+                Some(Absence::Deleted { is_loss: true, .. }) => last.map(Obstacle::Deleted),
+                // A collection that waits for a decision is missing on a restored server, too.
+                Some(Absence::Deleted { .. }) => last.and_then(shrunk),
+                _ => None,
+            };
         }
         let mut newer = self.newer(chosen, chosen.newest).into_iter();
         if let Some(refused) = newer.find(|at| archives[*at].condition == Condition::Refused) {
@@ -257,10 +271,7 @@ impl<'a> Choice<'a> {
             let is_missed = chosen.archives.iter().any(was_tried) || self.is_awaited(chosen);
             return is_missed.then_some(Obstacle::NoArchive);
         };
-        losses.last_intact(archive).map(|intact| Obstacle::Shrunk {
-            intact,
-            chosen: archive,
-        })
+        shrunk(archive)
     }
 
     /// True if the last word of the runs is that this collection without a usable archive should have one.
@@ -301,12 +312,60 @@ impl<'a> Choice<'a> {
         all
     }
 
+    /// The usable archives of the same collection before this one, newest first.
+    pub fn usable_before(&self, place: usize) -> impl Iterator<Item = usize> {
+        let chosen = self
+            .collections
+            .get(self.holdings.entry(place).collection.as_str());
+        let own = chosen
+            .into_iter()
+            .flat_map(|it| &it.archives)
+            .rev()
+            .copied();
+        let older = own.skip_while(move |at| *at != place).skip(1);
+        older.filter(|at| self.holdings.archives[*at].is_usable())
+    }
+
+    /// The name of the last archive that a run has made after all usable ones, and that is not at the destination.
+    pub fn missing(&self, chosen: &Chosen<'_>) -> Option<&'a str> {
+        let (holdings, last) = (self.holdings, chosen.last_usable?);
+        let later = chosen
+            .meant_by
+            .iter()
+            .rev()
+            .filter(|run| holdings.timeline.is_before(last, **run));
+        let members = later.flat_map(|run| &holdings.runs[*run].collections);
+        let own = members.filter(|it| it.names().any(|name| name == chosen.collection));
+        let missing = own.flat_map(|it| &it.archive).find(|saved| {
+            let mut present = holdings.archives.iter().map(|it| &it.entry);
+            !present.any(|it| it.seal == saved.seal || it.file == saved.file)
+        });
+        missing.map(|it| it.file.as_str())
+    }
+
+    /// The number of objects that a restore of everything writes.
+    pub fn object_count(&self) -> u64 {
+        let all = self.collections.values().filter(|it| it.is_restored());
+        all.map(|it| self.objects(it)).fold(0, u64::saturating_add)
+    }
+
+    /// The newest of the chosen archives.
+    pub fn last_archive(&self) -> Option<usize> {
+        let all = self.collections.values().filter_map(|it| it.archive);
+        all.max_by_key(|at| self.holdings.timeline.order_across(*at))
+    }
+
     /// The archives that some form of restore would take, or that decide what it takes. A prune keeps them.
     pub fn held(&self) -> impl Iterator<Item = usize> {
         let is_replaced = |it: &&Chosen<'_>| matches!(it.absence, Some(Absence::Replaced { .. }));
         let all = self.collections.values();
         let counting = all.filter(move |it| it.is_restored() || !is_replaced(it));
-        let taken = counting.flat_map(|it| [it.archive, it.newest, it.last_whole]);
-        taken.flatten().chain(self.possible.iter().copied())
+        let restored = counting.clone().filter_map(|it| it.archive);
+        let merged = restored.flat_map(|at| self.holdings.holders(at, self.usable_before(at)));
+        let taken = counting.flat_map(|it| [it.archive, it.newest, it.last_whole, it.last_usable]);
+        taken
+            .flatten()
+            .chain(merged)
+            .chain(self.possible.iter().copied())
     }
 }

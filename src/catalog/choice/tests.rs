@@ -295,7 +295,12 @@ fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
             }
             Some(Obstacle::Deleted(_)) => meet("lost", is_gone),
             Some(_) => assert!(good.is_empty(), "{name}"),
-            None => assert!(!is_open || !chosen.is_restored(), "{name}"),
+            None => {
+                let is_replaced = matches!(chosen.absence, Some(Absence::Replaced { .. }));
+                let is_given_up =
+                    is_gone && taken(name).is_some_and(|at| history.archives[at].is_accepted);
+                assert!(!is_open || is_replaced || is_given_up, "{name}");
+            }
         }
     }
     let is_present =

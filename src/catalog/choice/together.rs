@@ -18,18 +18,15 @@ impl<'a> Choice<'a> {
         let restored = self.collections.values().filter(|it| it.is_restored());
         let mut waiting = Vec::from_iter(restored.map(|it| it.collection));
         while let Some(name) = waiting.pop() {
-            let mut lacks = Vec::new();
             for target in self.references(name) {
-                match self.collections.get_mut(target) {
-                    Some(it) if it.archive.is_some() && it.is_restored() => {}
-                    Some(it) if it.archive.is_some() => {
-                        it.needed_by = Some(name);
-                        waiting.push(it.collection);
-                    }
-                    _ => lacks.push(target),
+                if let Some(it) = self.collections.get_mut(target)
+                    && it.archive.is_some()
+                    && !it.is_restored()
+                {
+                    it.needed_by = Some(name);
+                    waiting.push(it.collection);
                 }
             }
-            self.add(name).lacks = lacks;
         }
     }
 
@@ -46,7 +43,7 @@ impl<'a> Choice<'a> {
             }
         }
         self.follow_references();
-        self.possible = self.possible_steps();
+        self.possible.extend(self.possible_steps());
         let mixed = self.mixed.iter().flatten();
         let barriers = mixed.filter_map(|name| self.barrier(&self.collections[name]));
         self.possible.extend(Vec::from_iter(barriers));

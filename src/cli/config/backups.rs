@@ -130,11 +130,6 @@ impl BackupTable {
                 "has an empty list of `collections`",
                 "leave the key out for all collections",
             )
-        } else if self.is_on("activate_tenants") && self.is_on("skip_inactive") {
-            (
-                "has both `activate_tenants` and `skip_inactive`",
-                "keep one of them",
-            )
         } else if self.text("keep_tags").is_some() && !self.has_retention() {
             (
                 "has `keep_tags`, but no rule for the other archives",

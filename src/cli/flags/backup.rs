@@ -44,7 +44,7 @@ const LARGEST_PART: u64 = 256_000_000;
 
 /// Back up collections, one archive each
 ///
-/// An archive gets its name only when it is complete. If the job is interrupted, the same command with --resume continues
+/// An archive counts as a backup only when it is complete. If the job is interrupted, the same command with --resume continues
 /// where it stopped. The path of each finished archive is printed on standard output.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
@@ -87,13 +87,9 @@ pub(crate) struct BackupArgs {
     #[command(flatten)]
     pub keys: EncryptFlags,
     /// Activate inactive tenants, eight at a time, and deactivate them afterwards
-    #[arg(
-        long,
-        conflicts_with = "skip_inactive",
-        help_heading = "Inactive tenants"
-    )]
+    #[arg(long, help_heading = "Inactive tenants")]
     pub activate_tenants: bool,
-    /// Leave out inactive tenants; the archive names them
+    /// Leave out inactive and offloaded tenants, or with --activate-tenants only offloaded ones; the archive names them
     #[arg(long, help_heading = "Inactive tenants")]
     pub skip_inactive: bool,
     /// Block writes while the collection is read, so that the archive is an exact point in time

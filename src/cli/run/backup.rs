@@ -84,6 +84,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         skip_vectors: args.selection.skip_vectors,
         tenants: args.selection.tenants.clone(),
         inactive: inactive(args.activate_tenants, args.skip_inactive),
+        skips_offloaded: args.activate_tenants && args.skip_inactive,
         subset: args.selection.subset.subset(),
         is_group_readable: archive.group_readable,
         is_append_only,

@@ -8,6 +8,7 @@ use super::restore::{request_of, requests_for};
 use super::{Done, Run};
 use crate::api::RestoreOptions;
 use crate::cli::config::Purpose;
+use crate::cli::exit::ExitCode;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::flags::values::expand_list;
@@ -44,7 +45,9 @@ async fn restore(run: &Run, args: &RestoreArgs) -> Result<Done> {
     }
     for request in &mut requests {
         request.everything = Some(everything.clone());
+        request.await_merges(&chosen.tenant_merges);
     }
+    let mut lacks_tenants = false;
     if let Some(earlier) = earlier {
         for (request, recorded) in requests.iter_mut().zip(&earlier.options) {
             if recorded.fills {
@@ -54,7 +57,7 @@ async fn restore(run: &Run, args: &RestoreArgs) -> Result<Done> {
         left_out.extend(earlier.left_out);
     } else {
         let mut held = chosen.held;
-        requests = triage(
+        (requests, lacks_tenants) = triage(
             run,
             (&session, &ends),
             args,
@@ -68,13 +71,18 @@ async fn restore(run: &Run, args: &RestoreArgs) -> Result<Done> {
             left_out.push(LeftOut::of(&name, &run.with_same_command(error)));
         }
     }
-    if requests.is_empty() && left_out.is_empty() {
+    let mut done = Done::default();
+    if !requests.is_empty() || !left_out.is_empty() {
+        let request = request_of(run, args, requests, left_out)?;
+        done = run.carry_out(&session, &ends, request).await?;
+    } else if !lacks_tenants {
         run.screen
             .event(&Event::Note("everything is restored; nothing to do"));
-        return Ok(Done::default());
     }
-    run.carry_out(&session, &ends, request_of(run, args, requests, left_out)?)
-        .await
+    if lacks_tenants && done.code == ExitCode::DONE {
+        done.code = ExitCode::INCOMPLETE;
+    }
+    Ok(done)
 }
 
 fn everything(run: &Run, args: &RestoreArgs, from: &str) -> Result<Everything> {
@@ -103,9 +111,22 @@ async fn archives_of(
 ) -> Result<ChosenArchives> {
     let mut paths = Vec::from_iter(earlier.archives().map(|it| it.0.clone()));
     let mut replacements = Vec::new();
+    let mut tenant_merges = Vec::from_iter(
+        earlier
+            .options
+            .iter()
+            .flat_map(|it| it.tenant_merges.clone()),
+    );
     if earlier.archives().any(|it| it.2) {
         let now = run.choose_archives(&[], &args.choice, from).await?;
         let damaged = BTreeSet::from_iter(earlier.archives().filter(|it| it.2).map(|it| it.1));
+        let is_of_damaged = |name: &String| damaged.contains(name.as_str());
+        tenant_merges.retain(|it| !it.archives.keys().any(is_of_damaged));
+        tenant_merges.extend(
+            now.tenant_merges
+                .into_iter()
+                .filter(|it| it.archives.keys().any(is_of_damaged)),
+        );
         let named = now.collections.iter().zip(now.paths);
         replacements.extend(
             named
@@ -124,14 +145,18 @@ async fn archives_of(
     })?;
     let moved = earlier.options.iter().map(|it| it.moved_aliases.clone());
     let moved_aliases: BTreeMap<PathBuf, Vec<String>> = paths.iter().cloned().zip(moved).collect();
+    tenant_merges.sort();
+    tenant_merges.dedup();
     Ok(ChosenArchives {
         paths,
+        tenant_merges,
         moved_aliases,
         ..ChosenArchives::default()
     })
 }
 
-/// The requests that the job carries out. Adds those that need a decision to the `held` collections.
+/// The requests that the job carries out, and whether a collection that is restored already lacks tenants.
+/// Adds those that need a decision to the `held` collections.
 async fn triage(
     run: &Run,
     (session, ends): (&Session, &Connections),
@@ -139,13 +164,14 @@ async fn triage(
     requests: Vec<RestoreOptions>,
     held: &mut Vec<(String, Error)>,
     restarted: Option<&EarlierRestore>,
-) -> Result<Vec<RestoreOptions>> {
+) -> Result<(Vec<RestoreOptions>, bool)> {
     if requests.is_empty() {
-        return Ok(requests);
+        return Ok((requests, false));
     }
     let operation = RestoreOperation::open(session, &ends.servers().main, requests.clone())?;
     let names = held.iter().map(|it| it.0.clone()).collect();
     let results = Box::pin(operation.triage(names, restarted)).await?;
+    let lacks_tenants = results.iter().any(|it| matches!(it, Triage::LacksTenants));
     let (mut kept, mut waiting, mut without_access) = (Vec::new(), Vec::new(), None);
     for (mut request, result) in requests.into_iter().zip(results) {
         let name = request
@@ -172,6 +198,9 @@ async fn triage(
                 )));
                 without_access = without_access.or((!earlier.has_access).then_some(path));
             }
+            Triage::LacksTenants => run.screen.event(&Event::Warning(&format!(
+                "`{name}` is restored already, but still lacks tenants that other archives hold"
+            ))),
             Triage::Held(error) if error.kind() == Kind::Declined => waiting.push((name, error)),
             Triage::Held(error) => held.push((name, error)),
         }
@@ -186,5 +215,5 @@ async fn triage(
             "to add these, run `elysiactl col restore {path} --merge --skip-data --with-access{SAME_SERVER}`"
         ))));
     }
-    Ok(kept)
+    Ok((kept, lacks_tenants))
 }

@@ -89,7 +89,16 @@ fn remedy_words(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -
     output += &(place("output") + &run.repeated_paths("state_dir checkpoint"));
     let label = args.scope.cluster_label.as_deref();
     let label = label.filter(|it| Some(*it) != table.text("cluster_label"));
+    let offloaded = if table.is_on("skip_inactive") {
+        ""
+    } else if table.is_on("activate_tenants") {
+        // A typed --skip-inactive overrules the profile's setting.
+        " --activate-tenants --skip-inactive"
+    } else {
+        " --skip-inactive"
+    };
     RemedyWords {
+        offloaded,
         profile: run.profile_flags(),
         server: run.server_flags(),
         from: place("from"),

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
 
 use crate::archive::Assurance;
+use crate::commands::backup::FILLER;
 use crate::commands::backup::facts::{AtEnd, BackupFacts, Census, Compared};
 use crate::commands::backup::job::Backup;
 use crate::commands::compare::diff::{Change, DELETED_SINCE, SinceBackup};
@@ -62,6 +63,19 @@ impl Backup<'_> {
             unlisted_aliases,
             interrupted: self.end_block().await?,
         })
+    }
+
+    /// Why the archive may lack objects, one sentence each. Any of them marks it as incomplete and gives exit code 3.
+    pub(super) fn doubts(&self, facts: &BackupFacts) -> Result<Vec<String>> {
+        let mut doubts = Vec::from_iter(unlisted_objects(facts.compared()?));
+        doubts.extend(self.missing_proof()?);
+        replicas::note(&self.folder, &mut doubts)?;
+        doubts.extend(facts.tenants.as_ref().and_then(|it| it.doubt.clone()));
+        let filler = FILLER.of(&self.state)?;
+        doubts.extend(filler.map(|job| {
+            format!("the archive is incomplete: job {job} was still filling the collection")
+        }));
+        Ok(doubts)
     }
 
     /// All objects must come from the same collection.
@@ -310,7 +324,7 @@ async fn merge(
 }
 
 /// Objects that the server counts and does not list, so that the archive may be incomplete.
-pub(super) fn unlisted_objects(compared: &Compared) -> Option<String> {
+fn unlisted_objects(compared: &Compared) -> Option<String> {
     (compared.unlisted > 0).then(|| {
         format!(
             "not in the archive: {} that the server counts but does not list",

@@ -10,14 +10,14 @@ use crate::archive::{
     UnfinishedArchive,
 };
 use crate::catalog::{HALF_FILLED_TAG, twin_of};
-use crate::commands::backup::completeness::{notes, unlisted_objects};
+use crate::commands::backup::completeness::notes;
 use crate::commands::backup::facts::{BackupFacts, Census, Created};
 use crate::commands::backup::job::{Backup, SEALED_STATE};
 use crate::commands::backup::lineage::{open_base, workspace};
 use crate::commands::backup::stream::Stream;
 use crate::commands::backup::traits::TRAITS;
 use crate::commands::backup::{ARCHIVE_KEY, CLUSTER, FILLER, SERVER_VERSION};
-use crate::commands::live::identity::replicas;
+use crate::commands::inventory::note_of_left_out;
 use crate::commands::live::quantizers;
 use crate::commands::session::notes::{ARCHIVE, PUBLISHED};
 use crate::error::{Error, IoContext as _, Kind, Result};
@@ -222,13 +222,9 @@ impl Backup<'_> {
 
     fn ending(&self, job: &Job, facts: &BackupFacts, census: Option<Census>) -> Result<Ending> {
         let at_end = facts.at_end()?;
-        let mut doubts = Vec::new();
+
         let assurance = self.assurance().get()?.map(|it| it.to_string());
-        if census.is_some() {
-            doubts.extend(unlisted_objects(facts.compared()?));
-            doubts.extend(self.missing_proof()?);
-            replicas::note(&self.folder, &mut doubts)?;
-        }
+        let doubts = census.map_or(Ok(Vec::new()), |_| self.doubts(facts))?;
         let census = census.unwrap_or_default();
         let mut notes = notes(job, facts, census, !self.selection.filters.is_empty());
         let states = quantizers::recorded(&self.folder, &self.seen.live.name, &self.seen.chosen)?;
@@ -238,7 +234,9 @@ impl Backup<'_> {
             .tenants
             .clone()
             .unwrap_or_else(|| self.tenants_at_start());
-        doubts.extend(tenants.doubt);
+        if !self.request.schema_only {
+            notes.extend(note_of_left_out(&self.seen.skipped, &tenants.states));
+        }
         Ok(Ending {
             // The clock may have been set back during the backup.
             finished: Timestamp::now().max(self.folder.state()?.started_at()?),

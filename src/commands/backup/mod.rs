@@ -39,7 +39,7 @@ use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::inventory::new_archives::NewArchives;
 use super::inventory::reading::ArchivesInUse;
-use super::live::identity::{Guard, check_address, warn_of_unfinished_writers};
+use super::live::identity::{Guard, check_address, unfinished_writers, warn_of_unfinished_writers};
 use super::live::lookup::{self, LiveCollection};
 use super::live::source::{Inactive, Reads, SourceState};
 use super::request::{BackupOptions, BlockedUntil, Work};
@@ -49,8 +49,9 @@ use super::session::shares::{Part, SHARE};
 use super::session::{Claimed, Outcome, Running, Session, Unfinished, is_published};
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
-use crate::job::{Bounds, Identity};
+use crate::job::{Bounds, Identity, JobKind};
 use crate::journal::{Flag, JobFolder, Note, Obligation, State};
+use crate::model::matches_glob;
 use crate::pipe::Selection;
 use crate::storage::{Places, Storage, Writing};
 use crate::weaviate::{Client, Role};
@@ -222,6 +223,23 @@ struct BackupPlan {
 }
 
 impl BackupOperation<'_> {
+    /// True if every unfinished job restores only other tenants than those that the user has selected.
+    async fn is_spared_by_writers(&self, seen: &SourceState) -> Result<bool> {
+        let Some(selected) = &seen.selected else {
+            return Ok(false);
+        };
+        let writers =
+            unfinished_writers(self.session, &self.client, &self.request.collection, None).await?;
+        let is_selected =
+            |pattern: &String| selected.iter().any(|name| matches_glob(pattern, name));
+        Ok(writers.iter().map(|it| &it.spec.identity).all(|job| {
+            job.kind == JobKind::Restore
+                && job.setting("moved tenant").is_none()
+                && !job.tenants.is_empty()
+                && !job.tenants.iter().any(is_selected)
+        }))
+    }
+
     /// A server in read-only mode activates no tenant. A new job then archives the active ones, and ends incomplete.
     async fn inspect(
         &self,
@@ -286,6 +304,7 @@ impl Operation for BackupOperation<'_> {
         let ranges = earlier.map(ranges_of_share).transpose()?.flatten();
         let reads = request.reads(ranges.as_deref());
         let seen = Box::pin(self.inspect(&found, reads, &activated, roster)).await?;
+        let is_spared = filler.is_some() && Box::pin(self.is_spared_by_writers(&seen)).await?;
         let lineage = match earlier.filter(|it| it.continues() && !session.is_dry_run) {
             Some(earlier) => Lineage::of(&earlier.folder)?,
             None => {
@@ -307,7 +326,7 @@ impl Operation for BackupOperation<'_> {
             selection,
             reads_again,
             // The backup before a `--replace` is a step of the job that it would name.
-            filler: filler.filter(|_| !self.is_before_clear),
+            filler: filler.filter(|_| !self.is_before_clear && !request.schema_only && !is_spared),
         })
     }
 

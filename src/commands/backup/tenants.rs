@@ -139,7 +139,7 @@ impl Backup<'_> {
             );
             match self.seen.presence.obstacle(&tenant) {
                 _ if self.seen.chosen.binary_search(&tenant).is_err() => {
-                    state = archived(name, *status)
+                    state = self.unread(name, *status)
                 }
                 Some(Obstacle::Deleted) => {
                     self.check_not_named(name)?;
@@ -155,7 +155,7 @@ impl Backup<'_> {
                             SKIPPED.clone_into(&mut state.status)
                         }
                         (1.., _) | (_, TenantStatus::Cold) => unfinished.push(name.as_str()),
-                        (0, offloaded) => state = archived(name, offloaded),
+                        (0, offloaded) => state = self.unread(name, offloaded),
                     }
                 }
                 _ => {}
@@ -193,6 +193,19 @@ impl Backup<'_> {
                 "deactivated while the backup ran, and possibly incomplete in the archive",
             ),
         }))
+    }
+
+    /// The state of a tenant that the job has not read. A clear or a replace must know that one is offloaded.
+    fn unread(&self, name: &str, status: TenantStatus) -> archive::TenantState {
+        let mut state = archived(name, status);
+        let skips = self.request.skips_offloaded || self.request.inactive == Inactive::Skip;
+        if skips
+            && !self.is_before_clear
+            && !matches!(status, TenantStatus::Hot | TenantStatus::Cold)
+        {
+            SKIPPED.clone_into(&mut state.status);
+        }
+        state
     }
 
     /// The state of each tenant without the job's own changes.
@@ -249,13 +262,13 @@ impl Backup<'_> {
             .with_hint("take it out of --tenant, and pass --restart"))
     }
 
-    /// Adds the tenants that were left out to `notes`. Returns why the backup is incomplete, one sentence each.
+    /// Adds the tenants that were left out to `notes`. Returns a sentence for those that the user has asked for.
     pub(super) fn missing_tenants(
         &self,
         tenants: &ArchivedTenants,
         notes: &mut Vec<String>,
     ) -> Vec<String> {
-        let mut missing = Vec::from_iter(tenants.doubt.clone());
+        let mut missing = Vec::new();
         let mut skipped = self.seen.skipped.len();
         if self.request.inactive == Inactive::Activate {
             missing.extend(sentence(
@@ -280,8 +293,13 @@ impl Backup<'_> {
         let offloaded = Vec::from_iter(offloaded.map(|it| it.name.as_str()));
         if !self.request.schema_only && !offloaded.is_empty() {
             let count = counted(offloaded.len() as u64, "offloaded tenant");
+            let hint = if self.is_before_clear {
+                ""
+            } else {
+                "; add --skip-inactive to accept that"
+            };
             missing.push(format!(
-                "not in the archive: {count}, which cannot be read: {}",
+                "not in the archive: {count}, which cannot be read: {}{hint}",
                 offloaded.join(", ")
             ));
         }

@@ -1,6 +1,7 @@
 //! The stages of a backup, and the source and sink that copy its objects.
 
-use crate::commands::backup::completeness::{notes, unlisted_aliases, unlisted_objects};
+use crate::commands::backup::FILLER;
+use crate::commands::backup::completeness::{notes, unlisted_aliases};
 use crate::commands::backup::facts::{BackupFacts, Stage};
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::stream::StreamSink;
@@ -131,27 +132,23 @@ impl Verb for Backup<'_> {
         };
         notes.extend(self.request.subset.sentences(whole.accepted));
 
-        let left_out: Vec<String> = [
-            unlisted_objects(compared),
-            self.missing_proof()?,
-            self.request.subset.missing_ids(whole, facts.distinct_ids),
-        ]
-        .into_iter()
-        .flatten()
-        .chain(missing_tenants)
-        .collect();
+        let mut left_out = self.doubts(facts)?;
+        left_out.extend(self.request.subset.missing_ids(whole, facts.distinct_ids));
+        left_out.extend(missing_tenants);
         let is_whole = job.tally.rejected == 0
             && left_out.is_empty()
             && unlisted_aliases(facts).is_none()
             && facts.at_end()?.interrupted.is_none();
         notes.extend(left_out);
+        if let Some(job) = FILLER.of(&self.state)? {
+            notes.push(format!("finish that job with `elysiactl jobs resume {job}`, or give it up with `elysiactl jobs cancel {job}`; then back up again"));
+        }
         notes.extend(self.assurance().sentence()?);
         let mut verdict = match (compared.census.lost, is_whole) {
             (0, true) => Verdict::Complete,
             (0, false) => Verdict::Incomplete,
             _ => Verdict::Different,
         };
-        verdict = verdict.max(replicas::note(&self.folder, &mut notes)?);
         if stage::WANTED.is_in(&self.folder.state()?) {
             let found = facts.verification()?;
             notes.extend(found.findings.iter().cloned());

@@ -4,10 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::archive::{Archive, Assurance, Contents, short_name, tenants_hash};
-use crate::catalog::{Entry, HALF_FILLED_TAG, InactiveTenants, Links, Verification};
+use crate::catalog::{Entry, HALF_FILLED_TAG, Links, Verification, without_tenants};
+use crate::commands::inventory::tenants::{left_out, noted};
 use crate::error::{Error, Kind, Result};
 use crate::storage::Storage;
-use crate::weaviate::TenantStatus;
 
 /// An archive and what is known about its state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -155,26 +155,6 @@ pub(super) fn links(archive: &Archive) -> Option<Links> {
     })
 }
 
-pub(super) fn inactive_tenants(archive: &Archive) -> InactiveTenants {
-    let is_cold = |status: &str| {
-        let status = serde_json::from_value::<TenantStatus>(status.into());
-        matches!(status, Ok(TenantStatus::Cold))
-    };
-    let (left_out, skipped) = (left_out(archive), archive.skipped_tenants());
-    let was_told = |name: &&str| skipped.contains(&(*name).to_owned());
-    if !chosen_parts(archive).is_empty() || !left_out.iter().all(was_told) {
-        InactiveTenants::None
-    } else if !left_out.is_empty() {
-        InactiveTenants::LeftOut
-    } else if archive.header().contents == Contents::Full
-        && (!archive.is_readable() || archive.tenants().iter().any(|it| is_cold(&it.status)))
-    {
-        InactiveTenants::Saved
-    } else {
-        InactiveTenants::None
-    }
-}
-
 /// What the user has limited the backup to.
 fn chosen_parts(archive: &Archive) -> Vec<String> {
     let options = &archive.header().options;
@@ -203,29 +183,11 @@ fn selection(archive: &Archive) -> String {
     if !left_out.is_empty() {
         // The names may be very many, and an archive that lacks other tenants holds other data.
         let hash = tenants_hash(left_out.iter().copied());
-        parts.push(format!(
-            "without {} tenants ({})",
+        parts.push(without_tenants(
             left_out.len(),
-            &hash[..8]
+            &hash,
+            noted(archive).is_some(),
         ));
     }
     parts.join("; ")
-}
-
-/// The tenants whose objects are not in the archive, because they were inactive or offloaded.
-fn left_out(archive: &Archive) -> Vec<&str> {
-    let header = archive.header();
-    if header.contents == Contents::SchemaOnly {
-        return Vec::new();
-    }
-    let is_offloaded = |status: &str| {
-        let status = serde_json::from_value::<TenantStatus>(status.into());
-        !matches!(status, Ok(TenantStatus::Hot | TenantStatus::Cold))
-    };
-    let tenants = archive.tenants().iter();
-    let offloaded = tenants.filter(|tenant| is_offloaded(&tenant.status));
-    let skipped = header.options.skipped_tenants.iter().map(String::as_str);
-    skipped
-        .chain(offloaded.map(|tenant| tenant.name.as_str()))
-        .collect()
 }

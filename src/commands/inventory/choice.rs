@@ -103,7 +103,7 @@ pub(crate) fn choose_archives(
         }
     }
     let is_everything = matches!(wanted.point, RestorePoint::Everything(_));
-    chooser.remark_on(&mut chosen, is_everything);
+    chooser.remark_on(&mut chosen, is_everything)?;
     Ok(chosen)
 }
 

@@ -9,7 +9,7 @@ use crate::catalog::{Choice, Holdings};
 use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::replacement::Replacement;
 use crate::commands::inventory::stock::Stock;
-use crate::commands::inventory::{SAME_COMMAND, Scope, quoted};
+use crate::commands::inventory::{SAME_COMMAND, Scope, TenantMerge, quoted};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind};
 use crate::event::Event;
@@ -51,6 +51,8 @@ pub(crate) struct ChosenArchives {
     pub collections: Vec<String>,
     /// The aliases of each archive that belong to another collection by now.
     pub moved_aliases: BTreeMap<PathBuf, Vec<String>>,
+    /// The tenants that the archives lack and older ones hold.
+    pub tenant_merges: Vec<TenantMerge>,
     /// The archives without objects that come after a loss.
     pub emptied: Vec<Shrinkage>,
     /// The collections that wait for a decision.

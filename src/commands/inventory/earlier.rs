@@ -105,10 +105,14 @@ impl Folder {
 
     /// Those of them that can replace `later`.
     fn of_group_before(&self, later: &Entry, most: usize) -> impl Iterator<Item = Entry> + use<'_> {
-        let (start, group) = (stamp(later.timestamp), later.group());
+        let (start, later) = (stamp(later.timestamp), later.clone());
         let own = stamp_of(&later.file, &later.collection).unwrap_or(&start);
         let earlier = self.before(&later.collection, own, most);
-        earlier.filter(move |entry| entry.group() == group)
+        earlier.filter(move |entry| {
+            (&entry.collection, &entry.cluster, &entry.contents)
+                == (&later.collection, &later.cluster, &later.contents)
+                && entry.selects_like(&later)
+        })
     }
 }
 

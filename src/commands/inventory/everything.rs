@@ -91,8 +91,7 @@ impl<'a> Chooser<'a> {
     }
 
     fn last_backup(&self, choice: &Choice<'_>) -> Option<String> {
-        let all = choice.collections.values().filter_map(|it| it.archive);
-        let last = all.max_by_key(|at| self.holdings.timeline.order_across(*at))?;
+        let last = choice.last_archive()?;
         Some(minute(self.holdings.entry(last).timestamp))
     }
 
@@ -102,12 +101,7 @@ impl<'a> Chooser<'a> {
         if let [only] = &self.choices[..] {
             return Ok(only);
         }
-        let objects = |choice: &Choice<'_>| {
-            let all = choice.collections.values().filter(|it| it.is_restored());
-            let counts = all.filter_map(|it| Some(self.holdings.entry(it.archive?).object_count));
-            counts.fold(0, u64::saturating_add)
-        };
-        let mut all = Vec::from_iter(self.choices.iter().map(|it| (objects(it), it)));
+        let mut all = Vec::from_iter(self.choices.iter().map(|it| (it.object_count(), it)));
         all.sort_by_key(|it| std::cmp::Reverse(it.0));
         let offers = Vec::from_iter(all.iter().map(|(objects, choice)| {
             let time = self
@@ -153,6 +147,12 @@ impl<'a> Chooser<'a> {
         let (holdings, name) = (self.holdings, chosen.collection);
         let take = |at: usize| format!("`{SAME_COMMAND}{}`", use_archive(&self.path(at)));
         let without = format!("`{SAME_COMMAND} --exclude {}`", quoted(name));
+        let mut otherwise = String::new();
+        if !chosen.is_restored() {
+            otherwise = format!(
+                "; a later backup has not found it, so if it was deleted on purpose, run {without}"
+            );
+        }
         let error = match obstacle {
             Obstacle::Shrunk { intact, chosen } => {
                 let losses = holdings.losses.before(chosen);
@@ -174,7 +174,7 @@ impl<'a> Chooser<'a> {
                     shrinkage.unwrap_or_default()
                 );
                 Error::new(Kind::Declined, message).with_hint(format!(
-                    "to restore {before}, run {}; to restore {after}, run {}",
+                    "to restore {before}, run {}; to restore {after}, run {}{otherwise}",
                     take(intact),
                     take(chosen)
                 ))
@@ -194,7 +194,7 @@ impl<'a> Chooser<'a> {
                 );
                 Error::new(Kind::Declined, message).with_hint(format!(
                     "to bring back what was deleted, run `{SAME_COMMAND}{flags}`; if it was deleted on purpose, run `{}`",
-                    accept_command(&*self.stock.storage, entry)
+                    accept_command(&*self.stock.storage, [entry])
                 ))
             }
             Obstacle::Refused(_) | Obstacle::NoArchive => {

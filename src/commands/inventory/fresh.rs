@@ -145,7 +145,7 @@ pub(crate) fn check_collections(
     losses.dedup_by_key(|it| it.before);
     for shrinkage in losses.into_iter().map(|it| Shrinkage::of(holdings, it)) {
         if files.contains(&shrinkage.later.file) {
-            let accept = accept_command(&*stock.storage, &shrinkage.earlier);
+            let accept = accept_command(&*stock.storage, [&shrinkage.earlier]);
             session.warn(&format!(
                 "{shrinkage}; that archive is kept until you run `{accept}`"
             ));
@@ -203,10 +203,12 @@ pub(super) fn judge_collections(
         let meant = chosen.meant_by.iter().rfind(|it| over.contains(it));
         let missed = meant.filter(|run| {
             chosen
-                .newest
+                .last_usable
                 .is_none_or(|at| holdings.timeline.is_before(at, **run))
         });
-        let last = chosen.newest.map(|at| stock.listing.archives[at].clone());
+        let last = chosen
+            .last_usable
+            .map(|at| stock.listing.archives[at].clone());
         let names_server =
             !chosen.meant_by.is_empty() || entries().any(|it| !it.cluster.is_empty());
         CheckedCollection {

@@ -146,7 +146,7 @@ impl<'a> GroupHistory<'a> {
     }
 
     fn accept_command(&self, place: usize) -> String {
-        accept_command(self.storage, self.entry(place))
+        accept_command(self.storage, [self.entry(place)])
     }
 
     pub fn has_any(&self, is_meant: impl Fn(&Entry) -> bool) -> bool {

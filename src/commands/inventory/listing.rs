@@ -8,14 +8,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use jiff::Timestamp;
 
 use crate::archive::{Archive, Outline, short_name};
-use crate::catalog::{self, DrillMark, Entry, InactiveTenants, Links, Verification};
-use crate::commands::inventory::archived::{Archived, entry, inactive_tenants, links};
+use crate::catalog::{self, DrillMark, Entry, Links, Tenants, Verification};
+use crate::commands::inventory::archived::{Archived, entry, links};
+use crate::commands::inventory::tenants::tenants;
 use crate::commands::inventory::{Scope, open};
 use crate::commands::session::Session;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, is_meant, selected_by};
-use crate::storage::{Staging, Storage};
+use crate::storage::{MANIFEST, Staging, Storage};
 
 /// The number of archives that are opened at the same time in a folder.
 const IN_FOLDER: usize = 8;
@@ -49,18 +50,24 @@ pub(super) struct Origin {
     pub traits: Vec<String>,
     pub largest_part: Option<String>,
     pub finished: Option<Timestamp>,
-    pub inactive: InactiveTenants,
+    pub tenants: Arc<Tenants>,
+    /// True if it was made together with those of other collections.
+    pub is_of_run: bool,
     pub links: Option<Links>,
+    /// The last archive of each collection in a store stays open, because that saves several requests.
+    pub opened: Option<Archive>,
 }
 
 impl Origin {
-    fn of(archive: &Archive) -> Self {
+    fn of(archive: &Archive, stays_open: bool) -> Self {
         Origin {
+            opened: stays_open.then(|| archive.clone()),
             traits: archive.header().options.incarnation.clone(),
             largest_part: largest_part(archive),
             finished: archive.header().finished,
             collection: archive.header().collection.to_string(),
-            inactive: inactive_tenants(archive),
+            tenants: Arc::new(tenants(archive)),
+            is_of_run: !archive.header().options.group.is_empty(),
             links: links(archive),
         }
     }
@@ -123,18 +130,30 @@ impl Listing {
         let is_deleted: BTreeSet<String> = catalog::leftovers(names.keys().map(String::as_str))
             .into_iter()
             .collect();
+        let stamps = BTreeSet::from_iter(shown.iter().filter_map(|it| catalog::split_name(it.0)));
+        let (last, is_store) = (BTreeMap::from_iter(stamps), !storage.can_rename());
+        let stays_open = |name: &str| {
+            is_store && catalog::split_name(name).is_some_and(|it| last.get(it.0) == Some(&it.1))
+        };
         let look =
             |(name, length): (&str, u64)| -> Result<Option<(Archived, Outline, Option<Origin>)>> {
                 let known = known.get(name).filter(|entry| is_as_known(entry, length));
                 let entry = match known.filter(|_| !is_deleted.contains(name)) {
                     Some(entry) => Some(((*entry).clone(), Outline::default(), None)),
-                    None => Archive::find_ours(storage, name)?
-                        .map(|it| (entry(&it), it.outline(), Some(Origin::of(&it)))),
+                    None => Archive::find_ours(storage, name)?.map(|it| {
+                        (
+                            entry(&it),
+                            it.outline(),
+                            Some(Origin::of(&it, stays_open(name))),
+                        )
+                    }),
                 };
                 let Some((entry, outline, origin)) = entry else {
                     let reports = Staging::of(&**storage, name).reports();
                     let was_finished = reports.iter().any(|key| names.contains_key(key));
-                    return match was_finished && !is_deleted.contains(name) {
+                    return match !is_deleted.contains(name)
+                        && (was_finished || is_cut_short(&**storage, name, length)?)
+                    {
                         true => Err(unrecognisable(&storage.path(name))),
                         false => Ok(None),
                     };
@@ -291,6 +310,23 @@ impl Listing {
             session.warn(none_at(storage).message());
         }
     }
+}
+
+/// True for what a copy leaves of an archive if it stops. A backup that is unfinished has a hidden name or a marker file,
+/// except at an append-only destination.
+fn is_cut_short(storage: &dyn Storage, name: &str, length: u64) -> Result<bool> {
+    if storage.is_append_only() || !Entry::of_name(name).is_some_and(|it| it.has_given_name()) {
+        return Ok(false);
+    }
+    if !storage.is_folder(name)? {
+        return Ok(length == 0 && name.contains(".json"));
+    }
+    // In this order: a running backup writes its manifest before it removes the marker.
+    if name.contains('.') || Staging::of(storage, name).is_marked()? {
+        return Ok(false);
+    }
+    let has = |file: &str| storage.has_file(&format!("{name}/{file}"));
+    Ok(!(has(MANIFEST)? && has("metadata.json")?))
 }
 
 /// The error for an archive that was finished once, and no longer looks like one.

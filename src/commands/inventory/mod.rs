@@ -26,6 +26,7 @@ mod remarks;
 mod replacement;
 pub(super) mod runs;
 mod stock;
+mod tenants;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -55,7 +56,10 @@ pub(crate) use prune::{plan_removal, plan_retirement};
 pub(crate) use rekey::rekey;
 pub(crate) use replacement::replace_archives;
 pub(crate) use runs::{ListedRun, Remains, list_runs};
+pub(super) use stock::Stock;
 pub use stock::{find_archives, find_exactly, show_archive};
+pub(crate) use tenants::TenantMerge;
+pub(super) use tenants::{TenantGaps, note_of_left_out};
 
 /// Stands in a hint for the command as it was typed. The command line fills it in.
 pub(crate) const SAME_COMMAND: &str = "elysiactl …";
@@ -104,13 +108,21 @@ pub(super) fn use_archive(path: &Path) -> String {
     format!(" --use-archive {}", quoted_path(path))
 }
 
-/// The command that accepts the loss of what only this archive holds.
-pub(super) fn accept_command(storage: &dyn Storage, entry: &Entry) -> String {
-    format!(
-        "elysiactl backups prune --from {} --accept-loss {}",
-        quoted_path(&storage.path("")),
-        quoted(&entry.file)
-    )
+/// The command that accepts the loss of what only these archives hold.
+pub(super) fn accept_command<'a>(
+    storage: &dyn Storage,
+    entries: impl IntoIterator<Item = &'a Entry>,
+) -> String {
+    let mut command = format!(
+        "elysiactl backups prune --from {}",
+        quoted_path(&storage.path(""))
+    );
+    command.extend(
+        entries
+            .into_iter()
+            .map(|it| format!(" --accept-loss {}", quoted(&it.file))),
+    );
+    command
 }
 
 /// Such as "run 7f3c9a01 of 2026-02-01 02:30".

@@ -33,7 +33,9 @@ impl Overview {
             Err(error) if error.kind() == Kind::NotFound => return Ok(None),
             stock => stock?,
         };
-        stock.open_links(None, |it| it.cluster == cluster);
+        // A server without archives may be about to get those of another one.
+        let is_new = !stock.holdings.servers().contains(&cluster);
+        stock.open_links(None, |it| is_new || it.cluster == cluster);
         let names = stock.listing.names.keys().map(String::as_str);
         let mut drills = DrillMark::among(&*stock.storage, names)?;
         drills.retain(|it| ["", cluster].contains(&it.cluster.as_str()));

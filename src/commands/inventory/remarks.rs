@@ -2,12 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::catalog::{Absence, Choice, Chosen, InactiveTenants};
+use jiff::Timestamp;
+
+use crate::catalog::{Absence, Choice, Chosen, MOST_SECONDS_BACK};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives};
 use crate::commands::inventory::loss::{Shrinkage, warn_before};
 use crate::commands::inventory::stock::passed_over;
-use crate::commands::inventory::{SAME_SERVER, quoted, quoted_path};
+use crate::commands::inventory::{
+    SAME_SERVER, TenantGaps, TenantMerge, minute, quoted, quoted_path,
+};
 use crate::count::{counted, grouped, some_of};
+use crate::error::Result;
 
 /// The number of collections whose newer archives get a warning each.
 const MOST_NAMED: usize = 10;
@@ -15,7 +20,7 @@ const MOST_NAMED: usize = 10;
 impl Chooser<'_> {
     /// Warns, and adds what the restore must know. An alias that has moved is withheld if its new collection is
     /// restored, too; with `is_everything` and from a deleted collection, in any case.
-    pub(super) fn remark_on(&self, result: &mut ChosenArchives, is_everything: bool) {
+    pub(super) fn remark_on(&self, result: &mut ChosenArchives, is_everything: bool) -> Result<()> {
         let (holdings, paths) = (self.holdings, BTreeSet::from_iter(&result.paths));
         let files = BTreeSet::from_iter(paths.iter().filter_map(|it| it.file_name()?.to_str()));
         let mut taken = BTreeMap::new();
@@ -24,7 +29,7 @@ impl Chooser<'_> {
                 taken.insert(it.entry.collection.as_str(), place);
             }
         }
-        let mut passed = Vec::new();
+        let (mut passed, mut gaps) = (Vec::new(), TenantGaps::default());
         for (&name, &place) in &taken {
             let (entry, path) = (holdings.entry(place), self.path(place));
             let own = self
@@ -35,11 +40,12 @@ impl Chooser<'_> {
             else {
                 continue;
             };
+            passed.extend(self.stock.warning_of_missing(choice, chosen, place));
             passed.extend(passed_over(choice, chosen, place, |it| {
                 taken.contains_key(it)
             }));
             warn_before(self.session, &*self.stock.storage, holdings, place);
-            self.warn_of_inactive(chosen, place);
+            gaps.add(self.stock, choice, place, None)?;
             let is_typed = self.replacements.iter().any(|it| it.path == path);
             if let Some(intact) = holdings
                 .losses
@@ -73,18 +79,59 @@ impl Chooser<'_> {
             ));
         }
         self.warn_of_mixed(&taken);
+        self.warn_of_tenants(&gaps, result);
+        if is_everything {
+            self.warn_of_old(&taken);
+            self.warn_of_missing_records(&taken);
+        }
+        Ok(())
     }
 
-    fn warn_of_inactive(&self, chosen: &Chosen<'_>, place: usize) {
-        let holdings = self.holdings;
-        if holdings.archives[place].inactive == InactiveTenants::LeftOut {
-            let whole = chosen.last_whole.map(|at| &holdings.entry(at).file);
-            let whole = whole.map(|it| format!("; `{it}` is the last archive with all tenants"));
+    fn warn_of_tenants(&self, gaps: &TenantGaps, result: &mut ChosenArchives) {
+        for (place, tenants) in &gaps.lacking {
+            let names = some_of(&Vec::from_iter(tenants.iter().map(String::as_str)));
+            let colon = if names.is_empty() { "" } else { ": " };
             self.session.warn(&format!(
-                "`{}` lacks the tenants that were inactive during its backup{}",
-                holdings.entry(place).file,
-                whole.unwrap_or_default()
+                "`{}` lacks the tenants that were inactive during its backup{colon}{names}",
+                self.holdings.entry(*place).file
             ));
+        }
+        result.tenant_merges = gaps.merges(|_, _| true);
+        if !result.tenant_merges.is_empty() {
+            let commands = TenantMerge::commands(&result.tenant_merges);
+            result.warnings.push(format!(
+                "some tenants are only in other archives; to add them after this restore, run {commands}"
+            ));
+        }
+    }
+
+    /// Names the archives that are much older than the last backup of their server.
+    fn warn_of_old(&self, taken: &BTreeMap<&str, usize>) {
+        let last = self.choices.first().and_then(Choice::last_archive);
+        let old = Vec::from_iter(taken.iter().filter_map(|(name, place)| {
+            let behind = self.holdings.timeline.seconds_between(*place, last?);
+            let time = self.holdings.entry(*place).timestamp;
+            let hours = u64::try_from(Timestamp::now().duration_since(time).as_hours()).ok()?;
+            let age = counted((hours + 12) / 24, "day");
+            (behind > MOST_SECONDS_BACK)
+                .then(|| format!("`{name}` of {} ({age} old)", minute(time)))
+        }));
+        if !old.is_empty() {
+            let old = some_of(&Vec::from_iter(old.iter().map(String::as_str)));
+            self.session.warn(&format!(
+                "restored from archives that are older than the last backup: {old}"
+            ));
+        }
+    }
+
+    /// Only the records of runs tell that a collection was deleted, and `cp folder/*` leaves them behind.
+    fn warn_of_missing_records(&self, taken: &BTreeMap<&str, usize>) {
+        let origins = &self.stock.listing.origins;
+        let mut origins = taken
+            .values()
+            .filter_map(|at| origins.get(&self.holdings.entry(*at).file));
+        if self.stock.holdings.runs.is_empty() && origins.any(|it| it.is_of_run) {
+            self.session.warn(&format!("`{}` has no records of runs, so collections that were deleted come back, too; if it is a copy, also copy the hidden files and the folder `.runs`", self.stock.storage.path("").display()));
         }
     }
 

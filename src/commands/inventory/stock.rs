@@ -9,11 +9,12 @@ use jiff::Timestamp;
 use crate::archive::encryption::keyring;
 use crate::archive::{Archive, short_name};
 use crate::catalog::{
-    self, Choice, Chosen, Condition, Entry, Holding, Holdings, RunRecord, accepted_key,
+    self, Choice, Chosen, Condition, Entry, Holding, Holdings, RunRecord, accepted_key, split_name,
 };
-use crate::commands::inventory::archived::{Archived, Status, inactive_tenants, links};
+use crate::commands::inventory::archived::{Archived, Status, links, stamp_of};
 use crate::commands::inventory::listing::{Listing, in_parallel, no_archive_of, none_at};
 use crate::commands::inventory::runs::{Runs, attributed};
+use crate::commands::inventory::tenants::tenants;
 use crate::commands::inventory::{accept_command, open, quoted};
 use crate::commands::session::Session;
 use crate::count::some_of;
@@ -77,15 +78,76 @@ impl Stock {
             }
             let look = |at: usize| {
                 let archive = Archive::open_in(self.storage.clone(), &holdings.entry(at).file);
-                archive.ok().map(|it| (links(&it), inactive_tenants(&it)))
+                archive.ok().map(|it| (links(&it), Arc::new(tenants(&it))))
             };
             for (nth, found) in in_parallel(&*self.storage, &places, look) {
                 let holding = &mut self.holdings.archives[places[nth]];
                 if let Some(found) = found {
-                    (holding.links, holding.inactive) = found;
+                    (holding.links, holding.tenants) = found;
                 }
             }
         }
+    }
+
+    /// Opens an archive, or only its envelope if its key was not passed.
+    pub fn open(&self, entry: &Entry) -> Result<Archive> {
+        let outline = self.listing.outlines.get(&entry.file);
+        let is_encrypted = outline.is_some_and(|it| it.features.encryption.is_some());
+        let is_locked = is_encrypted && !keyring::has_secrets();
+        let mut found = self
+            .listing
+            .origins
+            .get(&entry.file)
+            .and_then(|it| it.opened.clone());
+        if found.is_none() && (is_locked || outline.is_none()) {
+            found = Archive::find_ours(&self.storage, &entry.file)?;
+        }
+        if let Some(found) = found.filter(|it| is_locked || it.is_readable()) {
+            return Ok(found);
+        }
+        Archive::open_in(self.storage.clone(), &entry.file)
+    }
+
+    /// The warning for an archive that is `taken` because a newer one is not at the destination.
+    pub(super) fn warning_of_missing(
+        &self,
+        choice: &Choice<'_>,
+        chosen: &Chosen<'_>,
+        taken: usize,
+    ) -> Option<String> {
+        let recorded = choice
+            .missing(chosen)
+            .filter(|it| !self.listing.names.contains_key(*it));
+        let missing =
+            recorded.or_else(|| self.reported_after(choice.holdings.entry(chosen.last_usable?)))?;
+        let file = &choice.holdings.entry(taken).file;
+        Some(format!(
+            "`{file}` is used, because the newer `{missing}` is missing"
+        ))
+    }
+
+    /// The last archive after this one of which only the report is left. A backup of one collection leaves no other trace.
+    fn reported_after(&self, entry: &Entry) -> Option<&str> {
+        let (names, start) = (
+            &self.listing.names,
+            format!(".{}_", short_name(&entry.collection)),
+        );
+        let own = stamp_of(&entry.file, &entry.collection)?;
+        let hidden = names
+            .range(start.clone()..)
+            .map(|it| it.0)
+            .take_while(|it| it.starts_with(&start));
+        let reported = hidden.filter_map(|it| {
+            it[1..]
+                .trim_end_matches(".age")
+                .strip_suffix(".report.json")
+        });
+        let missing = reported.filter(|it| !names.contains_key(*it) && split_name(it).is_some());
+        let (stamp, file) = missing
+            .filter_map(|it| Some((stamp_of(it, &entry.collection)?, it)))
+            .max()?;
+        // A report does not show its server.
+        (stamp > own && self.holdings.servers().len() == 1).then_some(file)
     }
 
     /// The archives that a restore needs, each with the reason: what it would take, and what shows a loss.
@@ -96,13 +158,19 @@ impl Stock {
             let why = "a restore needs it";
             needed.extend(choice.held().map(|at| (file(at), why.to_owned())));
         }
+        for place in holdings.last_copies_of_tenants() {
+            needed.insert(
+                file(place),
+                "newer archives have left out some of its tenants".to_owned(),
+            );
+        }
         let losses = holdings.losses.all();
         for loss in &losses {
             let why = format!("it shows the loss since `{}`", file(loss.before));
             needed.insert(file(loss.proof), why);
         }
         for loss in &losses {
-            let accept = accept_command(&*self.storage, holdings.entry(loss.before));
+            let accept = accept_command(&*self.storage, [holdings.entry(loss.before)]);
             let why = format!(
                 "half of its objects or more were lost after it; to let it go, run `{accept}`"
             );
@@ -134,7 +202,12 @@ impl Stock {
             let choice = catalog::choose(&self.holdings, &entry.cluster);
             if let Some(chosen) = choice.collections.get(entry.collection.as_str()) {
                 self.check_newer(&choice, chosen, place)?;
-                for warning in passed_over(&choice, chosen, place, |_| false) {
+                let missing = self.warning_of_missing(&choice, chosen, place);
+                for warning in
+                    missing
+                        .into_iter()
+                        .chain(passed_over(&choice, chosen, place, |_| false))
+                {
                     session.warn(&warning);
                 }
             }
@@ -184,7 +257,8 @@ impl Stock {
         unknown.map_or(Ok(()), |name| Err(no_archive_of(name)))
     }
 
-    fn error_of(&self, entry: &Entry) -> Option<&Error> {
+    /// Why this archive cannot be opened.
+    pub fn error_of(&self, entry: &Entry) -> Option<&Error> {
         let mut all = self.listing.unreadable.iter();
         all.find(|it| it.0 == entry.file).map(|it| &it.1)
     }
@@ -217,13 +291,14 @@ fn holding(listing: &Listing, archived: &Archived) -> Holding {
         Status::Bad => Condition::Damaged,
     };
     let mut holding = Holding::new(archived.entry.clone(), condition);
+    holding.is_verified = archived.status() == Status::Verified;
     holding.is_accepted = listing
         .names
         .contains_key(&accepted_key(&holding.entry.file));
     if let Some(origin) = listing.origins.get(&holding.entry.file) {
         holding.finished = origin.finished.unwrap_or(holding.finished);
         holding.traits.clone_from(&origin.traits);
-        holding.inactive = origin.inactive;
+        holding.tenants = origin.tenants.clone();
         holding.links.clone_from(&origin.links);
     }
     holding

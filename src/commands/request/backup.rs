@@ -40,6 +40,9 @@ pub struct BackupOptions {
     pub tenants: Vec<String>,
     /// What happens to selected tenants that are inactive.
     pub inactive: Inactive,
+    /// True to leave offloaded tenants out although inactive ones are activated.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) skips_offloaded: bool,
     /// The selected objects and properties.
     pub subset: Subset,
     /// Whether the group of the archive's files may read them.
@@ -121,6 +124,7 @@ impl BackupOptions {
             skip_vectors: false,
             tenants: Vec::new(),
             inactive: Inactive::Refuse,
+            skips_offloaded: false,
             subset: Subset::default(),
             is_group_readable: false,
             is_append_only: false,

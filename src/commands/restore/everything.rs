@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use crate::archive::TenantEntry;
 use crate::commands::inventory::{SAME_COMMAND, SAME_SERVER, quoted};
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::first_witnesses;
@@ -17,10 +16,12 @@ use crate::commands::restore::damage::is_damaged;
 use crate::commands::restore::questions::cost;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
+use crate::commands::session::notes::HAS_ITS_ARCHIVE;
+use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind, Verdict};
 use crate::journal::State;
-use crate::model::{Definition, Tenant};
+use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Collection, SettingDifference, TenantStatus, definition_holds};
 
 /// What becomes of one archive.
@@ -30,6 +31,8 @@ pub(crate) enum Triage {
     Fill,
     /// This job has restored it, and its collection is still there.
     Done(Box<EarlierRestore>),
+    /// The same, but the tenants that only other archives hold are still missing.
+    LacksTenants,
     Held(Error),
 }
 
@@ -81,13 +84,15 @@ impl EarlierRestore {
         each.map(|(member, (it, name))| (&it.archive, name.as_str(), is_damaged(&self.job, member)))
     }
 
-    /// Its options for the collection of this plan, if it has the same archive.
+    /// Its options for the collection of this plan, if it has the same archive and has not failed to restore that.
     fn options_for(&self, planned: &ArchivePlan) -> Option<&RestoreOptions> {
         let identity = &self.job.spec.identity;
         let mut pairs = identity.targets().zip(identity.archive_hash.split(", "));
         let place =
             pairs.position(|it| it == (planned.target.name.as_str(), planned.archive.hash()))?;
-        self.options.get(place)
+        let note = HAS_ITS_ARCHIVE.of_member(place.try_into().ok()?);
+        let has_failed = self.job.is_done && note.of(&self.job).ok()? == Some(false);
+        self.options.get(place).filter(|_| !has_failed)
     }
 }
 
@@ -144,7 +149,11 @@ impl RestoreOperation<'_> {
             .into_iter()
             .rev();
         let is_own = |job: &State| {
-            job.exit_code == Some(0)
+            let mut members = (0..).zip(job.spec.identity.targets());
+            // Jobs of earlier releases do not tell which of their collections are incomplete.
+            let is_partly_done = job.exit_code == Some(Verdict::Incomplete.exit_code())
+                && members.any(|it| HAS_ITS_ARCHIVE.of_member(it.0).is_in(job));
+            (job.exit_code == Some(0) || is_partly_done)
                 && job.address.as_deref() == Some(address)
                 && job.spec.identity.is_about_the_same(identity)
         };
@@ -202,6 +211,9 @@ impl RestoreOperation<'_> {
                     .is_none()
                 && self.passes_comparison(planned, job).await?
             {
+                if self.lacks_tenants(planned, job)? {
+                    return Ok(Triage::LacksTenants);
+                }
                 return Ok(Triage::Done(Box::new(earlier)));
             }
         }
@@ -234,19 +246,38 @@ impl RestoreOperation<'_> {
         }
     }
 
+    /// True if tenants are only in other archives, and no job since this one has merged them.
+    fn lacks_tenants(&self, planned: &ArchivePlan, job: &State) -> Result<bool> {
+        let mut merges = planned.request.tenant_merges.clone();
+        if merges.is_empty() {
+            return Ok(false);
+        }
+        for later in self
+            .session
+            .state
+            .jobs()?
+            .into_iter()
+            .flat_map(|it| it.state)
+        {
+            let has_written = [Verdict::Complete, Verdict::Incomplete]
+                .iter()
+                .any(|it| later.exit_code == Some(it.exit_code()));
+            if has_written
+                && later.job != job.job
+                && later.address == job.address
+                && later.started_at().ok() >= job.started_at().ok()
+            {
+                for merge in &mut merges {
+                    merge.subtract(planned.target.name.as_str(), &later.spec.identity);
+                }
+            }
+        }
+        Ok(merges.iter().any(|it| !it.tenants.is_empty()))
+    }
+
     /// Refuses vectors that the server would compute. Reads the archive only if its table of contents leaves that open.
     async fn check_free(&self, planned: &ArchivePlan) -> Result<()> {
-        let vectors = vector_names(&planned.target.fitted.definition)?.len() as u64;
-        let has_all = |it: &TenantEntry| {
-            let tallies = it.vectors.iter().flatten();
-            tallies.map(|it| it.count).sum::<u64>() >= it.count.saturating_mul(vectors)
-        };
-        let mut tenants = planned
-            .archive
-            .trailer()
-            .into_iter()
-            .flat_map(|it| &it.integrity.tenants);
-        if tenants.all(has_all) {
+        if possible_cost(planned)?.is_none() {
             return Ok(());
         }
         check_cost(cost(self.session, planned, None).await?)
@@ -309,8 +340,43 @@ impl RestoreOperation<'_> {
     }
 }
 
+/// The vectors that the server may have to compute, by the table of contents alone.
+pub(super) fn possible_cost(planned: &ArchivePlan) -> Result<Option<String>> {
+    let archive = &planned.archive;
+    let tenants = archive
+        .trailer()
+        .map_or(&[][..], |it| &it.integrity.tenants);
+    let is_known = archive.is_readable() && tenants.iter().all(|it| it.vectors.is_some());
+    let objects = |names: &[String]| {
+        let tallies = tenants.iter().flat_map(|it| it.vectors.iter().flatten());
+        let stored = tallies
+            .filter(|it| names.contains(&it.name))
+            .map(|it| it.count)
+            .sum();
+        match archive.object_count().saturating_sub(stored) {
+            0 => None,
+            count if is_known => Some(counted(count, "object")),
+            _ => Some("any objects that lack them".to_owned()),
+        }
+    };
+    planned
+        .target
+        .computing(archive.last_definition())
+        .words("would compute", objects)
+}
+
+/// The first collection that the schema refers to and that `is_missing`.
+pub(super) fn awaited_target(
+    schema: &Definition,
+    is_missing: impl Fn(&str) -> bool,
+) -> Result<Option<CollectionName>> {
+    let references = schema.references()?;
+    let mut targets = references.iter().flat_map(|it| it.targets());
+    Ok(targets.find(|it| is_missing(it.as_str())).cloned())
+}
+
 /// True if the error is about one collection, and the user can decide how to go on.
-fn is_decision(error: &Error) -> bool {
+pub(super) fn is_decision(error: &Error) -> bool {
     let kinds = [Kind::Incompatible, Kind::TargetRefused, Kind::Declined];
     kinds.contains(&error.kind()) && !error.is_transient()
 }
@@ -326,9 +392,8 @@ fn is_same_part(earlier: &RestoreOptions, wanted: &RestoreOptions) -> bool {
 
 /// Its references would lead to objects that are not there.
 fn check_waits_for_none(planned: &ArchivePlan, held: &BTreeSet<String>) -> Result<()> {
-    let references = planned.archive.last_definition().references()?;
-    let mut targets = references.iter().flat_map(|it| it.targets());
-    match targets.find(|it| !planned.request.skip_references && held.contains(it.as_str())) {
+    let is_held = |name: &str| !planned.request.skip_references && held.contains(name);
+    match awaited_target(planned.archive.last_definition(), is_held)? {
         None => Ok(()),
         Some(target) => {
             let message = format!(

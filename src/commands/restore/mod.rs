@@ -9,6 +9,7 @@ mod dry_run;
 mod earlier;
 pub(crate) mod everything;
 mod facts;
+pub(super) mod forecast;
 mod group;
 mod member;
 mod omissions;
@@ -408,11 +409,25 @@ impl<'a> RestoreOperation<'a> {
         });
         let (version, found) =
             lookup::version_and_grpc_beside(self.session, client, find_all).await?;
-        let (mut all, parts) = (Vec::new(), self.requests.iter().zip(&group.parts));
+        group.plans(&self.requests, client, &version, found)
+    }
+}
+
+impl Group {
+    /// The plans for a server of this version. `found` tells what has the name of each target there, and whether the key
+    /// is known to read it.
+    fn plans(
+        &self,
+        requests: &[RestoreOptions],
+        client: &Arc<Client>,
+        version: &str,
+        found: Vec<(Collection, Option<()>)>,
+    ) -> Result<Vec<ArchivePlan>> {
+        let (mut all, parts) = (Vec::new(), requests.iter().zip(&self.parts));
         for (member, ((request, part), (there, readable))) in (0..).zip(parts.zip(found)) {
             let part = part.completed(request, &there)?;
             let request = &request.for_shown_tenants(&part.archive);
-            let mut fitted = to_server(&part.wanted.definition, &version)?;
+            let mut fitted = to_server(&part.wanted.definition, version)?;
             if let (Collection::Found(found), true) = (&there, request.replace) {
                 // An import may have added properties, and the server cannot remove one.
                 let later = Additions::of(found, &fitted.definition)?;
@@ -425,12 +440,12 @@ impl<'a> RestoreOperation<'a> {
                 survey: None,
                 target: TargetPlan {
                     client: client.clone(),
-                    version: version.clone(),
+                    version: version.to_owned(),
                     name: part.name,
-                    renames: group.renames.clone(),
+                    renames: self.renames.clone(),
                     rules: request.rules(&part.archive),
                     wanted: part.wanted,
-                    compares_schema: group.identity.is_group() || request.replace,
+                    compares_schema: self.identity.is_group() || request.replace,
                     filled: BTreeSet::new(),
                     aliased: None,
                     cautions: Vec::new(),
@@ -445,7 +460,9 @@ impl<'a> RestoreOperation<'a> {
         group::check_has_tenants(&all)?;
         Ok(all)
     }
+}
 
+impl RestoreOperation<'_> {
     /// Compares the collections that are replaced, unless the earlier job has the lists that the user has confirmed.
     async fn take_surveys(
         &self,

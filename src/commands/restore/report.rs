@@ -2,6 +2,7 @@
 
 use crate::archive::Archive;
 use crate::commands::compare::verify::stage;
+use crate::commands::inventory::TenantMerge;
 use crate::commands::live::identity::replicas;
 use crate::commands::receiver::{
     FoundConflicts, STAYS_DELETED, Supplier, TargetFacts, dangling_note,
@@ -9,6 +10,7 @@ use crate::commands::receiver::{
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::member::Member;
 use crate::commands::restore::precheck::selection::selection;
+use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::commands::session::rejects;
 use crate::commands::session::report::{self, Account};
 use crate::count::{counted, grouped, some_of};
@@ -73,7 +75,37 @@ impl Member<'_> {
         verdict = verdict.max(replicas::note(&self.target.folder, notes)?);
         verdict = verdict.max(self.target.judge_searches(notes)?);
         verdict = verdict.max(facts.shared.judge(self.is_to_be_verified()?, notes)?);
-        Ok(verdict.max(self.judge_switch(facts, notes)?))
+        verdict = verdict.max(self.judge_switch(facts, notes)?);
+        self.judge_missing_tenants(verdict, notes)
+    }
+
+    /// A restore of everything is incomplete while other archives hold tenants that it has left out.
+    fn judge_missing_tenants(
+        &self,
+        of_archive: Verdict,
+        notes: &mut Vec<String>,
+    ) -> Result<Verdict> {
+        let (request, is_complete) = (&self.request, of_archive == Verdict::Complete);
+        let merges = &request.tenant_merges;
+        if request.everything.is_none()
+            || request.retry.is_some()
+            || is_complete && merges.is_empty()
+        {
+            return Ok(of_archive);
+        }
+        let note = HAS_ITS_ARCHIVE.of_member(self.number);
+        self.target
+            .folder
+            .update_state(|state| note.set(state, &is_complete))?;
+        if !merges.is_empty() {
+            let tenants = merges.iter().flat_map(|it| &it.tenants);
+            let (tenants, commands) = (
+                some_of(&Vec::from_iter(tenants.map(String::as_str))),
+                TenantMerge::commands(merges),
+            );
+            notes.push(format!("these tenants are only in other archives, and are not restored: {tenants}; to add them, run {commands}"));
+        }
+        Ok(of_archive.max(Verdict::Incomplete))
     }
 
     /// Names the objects that have vanished during the job.

@@ -19,7 +19,7 @@ use crate::commands::restore::member::Member;
 use crate::commands::restore::precheck::selection::is_offloaded;
 use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
 use crate::commands::restore::replace::deletion::delete_surplus;
-use crate::commands::session::notes::SERVER_TIME;
+use crate::commands::session::notes::{DELETED_OBJECTS, REPLACING_OBJECTS, SERVER_TIME};
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
 use crate::commands::session::shares::lanes_to_plan;
 use crate::commands::session::{Running, add_to_report};
@@ -443,6 +443,14 @@ impl Supplier for Member<'_> {
                 Stage::Delete if request.replace => {
                     let made = &facts.made()?.definition;
                     facts.deleted = Box::pin(delete_surplus(target, made, self.number)).await?;
+                    target.folder.update_state(|state| {
+                        DELETED_OBJECTS
+                            .of_member(self.number)
+                            .set(state, &facts.deleted.gone);
+                        REPLACING_OBJECTS
+                            .of_member(self.number)
+                            .set(state, &self.archive.object_count());
+                    })?;
                 }
                 Stage::MakeSearchable => Box::pin(self.make_searchable(job, facts)).await?,
                 Stage::Count => {

@@ -43,6 +43,14 @@ pub(in crate::commands) fn age(started: Timestamp) -> Duration {
     Timestamp::now().duration_since(started).unsigned_abs()
 }
 
+/// The number of objects that `--replace` has deleted from a collection.
+pub(in crate::commands) const DELETED_OBJECTS: Note<u64> = Note::named("deleted objects");
+/// The number of objects in the archive that this collection was made equal to.
+pub(in crate::commands) const REPLACING_OBJECTS: Note<u64> = Note::named("replacing objects");
+/// Set for each collection that a restore of everything has left incomplete. True if it has all of its archive, and
+/// lacks only the tenants of older ones.
+pub(in crate::commands) const HAS_ITS_ARCHIVE: Note<bool> = Note::named("has its archive");
+
 /// Set if `--catch-up` was given to any run.
 pub(in crate::commands) const CATCH_UP: Flag = Flag::named("catch up");
 

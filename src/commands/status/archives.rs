@@ -14,15 +14,19 @@ impl Scene<'_> {
     pub fn judge(&self) -> Vec<Finding> {
         let (checked, mut expected) = (self.checked(), self.expected());
         let (mut all, to_restore) = self.losses_since_backup();
+        all.extend(self.lost_collections());
         all.extend(self.open_losses());
+        all.extend(self.undecided(&all));
         self.postpone_backups(&mut all);
         let obstacles = [self.obstacles(&expected), self.abandoned(&expected)].concat();
         expected.retain(|it| !self.is_unfinished(it) && !to_restore.contains(it));
         all.extend(self.backups(&checked, &expected));
         all.extend(obstacles);
-        all.extend(self.cold_archives());
+        let cold = self.cold_archives();
+        all.extend(cold.clone());
         all.extend(self.changed_aliases());
-        all.extend(self.restorable());
+        all.extend(self.restorable(&cold.map(|it| it.collections).unwrap_or_default()));
+        all.extend(self.forecast());
         let mut last: BTreeMap<&str, &DrillMark> = BTreeMap::new();
         for (name, it) in expected
             .iter()
@@ -75,6 +79,7 @@ impl Scene<'_> {
     ) -> Vec<Finding> {
         let (command, age) = (self.backup_command(), roughly(self.request.max_age));
         const UNKNOWN: &str = "not on the server, and no complete archive";
+        const OFFLOADED: &str = "the last backup has failed to read offloaded tenants";
         let too_old = format!("no complete archive from the last {age}");
         let archives = &self.choice.holdings.archives;
         let is_verified = |name: &str| {
@@ -96,6 +101,10 @@ impl Scene<'_> {
                 .is_some_and(|it| it.absence.is_some())
         };
         let is_unknown = |name: &str| self.server.is_some_and(|it| !it.has(name));
+        let lacks_offloaded = |name: &str| {
+            let last = self.choice.named(name).and_then(|it| it.last_usable);
+            last.is_some_and(|at| archives[at].tenants.lacks_offloaded)
+        };
         let fault = |name: &str| match checked.get(name).filter(|it| it.freshness.last.is_some()) {
             None if is_unknown(name) => Some(UNKNOWN),
             None => Some("no complete archive"),
@@ -103,6 +112,7 @@ impl Scene<'_> {
                 Some("no usable archive from the last run")
             }
             Some(it) if !it.freshness.is_fresh => Some(too_old.as_str()),
+            Some(_) if lacks_offloaded(name) => Some(OFFLOADED),
             Some(_) => (!is_verified(name)).then_some("not verified"),
         };
         let mut by_fault: BTreeMap<Option<&str>, Vec<&str>> = BTreeMap::new();
@@ -119,6 +129,13 @@ impl Scene<'_> {
                     format!(
                         "check the name; `elysiactl col ls{}{}` lists the collections",
                         words.profile, words.server
+                    ),
+                ),
+                Some(OFFLOADED) => Finding::problem(
+                    "backups",
+                    format!("{OFFLOADED}: {}", few(&names)),
+                    format!(
+                        "`{command}`; give scheduled backups --skip-inactive, too, or set `skip_inactive` in the profile"
                     ),
                 ),
                 Some(fault) => Finding::problem(
@@ -142,9 +159,21 @@ impl Scene<'_> {
         all
     }
 
-    fn restorable(&self) -> Vec<Finding> {
-        let restored = self.restored().into_iter().filter(|it| it.is_restored());
+    /// Leaves out the collections that the restore would stop for, such as those in `cold` storage.
+    fn restorable(&self, cold: &[String]) -> Vec<Finding> {
+        let forecast = &self.recovery.forecast;
+        let archived = self
+            .restored()
+            .into_iter()
+            .filter(|it| it.is_restored() && it.archive.is_some());
+        let (held, restored): (Vec<_>, Vec<_>) = archived.partition(|it| {
+            self.choice.obstacle(it).is_some()
+                || forecast.refusals.contains_key(it.collection)
+                || forecast.lacking_targets.contains_key(it.collection)
+                || cold.iter().any(|name| name == it.collection)
+        });
         let last: Vec<&Entry> = restored
+            .iter()
             .filter_map(|it| Some(self.entry(it.archive?)))
             .collect();
         let names = Vec::from_iter(last.iter().map(|it| {
@@ -166,8 +195,8 @@ impl Scene<'_> {
                 );
                 Finding {
                     remedy: Some(format!(
-                        "after a disaster, run `{}`",
-                        self.restore_command("--all --verify --resume")
+                        "after a disaster, run {}",
+                        self.recovery.of_everything()
                     )),
                     ..Finding::fact("destination", message).about(&names)
                 }
@@ -175,6 +204,10 @@ impl Scene<'_> {
             None if self.overview.is_none() => {
                 Finding::note("destination", format!("`{place}` does not exist"))
             }
+            None if !held.is_empty() => Finding::note(
+                "destination",
+                format!("a restore of everything from `{place}` would stop for each collection"),
+            ),
             None if self.request.is_narrowed => Finding::note(
                 "destination",
                 format!("`{place}` has no complete archive of the named collections"),

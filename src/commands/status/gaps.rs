@@ -7,6 +7,7 @@ use super::finding::{Finding, few};
 use super::scene::Scene;
 use crate::catalog::Obstacle;
 use crate::commands::inventory::quoted;
+use crate::error::Error;
 
 impl Scene<'_> {
     /// The command that saves these collections once.
@@ -19,8 +20,9 @@ impl Scene<'_> {
             ..
         } = &self.request.words;
         format!(
-            "elysiactl col backup {}{output}{profile}{server}{label}",
-            names.join(" ")
+            "elysiactl col backup {}{output}{}{profile}{server}{label}",
+            names.join(" "),
+            self.flags_for_offloaded()
         )
     }
 
@@ -29,17 +31,22 @@ impl Scene<'_> {
         let (mut findings, mut targets) = (Vec::new(), BTreeMap::new());
         for chosen in self.restored() {
             let name = chosen.collection;
-            let lacking = chosen.lacks.iter().filter(|it| !expected.contains(**it));
-            targets.extend(lacking.map(|target| (*target, name)));
+            let lacking = self.recovery.forecast.lacking_targets.get(name);
+            let lacking = lacking.filter(|it| chosen.is_restored() && !expected.contains(*it));
+            targets.extend(lacking.map(|target| (target.as_str(), name)));
             let (message, remedy) = match self.choice.obstacle(chosen) {
-                Some(Obstacle::Refused(at)) => (
-                    format!(
-                        "the newest archive of `{name}` cannot be read: `{}`",
-                        self.entry(at).file
-                    ),
-                    "check the access to it; if a later release has written it, upgrade this one"
-                        .to_owned(),
-                ),
+                Some(Obstacle::Refused(at)) => {
+                    let error = self
+                        .overview
+                        .and_then(|it| it.stock.error_of(self.entry(at)));
+                    let why = error
+                        .map_or_else(|| format!("`{}`", self.entry(at).file), Error::to_string);
+                    let hint = error.and_then(Error::hint).unwrap_or("check the access to it; if a later release has written it, upgrade this one");
+                    (
+                        format!("the newest archive of `{name}` cannot be read: {why}"),
+                        hint.to_owned(),
+                    )
+                }
                 Some(Obstacle::NoArchive)
                     if !expected.contains(name) && !self.is_unfinished(name) =>
                 {
@@ -96,7 +103,11 @@ impl Scene<'_> {
             return Vec::new();
         };
         let is_saved = |name: &str| {
-            let newest = self.choice.collections.get(name).and_then(|it| it.newest);
+            let newest = self
+                .choice
+                .collections
+                .get(name)
+                .and_then(|it| it.last_usable);
             expected.contains(name)
                 || newest.is_some_and(|at| self.request.is_recent(self.entry(at).timestamp))
         };

@@ -2,30 +2,42 @@
 
 use std::collections::BTreeSet;
 
-use super::RemedyWords;
+use jiff::Timestamp;
+
 use super::finding::{Finding, few};
 use super::scene::Scene;
 use crate::catalog::{Absence, Chosen, Entry, Obstacle, is_loss};
-use crate::commands::inventory::{Shrinkage, accept_command, quoted};
+use crate::commands::inventory::{Shrinkage, TenantGaps, accept_command, quoted};
 use crate::count::{counted, grouped};
+use crate::weaviate::definitions_match;
 
 /// A collection with an archive, under the name by which it is backed up.
 struct Archived<'a> {
     name: &'a str,
     chosen: &'a Chosen<'a>,
+    place: usize,
     last: &'a Entry,
 }
 
 impl<'a> Scene<'a> {
     fn archived(&self) -> Vec<Archived<'a>> {
         let with_archive = |(name, chosen): (&'a str, &'a Chosen<'a>)| {
-            let last = self.entry(chosen.newest?);
-            Some(Archived { name, chosen, last })
+            let place = chosen.newest?;
+            Some(Archived {
+                name,
+                chosen,
+                place,
+                last: self.entry(place),
+            })
         };
         let all = self.choice.selected(&self.request.selector).into_iter();
         let all =
             all.filter(|it| !self.is_unfinished(it.0) && !self.is_unfinished(it.1.collection));
         all.filter_map(with_archive).collect()
+    }
+
+    fn has_shrunk(&self, chosen: &Chosen<'_>) -> bool {
+        matches!(self.choice.obstacle(chosen), Some(Obstacle::Shrunk { .. }))
     }
 
     /// What the server lacks of the last archives. The names are those that a restore must bring back before any backup.
@@ -66,11 +78,11 @@ impl<'a> Scene<'a> {
                 },
                 few(&names)
             );
-            let restore = self.restore_command("--all --verify --resume");
+            let restore = self.recovery.of_everything();
             let backup = self.backup_command();
             let remedy = match there.is_empty() && server.collections.is_empty() {
-                true => format!("`{restore}`"),
-                false => format!("`{restore}`; or, if the loss is intended, `{backup}`"),
+                true => restore,
+                false => format!("{restore}; or, if the loss is intended, `{backup}`"),
             };
             let finding = Finding::problem("shrunk", message, remedy).about(&names);
             return (
@@ -80,7 +92,12 @@ impl<'a> Scene<'a> {
         }
         let sum = |all: &[&Archived<'_>]| {
             all.iter()
-                .map(|it| it.last.object_count)
+                .map(|it| {
+                    self.choice
+                        .before_loss(it.chosen)
+                        .map_or(0, |at| self.entry(at).object_count)
+                        .max(it.last.object_count)
+                })
                 .fold(0, u64::saturating_add)
         };
         let left = there
@@ -88,6 +105,8 @@ impl<'a> Scene<'a> {
             .map(|it| count(it).unwrap_or(u64::MAX).min(it.last.object_count));
         let left = left.fold(0, u64::saturating_add);
         let is_large = there.is_empty() || is_loss(sum(&there).saturating_add(sum(&lost)), left);
+        // One that had shrunk before gets its commands with that loss.
+        missing.retain(|it| !self.has_shrunk(it.chosen));
         // Applications delete collections. That is a problem only if one is named, or if half of the objects are gone.
         let (wanted, routine): (Vec<_>, Vec<_>) = missing
             .into_iter()
@@ -97,12 +116,12 @@ impl<'a> Scene<'a> {
         let message = |names: &[&str]| format!("archived, but not on the server: {}", few(names));
         let mut findings = Vec::new();
         if !wanted.is_empty() {
-            let restore = self.restore_command(&format!("--latest {} --verify", wanted.join(" ")));
+            let restore = self.recovery.of_names(&wanted);
             let otherwise = match wanted.iter().any(|it| named.contains(*it)) {
                 true => "take it out of the backups".to_owned(),
                 false => format!("`{}`", self.backup_command()),
             };
-            let remedy = format!("`{restore}`; or, if the deletion is intended, {otherwise}");
+            let remedy = format!("{restore}; or, if the deletion is intended, {otherwise}");
             findings.push(Finding::problem("shrunk", message(&wanted), remedy).about(&wanted));
         }
         if !routine.is_empty() {
@@ -122,9 +141,10 @@ impl<'a> Scene<'a> {
                     counted(now, "object"),
                     grouped(last.object_count)
                 );
+                let loss = self.loss(it.place, now, Timestamp::MAX);
                 findings.push(self.shrunk(
                     name,
-                    last,
+                    &loss,
                     message,
                     &format!("`{}`", self.backup_command()),
                 ));
@@ -153,7 +173,7 @@ impl<'a> Scene<'a> {
         let counting = BTreeSet::from_iter(
             restored
                 .iter()
-                .filter(|it| it.is_restored())
+                .filter(|it| it.is_restored() || self.has_shrunk(it))
                 .map(|it| it.collection),
         );
         let (mut findings, mut seen) = (Vec::new(), BTreeSet::new());
@@ -170,22 +190,54 @@ impl<'a> Scene<'a> {
                 && !self.is_unfinished(name)
                 && seen.insert(loss.before)
             {
-                let mut accept = format!("`{}`", accept_command(storage, earlier));
+                let until = holdings.archives[loss.proof].finished;
+                let [then, now] =
+                    [loss.before, loss.proof].map(|at| &holdings.archives[at].tenants);
+                let left = then.shrinkage_in(now).map_or(later.object_count, |it| {
+                    earlier.object_count.saturating_sub(it)
+                });
+                let loss = self.loss(loss.before, left, until);
+                let chosen = self.choice.named(name);
+                let newest = chosen.and_then(|it| it.newest).map(|at| self.entry(at));
+                if self
+                    .server
+                    .is_some_and(|it| !it.has(name) && !it.has(&later.collection))
+                {
+                    let accept = accept_command(storage, [earlier].into_iter().chain(newest));
+                    let mut remedy =
+                        self.recovery.of_names(&[name]) + " brings it back as it was last saved";
+                    if loss.deleted == 0 && earlier.collection == later.collection {
+                        remedy += &format!(
+                            ", and then {} adds the objects that it had lost",
+                            self.merge_of(loss.before)
+                        );
+                    }
+                    remedy += &format!("; or, to do without it, run `{accept}`");
+                    let message = format!("{shrinkage}; now it is not on the server");
+                    findings.push(Finding::problem("shrunk", message, remedy).about(&[name]));
+                    continue;
+                }
+                let mut accept = format!("`{}`", accept_command(storage, [earlier]));
                 // After the acceptance, a restore takes the newest archive without a word.
-                let newest = self.choice.named(name).and_then(|it| it.newest);
-                if newest
-                    .is_some_and(|at| is_loss(earlier.object_count, self.entry(at).object_count))
-                    && !self
-                        .past
-                        .has_replaced(&earlier.collection, earlier.timestamp)
+                if loss.unexplained > 0
+                    && newest.is_some_and(|it| is_loss(earlier.object_count, it.object_count))
                 {
                     accept = format!("`{}`, and {accept}", self.backup_command());
                 }
-                findings.push(self.shrunk(name, earlier, shrinkage.to_string(), &accept));
+                accept += ", which lets retention delete that archive";
+                findings.push(self.shrunk(name, &loss, shrinkage.to_string(), &accept));
             }
         }
-        let mut told = BTreeSet::new();
-        for chosen in restored {
+        findings
+    }
+
+    /// The collections that a backup has found gone together with half of the server's objects.
+    pub fn lost_collections(&self) -> Vec<Finding> {
+        let Some(storage) = self.overview.map(|it| &*it.stock.storage) else {
+            return Vec::new();
+        };
+        let (mut findings, mut told) = (Vec::new(), BTreeSet::new());
+        for chosen in self.restored() {
             let Some(Obstacle::Deleted(last)) = self
                 .choice
                 .obstacle(chosen)
@@ -206,32 +258,79 @@ impl<'a> Scene<'a> {
                 // The next backup shows that they are back.
                 continue;
             }
-            let restore = self.restore_command(&format!("--latest {} --verify", gone.join(" ")));
-            let accept = accept_command(storage, self.entry(last));
+            let restore = self.recovery.of_names(&gone);
+            let accept = accept_command(storage, [self.entry(last)]);
             let message = format!(
                 "half of the server's objects or more were lost with {}",
                 few(&names)
             );
-            let remedy = format!("`{restore}`; or, if the deletion is intended, `{accept}`");
+            let remedy = format!("{restore}; or, if the deletion is intended, `{accept}`");
             findings.push(Finding::problem("shrunk", message, remedy).about(&names));
         }
         findings
     }
 
-    /// `accept` has the commands for a loss that is intended. No merge is offered that would bring back what the operator
+    /// The loss since the archive `before`, if `left` objects were left at the time `until`.
+    fn loss(&self, before: usize, left: u64, until: Timestamp) -> Loss {
+        let gone = self.entry(before).object_count.saturating_sub(left);
+        let deleted = self.past.deleted_of(self.entry(before), until).min(gone);
+        Loss {
+            before,
+            left,
+            deleted,
+            unexplained: gone - deleted,
+        }
+    }
+
+    /// False if a merge may refuse the collection for its schema, as after an application has created it again.
+    fn has_schema_of(&self, entry: &Entry) -> bool {
+        let Some(live) = self.server.and_then(|it| it.schemas.get(&entry.collection)) else {
+            return self.server.is_none();
+        };
+        let archive = self.overview.and_then(|it| it.stock.open(entry).ok());
+        archive.is_some_and(|it| {
+            definitions_match(it.last_definition(), live).is_ok_and(|all| all.is_empty())
+        })
+    }
+
+    /// The commands that add the objects of this archive to its collection, and the tenants that both lack.
+    pub fn merge_of(&self, place: usize) -> String {
+        let (entry, from) = (self.entry(place), &self.request.words.from);
+        let (file, flags) = (
+            quoted(&entry.file),
+            self.recovery.flags([entry.collection.as_str()]),
+        );
+        let force = if self.has_schema_of(entry) {
+            ""
+        } else {
+            " --force-schema"
+        };
+        let mut text = format!(
+            "`elysiactl col restore {file} --merge --on-conflict newer{force}{flags}{from}`"
+        );
+        let present = self.server.and_then(|it| it.tenants.get(&entry.collection));
+        let mut gaps = TenantGaps::default();
+        let found = self
+            .overview
+            .map_or(Ok(()), |it| gaps.add(&it.stock, self.choice, place, None));
+        let merges = gaps.merges(|_, tenant| present.is_none_or(|it| !it.contains_key(tenant)));
+        if found.is_err() || gaps.lacking.values().any(Vec::is_empty) {
+            text += ", with merges of the tenants that it lacks from older archives,";
+        } else if !merges.is_empty() {
+            text += &format!(" with {}", self.recovery.merges(&merges));
+        }
+        text
+    }
+
+    /// `accept` has the commands for a loss that is intended. No merge is offered that would only bring back what the operator
     /// has removed, or that would go into a collection which applications have left.
-    fn shrunk(&self, name: &str, before: &Entry, message: String, accept: &str) -> Finding {
-        let RemedyWords {
-            profile,
-            server,
-            from,
-            ..
-        } = &self.request.words;
+    fn shrunk(&self, name: &str, loss: &Loss, message: String, accept: &str) -> Finding {
+        let before = self.entry(loss.before);
         let behind = self
             .server
             .and_then(|it| it.aliases.get(name).map(String::as_str));
         let behind = behind.or_else(|| self.choice.named(name).map(|it| it.collection));
-        let remedy = if self.past.has_replaced(&before.collection, before.timestamp) {
+        let remedy = if loss.unexplained == 0 {
             format!("a restore with --replace has removed these objects; run {accept}")
         } else if let Some(other) = behind.filter(|it| *it != before.collection) {
             format!(
@@ -239,11 +338,38 @@ impl<'a> Scene<'a> {
                 before.collection
             )
         } else {
-            let file = quoted(&before.file);
-            format!(
-                "`elysiactl col restore {file} --merge --on-conflict newer{profile}{server}{from}` brings the objects back; afterwards, or if the loss is intended, clear this problem with {accept}"
-            )
+            loss.choices(&self.merge_of(loss.before), accept)
         };
         Finding::problem("shrunk", message, remedy).about(&[name])
+    }
+}
+
+/// What has become of the objects of the archive `before`, in numbers.
+struct Loss {
+    before: usize,
+    left: u64,
+    /// Restores with `--replace` have recorded their deletion.
+    deleted: u64,
+    unexplained: u64,
+}
+
+impl Loss {
+    /// Both choices, with what each does. The merge comes first, unless it would mostly undo a `--replace`.
+    fn choices(&self, merge: &str, accept: &str) -> String {
+        let afterwards =
+            format!("afterwards, or if the loss is intended, clear this problem with {accept}");
+        if self.deleted == 0 {
+            return format!("{merge} brings the objects back; {afterwards}");
+        }
+        let (deleted, others) = (grouped(self.deleted), grouped(self.unexplained));
+        let facts = format!(
+            "a restore with --replace has removed {deleted} of these objects, and no job explains the other {others}"
+        );
+        let merge = format!("{merge} brings all of them back, also the {deleted}");
+        if self.unexplained >= self.deleted.min(self.left) {
+            format!("{facts}; {merge}; {afterwards}")
+        } else {
+            format!("{facts}; to do without all of them, run {accept}; or else {merge}")
+        }
     }
 }

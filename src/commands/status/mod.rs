@@ -8,17 +8,18 @@ mod gaps;
 mod jobs;
 mod losses;
 mod past;
+mod recovery;
 mod scene;
 mod server;
 mod trial;
+mod undecided;
 
-use std::cell::LazyCell;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::catalog::{self, Holdings};
+use crate::catalog::{self, Choice, Holdings};
 use crate::commands::backup::check_destination_is_there;
 use crate::commands::inventory::{Overview, is_recent};
 use crate::commands::session::{Session, apart};
@@ -28,6 +29,7 @@ use crate::weaviate::{Client, Connection, Role};
 pub(crate) use finding::Finding;
 use jobs::LocalState;
 use past::Past;
+use recovery::{Recovery, of_other_server};
 use scene::Scene;
 use server::ServerState;
 pub(crate) use trial::Trial;
@@ -68,6 +70,8 @@ pub(crate) struct RemedyWords {
     pub backup: String,
     /// The same for collections that the command names.
     pub output: String,
+    /// What a backup needs besides these if tenants are offloaded.
+    pub offloaded: &'static str,
 }
 
 /// All findings. Problems come first, and causes before their symptoms.
@@ -127,14 +131,36 @@ pub(crate) async fn find_status(
             server.add_aliases(&client, names.collect()).await;
             server.add_counts(&client, &request.from, archived).await;
         }
-        let read_past = || Past::read(&session.state, client.address());
+        let mut recovery = Recovery::new(request, &choice);
+        if let (Ok(server), Some(Overview { stock, .. })) = (&server, overview) {
+            // It knows the modules of the server, and does not ask again for each collection.
+            let target = || Client::after(Some(&client), connection, Role::Target);
+            let mut checked = recovery.check(session, stock, server, target()?).await;
+            let others = others_with_archives(&choice, &request.selector);
+            if !others.is_empty() && local.written.is_empty() && server.is_empty(&client).await {
+                for other in &others {
+                    let mut recovery = Recovery::new(request, other).of_another_server();
+                    checked = checked.and(recovery.check(session, stock, server, target()?).await);
+                    all.push(of_other_server(&recovery));
+                }
+            }
+            let failure = |it| {
+                Finding::failure(
+                    "destination",
+                    &it,
+                    "check the access to the archives and to the server",
+                )
+            };
+            all.extend(checked.err().map(failure));
+        }
         let scene = Scene {
             request,
             overview: overview.as_ref(),
             choice: &choice,
             server: server.as_ref().ok(),
             unfinished: &local.written,
-            past: &LazyCell::new(&read_past as &dyn Fn() -> Past),
+            past: &Past::read(&session.state, client.address()),
+            recovery: &recovery,
         };
         all.extend(scene.judge());
     }
@@ -145,4 +171,19 @@ pub(crate) async fn find_status(
     session.stop.check()?;
     all.sort_by_key(|it| !it.is_problem);
     Ok(all)
+}
+
+/// If the `own` server has no archive: the other servers that have selected ones, the largest first.
+fn others_with_archives<'a>(own: &Choice<'a>, selector: &Selector) -> Vec<Choice<'a>> {
+    if own.last_archive().is_some() {
+        return Vec::new();
+    }
+    let mut all = catalog::choose_each(own.holdings);
+    all.retain(|it| {
+        it.selected(selector)
+            .iter()
+            .any(|it| it.1.archive.is_some() && it.1.is_restored())
+    });
+    all.sort_by_cached_key(|it| std::cmp::Reverse(it.object_count()));
+    all
 }

@@ -1,14 +1,15 @@
 //! What `status` compares: the choice that a restore would make, and the server.
 
-use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::past::Past;
+use super::recovery::Recovery;
 use super::server::ServerState;
 use super::{RemedyWords, StatusRequest};
 use crate::catalog::{Choice, Chosen, Entry};
-use crate::commands::inventory::{CheckedCollection, Overview, quoted};
+use crate::commands::inventory::{CheckedCollection, Overview};
 use crate::model::CollectionName;
+use crate::weaviate::TenantStatus;
 
 pub(super) struct Scene<'a> {
     pub request: &'a StatusRequest,
@@ -19,8 +20,8 @@ pub(super) struct Scene<'a> {
     pub server: Option<&'a ServerState>,
     /// The collections that an unfinished job writes to. What they lack is a symptom.
     pub unfinished: &'a BTreeSet<String>,
-    /// Read only if a finding depends on it.
-    pub past: &'a LazyCell<Past, &'a dyn Fn() -> Past>,
+    pub past: &'a Past,
+    pub recovery: &'a Recovery<'a>,
 }
 
 impl<'a> Scene<'a> {
@@ -100,23 +101,20 @@ impl<'a> Scene<'a> {
             backup,
             ..
         } = &self.request.words;
-        format!("elysiactl col backup{backup}{profile}{server}{label}")
+        let offloaded = self.flags_for_offloaded();
+        format!("elysiactl col backup{backup}{offloaded}{profile}{server}{label}")
     }
 
-    /// `words` choose the archives by collection.
-    pub fn restore_command(&self, words: &str) -> String {
-        let RemedyWords {
-            profile,
-            server,
-            from,
-            label,
-            ..
-        } = &self.request.words;
-        let has_several = self.choice.holdings.servers().len() > 1;
-        let label = match self.request.label.is_none() && has_several {
-            true => &format!(" --cluster-label {}", quoted(self.choice.server)),
-            false => label,
-        };
-        format!("elysiactl col restore {words}{profile}{server}{from}{label}")
+    /// The flags without which a backup of this server would exit with 3.
+    pub fn flags_for_offloaded(&self) -> &str {
+        let mut states = self
+            .server
+            .into_iter()
+            .flat_map(|it| it.tenants.values())
+            .flatten();
+        if states.all(|it| matches!(it.1, TenantStatus::Hot | TenantStatus::Cold)) {
+            return "";
+        }
+        self.request.words.offloaded
     }
 }

@@ -28,14 +28,18 @@ const AT_ONCE: usize = 8;
 /// The number of tenants after which the count may already be enough.
 const TENANTS_AT_ONCE: usize = 500;
 
+type TenantStates = BTreeMap<String, TenantStatus>;
+
 pub(super) struct ServerState {
-    version: String,
+    pub version: String,
+    pub schemas: BTreeMap<String, Definition>,
+    /// The tenants of the counted collections that have tenants.
+    pub tenants: BTreeMap<String, TenantStates>,
     pub collections: BTreeSet<String>,
     /// The aliases, each with its collection.
     pub aliases: BTreeMap<String, String>,
     /// The objects of archived collections and aliases; `None` if there are enough, or if inactive tenants hide them.
     pub counts: BTreeMap<String, Result<Option<u64>>>,
-    with_tenants: BTreeSet<String>,
     unhealthy_nodes: Vec<String>,
     read_only: Result<ReadOnlyShards>,
 }
@@ -55,18 +59,10 @@ impl ServerState {
             nodes => nodes?,
         };
         nodes.retain(|(_, status)| status != "HEALTHY");
-        let has_tenants = |it: &&Definition| {
-            it.value()
-                .is_ok_and(|it| it["multiTenancyConfig"]["enabled"] == true)
-        };
         Ok(ServerState {
             counts: BTreeMap::new(),
-            with_tenants: all
-                .iter()
-                .filter(has_tenants)
-                .flat_map(Definition::name)
-                .map(|it| it.to_string())
-                .collect(),
+            tenants: BTreeMap::new(),
+            schemas: names.iter().map(ToString::to_string).zip(all).collect(),
             version,
             collections: names
                 .iter()
@@ -114,31 +110,81 @@ impl ServerState {
             all.iter()
                 .map(|(name, last)| self.count(client, name, from, last)),
         );
-        let counts: Vec<_> = stream::iter(looks).buffered(AT_ONCE).collect().await;
-        self.counts = all.iter().map(|it| it.0.to_owned()).zip(counts).collect();
+        let found: Vec<Result<_>> = stream::iter(looks).buffered(AT_ONCE).collect().await;
+        for ((name, _), found) in all.iter().zip(found) {
+            let count = found.map(|(count, tenants)| {
+                let real = self.aliases.get(*name).map_or(*name, String::as_str);
+                self.tenants.extend(tenants.map(|it| (real.to_owned(), it)));
+                count
+            });
+            self.counts.insert((*name).to_owned(), count);
+        }
     }
 
-    /// No request activates a tenant. An inactive one is taken to hold what the archive has of it.
     async fn count(
         &self,
         client: &Client,
         name: &str,
         from: &Path,
         last: &Entry,
-    ) -> Result<Option<u64>> {
+    ) -> Result<(Option<u64>, Option<TenantStates>)> {
         let name = CollectionName::parse(self.aliases.get(name).map_or(name, String::as_str))?;
-        if !self.with_tenants.contains(name.as_str()) {
-            return client.count(&name, &Tenant::NONE).await.map(Some);
+        let tenants = self.tenants_of(client, &name).await?;
+        let count = match &tenants {
+            Some(tenants) => Self::count_tenants(client, &name, tenants, from, last).await?,
+            None => Some(client.count(&name, &Tenant::NONE).await?),
+        };
+        Ok((count, tenants))
+    }
+
+    /// `None` for a collection without tenants.
+    async fn tenants_of(
+        &self,
+        client: &Client,
+        name: &CollectionName,
+    ) -> Result<Option<TenantStates>> {
+        let schema = self.schemas.get(name.as_str());
+        if !schema.map_or(Ok(false), Definition::has_tenants)? {
+            return Ok(None);
         }
+        let all = client.tenants(name).await?.into_iter();
+        Ok(Some(all.map(|it| (it.name, it.status)).collect()))
+    }
+
+    /// True if no collection has an object or a tenant. Applications may have created their collections already.
+    pub async fn is_empty(&self, client: &Client) -> bool {
+        for name in &self.collections {
+            let Ok(name) = CollectionName::parse(name) else {
+                return false;
+            };
+            let is_empty = match self.tenants_of(client, &name).await {
+                Ok(None) => matches!(client.count(&name, &Tenant::NONE).await, Ok(0)),
+                tenants => matches!(tenants, Ok(Some(all)) if all.is_empty()),
+            };
+            if !is_empty {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// No request activates a tenant. An inactive one is taken to hold what the archive has of it.
+    async fn count_tenants(
+        client: &Client,
+        name: &CollectionName,
+        tenants: &TenantStates,
+        from: &Path,
+        last: &Entry,
+    ) -> Result<Option<u64>> {
         let (mut active, mut inactive, mut sum) = (Vec::new(), BTreeSet::new(), 0u64);
-        for tenant in client.tenants(&name).await? {
-            match tenant.status {
-                TenantStatus::Hot => active.push(Tenant::named(&tenant.name)),
-                _ => drop(inactive.insert(Tenant::named(&tenant.name))),
+        for (tenant, status) in tenants {
+            match status {
+                TenantStatus::Hot => active.push(Tenant::named(tenant)),
+                _ => drop(inactive.insert(Tenant::named(tenant))),
             }
         }
         for some in active.chunks(TENANTS_AT_ONCE) {
-            let counts = client.counts_of(&name, some).await?;
+            let counts = client.counts_of(name, some).await?;
             sum = counts.into_iter().fold(sum, u64::saturating_add);
             if sum > 0 && !is_loss(last.object_count, sum) {
                 return Ok(None);

@@ -61,6 +61,7 @@ impl BackupRequest {
     pub(super) fn options(&self) -> BackupOptions {
         BackupOptions {
             differential: None,
+            skips_offloaded: false,
             encrypt_to: None,
             is_append_only: false,
             collection: self.collection.clone(),

@@ -51,6 +51,18 @@ fn a_small_verified_collection_takes_at_most_40_requests_to_a_store() {
 }
 
 #[test]
+fn status_takes_one_request_to_the_server_for_each_collection() {
+    let requests = |collections| {
+        let world = world_of(collections);
+        world.run("col backup --all --verify").with(0);
+        let before = world.sandbox.requests().len();
+        world.run("status").with(0);
+        world.sandbox.requests().len() - before
+    };
+    assert_eq!(requests(3), requests(1) + 2);
+}
+
+#[test]
 fn ls_counts_only_what_it_shows() {
     let world = world_of(4);
     assert!(world.run("col ls C2").with(0).stdout.contains("C2"));

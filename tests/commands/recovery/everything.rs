@@ -215,7 +215,11 @@ fn an_archive_of_a_half_filled_collection_replaces_no_whole_one() {
     world.run("col rm Leaf --force").with(0);
     let restore = "col restore --latest Leaf --from out --batch-size 1 --workers 1";
     world.run_killed(restore, 7, BATCH, Moment::After);
-    world.run(&format!("{NIGHT} --keep-last 1")).with(0);
+    let resume = format!("jobs resume {}", world.unfinished().unwrap());
+    assert_says(
+        &world.run(&format!("{NIGHT} --keep-last 1 -q")).with(3),
+        &resume,
+    );
     let new = new_machine(&world);
     assert_says(&new.run(ALL).with(0), "still filling");
     assert_eq!(counts(&new), "Leaf=10");

@@ -1,7 +1,9 @@
 //! The morning after: runs at the destination, the choice of archives, recovery from damage, and the runbook.
 
+mod accidents;
 mod choice;
 mod clocks;
+mod copies;
 mod correction;
 mod damage;
 mod everything;
@@ -12,3 +14,4 @@ mod runbook;
 mod runs;
 mod shop;
 mod surroundings;
+mod tenants;

@@ -1,37 +1,11 @@
 //! `status` predicts the restore of everything, and its fixes do no harm.
 
 use elysiactl::sandbox::sample_id;
-use serde_json::Value;
 use support::program::{Moment, World};
 
 use super::shop::{
-    NIGHT, column, contents, counts, follow, lines, new_machine, plain, shop, write_profiles,
+    NIGHT, column, contents, counts, fix, follow, new_machine, plain, problems, saved, shop,
 };
-
-#[track_caller]
-fn problems(world: &World) -> Vec<Value> {
-    let mut all = lines(world, "status", "finding", 13);
-    all.retain(|it| it["is_problem"] == true);
-    all
-}
-
-/// Runs the first command of the first problem.
-#[track_caller]
-fn fix(world: &World, flags: &str) {
-    follow(
-        world,
-        problems(world)[0]["remedy"].as_str().unwrap(),
-        0,
-        flags,
-    )
-    .with(0);
-}
-
-fn saved(world: World, keys: &str) -> World {
-    write_profiles(&world, &[("default", &world, keys)]);
-    world.run("col backup").with(0);
-    world
-}
 
 #[test]
 #[ignore = "thorough"]

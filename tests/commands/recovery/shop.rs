@@ -178,3 +178,54 @@ pub fn write_profiles(world: &World, profiles: &[(&str, &World, &str)]) {
     let text: String = profiles.iter().map(table).collect();
     std::fs::write(world.at("config/elysiactl/config.toml"), text).unwrap();
 }
+
+#[track_caller]
+pub fn problems(world: &World) -> Vec<Value> {
+    let mut all = lines(world, "status", "finding", 13);
+    all.retain(|it| it["is_problem"] == true);
+    all
+}
+
+/// Runs the first command of the first problem.
+#[track_caller]
+pub fn fix(world: &World, flags: &str) {
+    follow(
+        world,
+        problems(world)[0]["remedy"].as_str().unwrap(),
+        0,
+        flags,
+    )
+    .with(0);
+}
+
+/// Writes a profile with these keys, and backs the server up.
+pub fn saved(world: World, keys: &str) -> World {
+    write_profiles(&world, &[("default", &world, keys)]);
+    world.run("col backup").with(0);
+    world
+}
+
+/// A server with the collection `Doc`, which has ten objects in each of these tenants.
+pub fn tenanted(tenants: &[&str]) -> World {
+    let (world, mut definition) = (plain(&[]), sample_definition("Doc"));
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    world.store().create(&definition).unwrap();
+    for tenant in tenants {
+        world.store().add_tenant("Doc", tenant, Activity::Hot);
+    }
+    world.store().fill("Doc", 10 * tenants.len(), 4, 1);
+    world
+}
+
+/// Requires that `status` has no problem, and runs its commands for a disaster on a new machine.
+#[track_caller]
+pub fn recover_by_status(world: &World) -> World {
+    let (printed, new) = (world.run("status").with(0).stdout, new_machine(world));
+    write_profiles(&new, &[("default", &new, "")]);
+    let count = printed.matches("`elysiactl ").count();
+    follow(&new, &printed, 0, "").with(if count > 1 { 3 } else { 0 });
+    for number in 1..count {
+        follow(&new, &printed, number, "--force").with(0);
+    }
+    new
+}

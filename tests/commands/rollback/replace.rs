@@ -266,7 +266,7 @@ fn a_resume_does_not_take_the_backup_of_the_half_restored_state() {
         let restore = "col restore --from out --latest --force --resume --replace";
         world.run_killed(restore, 1, WRITE, Moment::Before);
         if is_marked {
-            back_up(&world, "");
+            world.run("col backup Article -o out").with(3);
             assert_says(&world.run(restore).with(0), "still filling");
         } else {
             world

@@ -1,0 +1,118 @@
+//! What `col restore --all` would say on an empty server that has the version and the modules of a given one.
+//!
+//! The plans and the checks are those of the restore. They read no objects here, and need no private key.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::archive::Archive;
+use crate::commands::receiver::{TargetPlan, bad_reference, incompatible, lost_blobs, to_server};
+use crate::commands::request::RestoreOptions;
+use crate::commands::restore::everything::{awaited_target, is_decision, possible_cost};
+use crate::commands::restore::group::Group;
+use crate::commands::session::Session;
+use crate::error::{Error, Result};
+use crate::event::Silent;
+use crate::model::Definition;
+use crate::weaviate::{Client, Collection};
+
+/// The result for each collection that has one.
+#[derive(Default)]
+pub(in crate::commands) struct Forecast {
+    /// Why the restore refuses it.
+    pub refusals: BTreeMap<String, Error>,
+    /// A collection that it refers to and that has no archive.
+    pub lacking_targets: BTreeMap<String, String>,
+    /// The vectors that the server may have to compute, which needs `--revectorize`.
+    pub costs: BTreeMap<String, String>,
+    /// What no restore can bring back.
+    pub omissions: BTreeMap<String, String>,
+}
+
+/// Takes the archives one by one, so that they need not be open at the same time.
+pub(in crate::commands) struct Forecaster<'a> {
+    session: Session,
+    client: Arc<Client>,
+    version: &'a str,
+    targets: Vec<TargetPlan>,
+    forecast: Forecast,
+}
+
+impl<'a> Forecaster<'a> {
+    pub fn new(session: &Session, client: Client, version: &'a str) -> Self {
+        Forecaster {
+            session: Session {
+                reporter: Arc::new(Silent),
+                is_dry_run: true,
+                ..session.clone()
+            },
+            client: Arc::new(client),
+            version,
+            targets: Vec::new(),
+            forecast: Forecast::default(),
+        }
+    }
+
+    /// `live` is the schema that the collection has on the server. It stands in for an encrypted one.
+    pub async fn add(&mut self, archive: Archive, live: Option<&Definition>) -> Result<()> {
+        let name = archive.header().collection.to_string();
+        match self.check(archive, live).await {
+            Err(error) if is_decision(&error) => drop(self.forecast.refusals.insert(name, error)),
+            checked => checked?,
+        }
+        Ok(())
+    }
+
+    async fn check(&mut self, archive: Archive, live: Option<&Definition>) -> Result<()> {
+        let live = live.filter(|_| !archive.is_readable());
+        if live.is_none() && !archive.is_readable() {
+            return Ok(());
+        }
+        let mut request = RestoreOptions::new(archive.path());
+        request.opened = Some(archive);
+        let (requests, nothing) = ([request], vec![(Collection::Missing, None)]);
+        let group = Group::of(&self.session, &requests)?;
+        for mut planned in group.plans(&requests, &self.client, self.version, nothing)? {
+            if let Some(live) = live {
+                planned.target.fitted = to_server(live, self.version)?;
+            }
+            planned.target.check_server(&self.session, true).await?;
+            let named = |text| (planned.target.name.to_string(), text);
+            self.forecast
+                .costs
+                .extend(possible_cost(&planned)?.map(named));
+            let omitted = lost_blobs(&planned.target.fitted.definition)?;
+            self.forecast.omissions.extend(omitted.map(named));
+            self.targets.push(planned.target);
+        }
+        Ok(())
+    }
+
+    /// Checks the references. `archived` has every collection that a restore can add for the sake of one.
+    pub async fn finish(mut self, archived: &BTreeSet<&str>) -> Result<Forecast> {
+        let all = Vec::from_iter(
+            self.targets
+                .iter()
+                .map(|it| (&it.name, &it.fitted.definition)),
+        );
+        let planned = BTreeSet::from_iter(all.iter().map(|it| it.0.as_str()));
+        for (name, definition) in &all {
+            if let Some(target) = awaited_target(definition, |it| !archived.contains(it))? {
+                self.forecast
+                    .lacking_targets
+                    .insert(name.to_string(), target.to_string());
+            } else if awaited_target(definition, |it| !planned.contains(it))?.is_none()
+                && let Some((target, why)) =
+                    bad_reference(&self.session, &self.client, definition, &all).await?
+            {
+                let hint = format!(
+                    "back up `{name}` and `{target}` together, or restore with --skip-references"
+                );
+                self.forecast
+                    .refusals
+                    .insert(name.to_string(), incompatible(why, hint));
+            }
+        }
+        Ok(self.forecast)
+    }
+}

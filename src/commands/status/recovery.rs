@@ -1,0 +1,216 @@
+//! Asks the restore what it would do with the chosen archives, and words the commands that it accepts.
+
+use std::collections::BTreeSet;
+
+use super::finding::{Finding, few};
+use super::scene::Scene;
+use super::server::ServerState;
+use super::{RemedyWords, StatusRequest};
+use crate::catalog::{Choice, Chosen};
+use crate::commands::inventory::listing::in_parallel;
+use crate::commands::inventory::{Stock, TenantGaps, TenantMerge, quoted};
+use crate::commands::restore::forecast::{Forecast, Forecaster};
+use crate::commands::session::Session;
+use crate::error::{Kind, Result};
+use crate::weaviate::Client;
+
+/// The number of archives that are open at the same time.
+const OPEN_AT_ONCE: usize = 32;
+
+/// Longer commands for tenants would push the findings off the screen. The restore prints all of them.
+const LONGEST_MERGES: usize = 4_000;
+
+/// The restore of everything that one server has archived.
+pub(super) struct Recovery<'a> {
+    request: &'a StatusRequest,
+    pub choice: &'a Choice<'a>,
+    pub forecast: Forecast,
+    gaps: TenantGaps,
+    /// True if the archives are not those of the server that `status` looks at.
+    is_of_another_server: bool,
+}
+
+impl<'a> Recovery<'a> {
+    /// Nothing is checked yet.
+    pub fn new(request: &'a StatusRequest, choice: &'a Choice<'a>) -> Self {
+        Recovery {
+            request,
+            choice,
+            forecast: Forecast::default(),
+            gaps: TenantGaps::default(),
+            is_of_another_server: false,
+        }
+    }
+
+    pub fn of_another_server(self) -> Self {
+        Recovery {
+            is_of_another_server: true,
+            ..self
+        }
+    }
+
+    /// Runs the restore's checks on the chosen archives. A fix may restore a deleted collection, so those count too.
+    pub async fn check(
+        &mut self,
+        session: &Session,
+        stock: &Stock,
+        server: &ServerState,
+        client: Client,
+    ) -> Result<()> {
+        let (choice, holdings) = (self.choice, self.choice.holdings);
+        let places = Vec::from_iter(choice.collections.values().filter_map(|it| it.archive));
+        let mut forecaster = Forecaster::new(session, client, &server.version);
+        for some in places.chunks(OPEN_AT_ONCE) {
+            session.stop.check()?;
+            let open = |at: usize| stock.open(holdings.entry(at));
+            for (nth, archive) in in_parallel(&*stock.storage, some, open) {
+                let name = &holdings.entry(some[nth]).collection;
+                match archive {
+                    Ok(archive) => {
+                        self.gaps.add(stock, choice, some[nth], Some(&archive))?;
+                        forecaster.add(archive, server.schemas.get(name)).await?;
+                    }
+                    Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
+                        return Err(error);
+                    }
+                    // A backup has replaced and pruned it meanwhile.
+                    Err(error) if error.kind() == Kind::NotFound => {}
+                    Err(error) => drop(self.forecast.refusals.insert(name.clone(), error)),
+                }
+            }
+        }
+        let archived = BTreeSet::from_iter(
+            places
+                .iter()
+                .map(|at| holdings.entry(*at).collection.as_str()),
+        );
+        let unopened = std::mem::take(&mut self.forecast.refusals);
+        self.forecast = forecaster.finish(&archived).await?;
+        self.forecast.refusals.extend(unopened);
+        Ok(())
+    }
+
+    /// The flags that a restore of these collections needs besides its archives.
+    pub fn flags<'n>(&self, collections: impl IntoIterator<Item = &'n str>) -> String {
+        let RemedyWords {
+            profile, server, ..
+        } = &self.request.words;
+        let has_cost = collections
+            .into_iter()
+            .any(|it| self.forecast.costs.contains_key(it));
+        let cost = if has_cost { " --revectorize" } else { "" };
+        format!("{cost}{profile}{server}")
+    }
+
+    /// The commands that restore everything, each between backticks.
+    pub fn of_everything(&self) -> String {
+        let all = self.choice.collections.values();
+        let restored = Vec::from_iter(all.filter(|it| it.is_restored()));
+        self.commands("--all --verify --resume", &restored)
+    }
+
+    /// The same for some collections or aliases. They get the archives that a restore of everything would take.
+    pub fn of_names(&self, names: &[&str]) -> String {
+        let all = Vec::from_iter(names.iter().filter_map(|it| self.choice.named(it)));
+        let mut words = format!("--latest {} --verify", names.join(" "));
+        // `--latest` prefers an archive with all tenants, however old that is.
+        let others = all.iter().filter(|it| it.latest() != it.newest);
+        for place in others.filter_map(|it| it.archive) {
+            words += &format!(
+                " --use-archive {}",
+                quoted(&self.choice.holdings.entry(place).file)
+            );
+        }
+        self.commands(&words, &all)
+    }
+
+    fn commands(&self, words: &str, restored: &[&Chosen<'_>]) -> String {
+        let (holdings, server) = (self.choice.holdings, self.choice.server);
+        let RemedyWords { from, label, .. } = &self.request.words;
+        let is_ambiguous = self.request.label.is_none() && holdings.servers().len() > 1;
+        let label = if is_ambiguous || self.is_of_another_server {
+            &format!(" --cluster-label {}", quoted(server))
+        } else {
+            label
+        };
+        let names = BTreeSet::from_iter(restored.iter().map(|it| it.collection));
+        let flags = self.flags(names.iter().copied());
+        let mut text = format!("`elysiactl col restore {words}{flags}{from}{label}`");
+        let mut places = restored.iter().filter_map(|it| it.archive);
+        if places
+            .clone()
+            .any(|at| holdings.archives[at].links.is_none())
+        {
+            text += " with the key of the archives (--decrypt-with or --passphrase-file)";
+        }
+        let merges = self.merges(&self.gaps.merges(|name, _| names.contains(name)));
+        let is_hidden = |at: usize| self.gaps.lacking.get(&at).is_some_and(Vec::is_empty);
+        if merges.len() > LONGEST_MERGES || places.any(is_hidden) {
+            text += ", and then the commands that it prints for the tenants in other archives";
+        } else if !merges.is_empty() {
+            text += &format!(", and then, for the tenants in other archives, {merges}");
+        }
+        text
+    }
+
+    pub fn merges(&self, all: &[TenantMerge]) -> String {
+        let command =
+            |it: &TenantMerge| it.command(&self.flags(it.archives.keys().map(String::as_str)));
+        Vec::from_iter(all.iter().map(command)).join(" and ")
+    }
+}
+
+impl Scene<'_> {
+    /// What the restore of everything would refuse, compute or leave out.
+    pub fn forecast(&self) -> Vec<Finding> {
+        let Recovery { forecast, gaps, .. } = self.recovery;
+        let mut findings = Vec::new();
+        for chosen in self.restored().into_iter().filter(|it| it.is_restored()) {
+            let (name, Some(place)) = (chosen.collection, chosen.archive) else {
+                continue;
+            };
+            if let Some(error) = forecast.refusals.get(name) {
+                let message = format!("a restore of everything would refuse `{name}`: {error}");
+                let backup = format!("`{}`", self.backup_command());
+                let remedy = error.hint().filter(|_| error.kind() != Kind::Difference);
+                findings.push(
+                    Finding::problem("backups", message, remedy.unwrap_or(&backup)).about(&[name]),
+                );
+            }
+            let mut notes = Vec::from_iter(forecast.omissions.get(name).cloned());
+            notes.extend(forecast.costs.get(name).cloned());
+            if let Some(tenants) = gaps.lacking.get(&place) {
+                let names = few(&Vec::from_iter(tenants.iter().map(String::as_str)));
+                let colon = if names.is_empty() { "" } else { ": " };
+                notes.push(format!(
+                    "its last archive lacks inactive or offloaded tenants{colon}{names}"
+                ));
+            } else if let Some(last) = chosen.last_usable.filter(|it| Some(*it) != chosen.newest) {
+                let [taken, last] = [place, last].map(|at| &self.entry(at).file);
+                notes.push(format!(
+                    "`{taken}` is used, because the newer `{last}` lacks tenants"
+                ));
+            }
+            for note in notes {
+                let message = format!("in a restore of `{name}`, {note}");
+                findings.push(Finding::note("destination", message).about(&[name]));
+            }
+        }
+        findings
+    }
+}
+
+/// The problem of a server that has neither objects nor archives, beside the archives of this `other` one.
+pub(super) fn of_other_server(other: &Recovery<'_>) -> Finding {
+    let selected = other.choice.selected(&other.request.selector).into_iter();
+    let names = Vec::from_iter(selected.filter(|it| it.1.is_restored()).map(|it| it.0));
+    let (server, restore) = (other.choice.server, other.of_everything());
+    let message = format!(
+        "the server is empty and was never backed up, and there are archives of {server}: {}",
+        few(&names)
+    );
+    let remedy = format!(
+        "if it takes the place of that server, run {restore}; otherwise back it up once it has collections"
+    );
+    Finding::problem("shrunk", message, remedy).about(&names)
+}
