@@ -98,7 +98,13 @@ class Site:
     folder: Path
     ports: list[int]
 
+    def destination(self, store: int) -> str:
+        return f"s3://backups/{self.folder.name}" if store else "backups"
+
     def night(self, *flags: str, store: int = 0, under: Sequence[str] = ()) -> None:
+        self.run(["col", "backup", "--all", "--verify", "--resume", "-q", "-o", self.destination(store), *flags], store, under)
+
+    def run(self, words: Sequence[str], store: int, under: Sequence[str] = ()) -> None:
         variables = {
             "PATH": os.environ["PATH"],
             "HOME": str(self.folder),
@@ -110,8 +116,7 @@ class Site:
             "AWS_REGION": "us-east-1",
             "AWS_ALLOW_HTTP": "true",
         }
-        output = f"s3://backups/{self.folder.name}" if store else "backups"
-        words = ["col", "backup", "--all", "--verify", "--resume", "-q", "--state-dir", "state", "-o", output, *flags]
+        words = [*words, "--state-dir", "state"]
         subprocess.run([*under, self.program, *words], cwd=self.folder, env=variables, stdout=subprocess.DEVNULL, check=True)
 
     def calls(self, names: str, *flags: str) -> int:
@@ -166,6 +171,17 @@ def counts(program: str, collections: int, store: int) -> list[int]:
         return [rest.requests() + grpc.requests(), len(rest.sent + grpc.sent), bucket.requests(), syncs]
 
 
+def status_requests(program: str, collections: int, store: int) -> tuple[int, int]:
+    """The requests of `status` to the server and to the store, after one night."""
+    with site_of(program, collections) as site:
+        label = ("--cluster-label", "main")
+        site.night(*label, store=store)
+        rest, grpc, bucket = map(Relay, [*site.ports, store])
+        site.ports = [rest.port, grpc.port]
+        site.run(["status", "--from", site.destination(store), *label], bucket.port)
+        return rest.requests() + grpc.requests(), bucket.requests()
+
+
 def show(name: str, value: float, limit: float | None, details: str) -> bool:
     verdict = "" if limit is None else f"{'within' if value <= limit else 'ABOVE'} {limit:g}"
     print(f"{name:<48}{value:7.2f}  {verdict:<11} {details}", flush=True)
@@ -184,9 +200,14 @@ def main() -> int:
     with serving(["moto_server", "-H", HOST, "-p", "0"], 1) as (store,):
         send(store, "PUT", "/backups")
         one, five = counts(program, 1, store), counts(program, 5, store)
+        to_server, to_store = status_requests(program, 200, store)
     limits = {"requests to the server": 16, "connections to the server": None, "requests to a store": 40, "syncs": None}
     for (name, limit), first, total in zip(limits.items(), one, five, strict=True):
         results.append(show(f"one more collection: {name}", (total - first) / 4, limit, f"a run of one: {first}"))
+
+    # The limits are twice the requests of release 089ecc31, whose `status` did not run the checks of the restore.
+    results.append(show("status, 200 collections: requests to the server", to_server, 2 * 207, ""))
+    results.append(show("status, 200 collections: requests to a store", to_store, 2 * 1204, ""))
 
     early, late = opened_files(program, min(few, 20), nights)
     results.append(show(f"opened files after {nights} nights, ratio", late / early, 1.2, f"{late} and {early}"))

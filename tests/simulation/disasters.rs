@@ -1,9 +1,12 @@
 //! Weeks of backups end with the loss of the server at a random moment. If `status` has no problem, `col restore --all`
 //! brings back what the last backups saved. Otherwise its fixes lose nothing, and lead there.
+//!
+//! A history may have several accidents, jobs that nobody finishes, and an earlier loss of the server during whose recovery
+//! an application wrote. Every third one is encrypted, and `status` has no key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use elysiactl::sandbox::{Settings, sample_id};
+use elysiactl::sandbox::{Settings, Store, sample_id};
 use serde_json::Value;
 use support::program::{Ended, Moment, World, start};
 use support::sample;
@@ -21,6 +24,10 @@ struct Site {
     /// The profile's list; empty for all.
     listed: Vec<&'static str>,
     story: Vec<String>,
+    /// The public key of an encrypting profile.
+    key: Option<String>,
+    /// The objects that accidents have taken after a backup had saved them. The fixes must bring them back.
+    owed: BTreeSet<String>,
 }
 
 fn state(world: &World, name: &str) -> Saved {
@@ -35,6 +42,21 @@ fn state(world: &World, name: &str) -> Saved {
     )
 }
 
+/// The objects of the server, each as its collection and its id.
+fn ids(world: &World) -> BTreeSet<String> {
+    let mut all = BTreeSet::new();
+    for name in world.store().collections() {
+        all.extend(
+            world
+                .store()
+                .dump(&name)
+                .iter()
+                .map(|it| format!("{name} {}", it.id)),
+        );
+    }
+    all
+}
+
 impl Site {
     fn new(seed: u64) -> Self {
         let world = World::new(Settings::default());
@@ -42,7 +64,10 @@ impl Site {
             world.store().fill(name, count, 4, 0);
         }
         world.store().add_alias("Shop", "V1");
+        let key = (seed % 3 == 1).then(|| world.run("key new key").with(0).stdout);
         let mut site = Site {
+            key,
+            owed: BTreeSet::new(),
             world,
             dice: fastrand::Rng::with_seed(seed),
             saved: BTreeMap::new(),
@@ -60,8 +85,13 @@ impl Site {
             true => String::new(),
             false => format!("collections = {:?}", self.listed),
         };
+        let key = String::from_iter(
+            self.key
+                .iter()
+                .map(|it| format!("encrypt_to = ['{}']\n", it.trim())),
+        );
         let text = format!(
-            "[profile.default]\nurl = '{url}'\n[profile.default.backup]\noutput = '{out}'\nverify = true\nresume = true\nkeep_last = 1\n{list}"
+            "[profile.default]\nurl = '{url}'\n{key}[profile.default.backup]\noutput = '{out}'\nverify = true\nresume = true\nkeep_last = 1\n{list}"
         );
         std::fs::create_dir_all(self.world.at("config/elysiactl")).unwrap();
         std::fs::write(self.world.at("config/elysiactl/config.toml"), text).unwrap();
@@ -70,7 +100,7 @@ impl Site {
     /// Runs a command, and notes what a backup has saved.
     fn run(&mut self, words: &str) -> Ended {
         let (before, mut command) = (self.world.archives("out"), self.world.command(""));
-        command.args(shlex::split(words).unwrap());
+        command.args(shlex::split(&self.with_key(words)).unwrap());
         let ended = start(command).wait();
         self.story.push(format!("{words}: {:?}", ended.code));
         let mut new = self.world.archives("out");
@@ -87,6 +117,65 @@ impl Site {
             }
         }
         ended
+    }
+
+    /// Gives a restore the private key.
+    fn with_key(&self, words: &str) -> String {
+        let restores = words.starts_with("col restore") || words.starts_with("jobs resume");
+        if self.key.is_none() || !restores {
+            return words.to_owned();
+        }
+        format!("{words} --decrypt-with {}", self.world.at("key"))
+    }
+
+    /// Two accidents hit a server that is sound and saved. Backups go on meanwhile, and nobody looks at their results.
+    fn accidents(&mut self) {
+        self.listed.clear();
+        self.write_profile();
+        self.world.store().fill("Big", 120, 4, 100);
+        self.world.store().fill("Small", 6, 4, 100);
+        self.run("col backup");
+        self.recover();
+        self.owed = ids(&self.world);
+        let first = self.dice.u8(..4);
+        for kind in [first, self.dice.u8(first + 1..6)] {
+            self.story.push(format!("accident {kind}"));
+            self.accident(kind);
+            if self.dice.bool() {
+                self.run("col backup");
+            }
+        }
+    }
+
+    fn accident(&mut self, kind: u8) {
+        let store = self.world.store().clone();
+        match kind {
+            // A bad import is undone, or the job that was to undo it is killed and forgotten.
+            0 | 1 => {
+                store.fill("Big", 200, 4, 101);
+                let replace = "col restore --latest Big --replace --force";
+                if kind == 0 {
+                    self.run(replace);
+                } else {
+                    self.world.run_killed(
+                        &self.with_key(replace),
+                        1,
+                        ("DELETE", "/v1/batch/objects"),
+                        Moment::After,
+                    );
+                }
+            }
+            2 => drop(self.run("col clear Small --method by-id --force")),
+            3 => drop(self.run("col clear Big --method by-id --force")),
+            // An application writes to the new server before the recovery, which may not even begin.
+            _ => {
+                store.restore(&Store::new().snapshot());
+                store.fill("Big", 30, 4, 102);
+                if kind == 4 {
+                    self.run("col restore --all --verify --resume");
+                }
+            }
+        }
     }
 
     fn has(&self, name: &str) -> bool {
@@ -121,8 +210,12 @@ impl Site {
             {
                 self.run("col rm Big --force");
                 let restore = "col restore --latest Big --batch-size 2 --workers 1";
-                self.world
-                    .run_killed(restore, 3, ("POST", "/v1/batch/objects"), Moment::After);
+                self.world.run_killed(
+                    &self.with_key(restore),
+                    3,
+                    ("POST", "/v1/batch/objects"),
+                    Moment::After,
+                );
             }
             _ => {}
         }
@@ -131,12 +224,17 @@ impl Site {
         }
     }
 
-    /// The commands that `status` prints for its first problem; `None` if it has none.
+    /// The commands that `status` prints as the first choice for its first problem; `None` if it has none.
     fn fixes(&mut self) -> Option<Vec<String>> {
         let lines = self.run("status --json").json();
         let first: &Value = lines.iter().find(|it| it["is_problem"] == true)?;
         self.story.push(first.to_string());
-        let spans = first["remedy"].as_str().unwrap().split('`');
+        let spans = first["remedy"]
+            .as_str()
+            .unwrap()
+            .split("; or")
+            .next()?
+            .split('`');
         Some(
             spans
                 .filter_map(|it| it.strip_prefix("elysiactl "))
@@ -146,19 +244,10 @@ impl Site {
     }
 
     fn recover(&mut self) {
-        let ids = |world: &World| -> Vec<String> {
-            let of = |name: &String| {
-                Vec::from_iter(
-                    world
-                        .store()
-                        .dump(name)
-                        .into_iter()
-                        .map(|it| format!("{name} {:?}", it.id)),
-                )
-            };
-            world.store().collections().iter().flat_map(of).collect()
-        };
-        for _ in 0..10 {
+        // The operator has asked for the deletion of the bad import.
+        let bad =
+            BTreeSet::from_iter((0..200).map(|at| format!("Big {}", sample_id("Big", 101, at))));
+        for _ in 0..12 {
             let (before, Some(fixes)) = (ids(&self.world), self.fixes()) else {
                 return;
             };
@@ -172,7 +261,7 @@ impl Site {
             }
             let after = ids(&self.world);
             assert!(
-                before.iter().all(|it| after.contains(it)),
+                before.difference(&after).all(|it| bad.contains(it)),
                 "{:#?}",
                 self.story
             );
@@ -191,13 +280,22 @@ fn status_predicts_the_restore_of_everything() {
         let mut site = Site::new(seed);
         (1..site.dice.u64(4..12)).for_each(|day| site.day(day));
         site.recover();
-        let new = World::new(Settings::default());
-        let restored = new.run(&format!(
-            "col restore --all --verify --from {}",
-            site.world.at("out")
-        ));
+        if seed % 2 == 1 {
+            site.accidents();
+            site.recover();
+            site.run("col backup");
+            site.recover();
+        }
+        let (new, printed) = (World::new(Settings::default()), site.run("status").stdout);
+        let command = printed
+            .split('`')
+            .find_map(|it| it.strip_prefix("elysiactl "))
+            .unwrap();
+        let restored =
+            new.run(&site.with_key(&format!("{command} --from {}", site.world.at("out"))));
         let story = format!("{:#?}\n{restored:#?}", site.story);
         assert_eq!(restored.code, Some(0), "{story}");
+        assert_eq!(site.owed.difference(&ids(&new)).next(), None, "{story}");
         let behind = new.store().aliases().get("Shop").cloned();
         assert!(
             behind
