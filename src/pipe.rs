@@ -12,6 +12,7 @@ mod mask;
 mod pace;
 mod portion;
 mod selection;
+pub(crate) mod server_time;
 mod suspicion;
 mod tenant;
 mod times;

@@ -53,6 +53,11 @@ impl Pace {
     /// Records an upload that was lost. True if it has taken so long that the next ones are smaller.
     pub fn lost(&mut self, bytes: usize, took: Duration) -> bool {
         self.has_lost = true;
+        self.failed(bytes, took)
+    }
+
+    /// The same for an upload that has failed for another passing reason, such as an overloaded server.
+    pub fn failed(&mut self, bytes: usize, took: Duration) -> bool {
         let is_too_large = took > LATE && bytes > SMALLEST;
         if is_too_large {
             self.most = Some(self.most().min(bytes / 4).max(SMALLEST));
