@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures backups and restores on a cluster, and over far, slow and failing links.
+"""Measures backups and restores on a cluster, on a slow server, and over far, slow and failing links.
 
 Starts its own servers on loopback. Needs Linux, nginx and the package weaviate-client; rows with a store need --minio.
 Rows of the group `fast` run one after another and need a release build. Those of `slow` mostly wait, and run side by side.

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use crate::count::grouped;
 use crate::error::Error;
-use crate::job::{JobId, JobKind, LaneId, Summary, Tally};
+use crate::job::{JobId, JobKind, LaneId, Summary, Tally, Verdict};
 
 /// What a run would do: names and values in display order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -217,10 +217,39 @@ pub enum Event<'a> {
     },
 }
 
+/// What the program's own display and the history of a job need besides the events, whose list is released and closed.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Notice<'a> {
+    /// This process begins to continue a job that has had this many attempts. [`Event::Started`] follows its checks.
+    Resuming(&'a JobId, u32),
+    /// An activity starts that is shown like an [`Event::Stage`], if it takes long.
+    Activity(&'a str),
+    /// The current activity has done this many objects, of this total.
+    Counted(u64, Option<u64>),
+    /// The pass over the objects starts.
+    Moving,
+    /// The operation of the next [`Event::Retry`] is given up after this time, if ever.
+    GivesUpIn(Option<Duration>),
+    /// An operation needs no more retries. Its last try began this long ago.
+    Recovered(Duration),
+    /// `--verify` has compared a collection.
+    Verified(Verdict),
+    /// The job is done, and its report is written next.
+    Judged(&'a JobId, &'a Summary),
+    /// The attempt ends before its job: with an error, or because other processes do the rest.
+    Left(&'a JobId, Option<&'a Error>),
+}
+
 /// A listener. It is called from many threads, must not block for long, and cannot fail.
 pub trait Reporter: Send + Sync {
     /// Receives an event.
     fn event(&self, event: &Event<'_>);
+
+    /// Receives a notice.
+    #[doc(hidden)]
+    fn notice(&self, _: Notice<'_>) {}
 }
 
 /// A listener that ignores everything.

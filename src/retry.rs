@@ -6,8 +6,10 @@
 //! be seeded.
 
 mod suspend;
+mod watch;
 
 pub(crate) use suspend::watch_for_suspends;
+pub(crate) use watch::Turn;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::sync::Mutex;
+use watch::{NextTry, Watch};
 
 /// The maximum delay that a server may request; longer ones are shortened.
 pub const LONGEST_ASKED: Duration = Duration::from_secs(300);
@@ -29,6 +32,7 @@ pub struct Progress {
     last: Arc<Mutex<Instant>>,
     retries: Arc<AtomicU64>,
     has_begun: Arc<AtomicBool>,
+    watch: Watch,
 }
 
 impl Progress {
@@ -50,6 +54,14 @@ impl Progress {
         self.retries.load(Ordering::Relaxed)
     }
 
+    /// The same progress, with a listener for the operations that are retried.
+    pub(crate) fn watched_by(self, listener: impl Fn(Turn) + Send + Sync + 'static) -> Self {
+        Progress {
+            watch: Watch::new(listener),
+            ..self
+        }
+    }
+
     fn last(&self) -> Instant {
         *self.last.lock()
     }
@@ -61,6 +73,7 @@ impl Default for Progress {
             last: Arc::new(Mutex::new(Instant::now())),
             retries: Arc::default(),
             has_begun: Arc::default(),
+            watch: Watch::default(),
         }
     }
 }
@@ -133,6 +146,7 @@ impl Policy {
         Policy {
             progress: Progress {
                 retries: self.progress.retries.clone(),
+                watch: self.progress.watch.clone(),
                 ..Progress::default()
             },
             ..self.clone()
@@ -155,6 +169,7 @@ impl Policy {
             doing,
             delays,
             count: 0,
+            next: None,
             began: Instant::now(),
         }
     }
@@ -181,6 +196,7 @@ pub struct Tries<'a> {
     doing: &'a str,
     delays: backoff::ExponentialBackoff,
     count: u32,
+    next: Option<NextTry>,
     began: Instant,
 }
 
@@ -189,6 +205,9 @@ impl Tries<'_> {
     /// a transient one as [`Kind::Exhausted`] when the time is up, and [`Kind::Interrupted`] if the run must stop.
     pub async fn pause(&mut self, error: Error) -> Result<()> {
         self.count += 1;
+        if let Some(next) = self.next.take() {
+            next.fail();
+        }
         let after = match error.reaction() {
             Reaction::Transient { after } | Reaction::TimedOut { after } => after,
             Reaction::Suspect => None,
@@ -208,6 +227,8 @@ impl Tries<'_> {
         }
         // Shortens the last delay, so that the last attempt happens when the time is up and not earlier.
         let delay = self.delay(after).min(left);
+        let watch = self.policy.progress.watch.clone();
+        watch.tell(Turn::Failed(self.policy.patience.map(|_| left)));
         (self.policy.observer)(&Waiting {
             doing: self.doing,
             error: &error,
@@ -215,9 +236,15 @@ impl Tries<'_> {
             delay,
         });
         tokio::select! {
-            () = tokio::time::sleep(delay) => Ok(()),
-            () = self.policy.stop.cancelled() => Err(interrupted(error)),
+            () = tokio::time::sleep(delay) => {}
+            () = self.policy.stop.cancelled() => return Err(interrupted(error)),
         }
+        self.next = Some(NextTry {
+            watch,
+            stop: self.policy.stop.clone(),
+            began: Instant::now(),
+        });
+        Ok(())
     }
 
     /// Counts a retry and returns its delay.
@@ -407,6 +434,29 @@ mod tests {
             assert_eq!(failed.unwrap_err().kind(), Kind::Exhausted);
             assert!(began.elapsed() >= patience, "{asked:?}");
             assert!(tries > 1, "{asked:?}: a long delay must not end the tries");
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_success_after_a_failure_is_a_recovery() {
+        let permanent = Err(Error::new(Kind::Failed, "no"));
+        for (failures, last, expected) in [
+            (0, Ok(()), &[][..]),
+            (2, Ok(()), &[false, false, true]),
+            (1, permanent, &[false]),
+        ] {
+            let heard = Arc::new(Mutex::new(Vec::new()));
+            let list = heard.clone();
+            let progress = Progress::default()
+                .watched_by(move |it| list.lock().push(matches!(it, Turn::Recovered(_))));
+            let mut results = (0..failures)
+                .map(|_| Err(Error::transient("busy")))
+                .chain([last]);
+            let policy = Policy { progress, ..fast() }.apart();
+            let _ = policy
+                .run("try", || std::future::ready(results.next().unwrap()))
+                .await;
+            assert_eq!(*heard.lock(), expected);
         }
     }
 }

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
 
 from link_bench.data import Address, Data, read
+from link_bench.progress import progress
 from link_bench.relay import Link
 from link_bench.site import servers
 from link_bench.trial import Process, Trial
@@ -152,6 +153,7 @@ FAST: dict[str, Callable[[Trial], None]] = {
     "far-80": lambda trial: far(trial, 0.08),
     "far-250": lambda trial: far(trial, 0.25),
     "thin": thin,
+    "progress": progress,
 }
 SLOW: dict[str, Callable[[Trial], None]] = {
     "cuts": lambda trial: over(trial, Link(1, 0.02, cut_every=20), few(trial)),

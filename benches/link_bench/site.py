@@ -32,6 +32,8 @@ class Site(ExitStack):
         super().__init__()
         self.options, self.folder = options, folder
         self.node = Address(options.port + 10, options.port + 11)
+        # The process of that node, once it runs.
+        self.pid: int
         self.ports = itertools.count(options.port + 20)
         self._collections: dict[Data, str] = {}
         self._store, self._lock = 0, threading.Lock()
@@ -43,6 +45,7 @@ class Site(ExitStack):
                 node = servers.Cluster(self.options.server.resolve(), self.folder, self.options.port, False)
                 node.nodes = (1,)
                 self.enter_context(node)
+                self.pid = node.processes[1].pid
             if data not in self._collections:
                 self._collections[data] = f"Source{len(self._collections)}"
                 data.write(self.node, self._collections[data])

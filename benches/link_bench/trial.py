@@ -98,7 +98,7 @@ class Trial(ExitStack):
         moved = f", {job.moved / 1e6:.1f} MB moved ({job.moved / data.payload():.2f} of the payload)" if job.moved else ""
         self.say(
             f"{words[0]}: exit {process.returncode}, {job.seconds:.1f} s, {peak:.0f} MB of memory, "
-            f"{messages.count('retry:')} lines about retries{moved}"
+            f"{messages.count('outage:')} outages{moved}"
         )
         if self.options.verbose:
             self.say(messages + " ".join(f"{self.link.by_second[at] / 1e6:.2f}" for at in range(int(job.seconds) + 1)))

@@ -1,6 +1,7 @@
 //! Formats sizes, durations and rates for people: 1.2 GB, 2m 05s, 8,123/s. Counts are formatted by `crate::count`.
 
 use crate::count::grouped;
+use jiff::Timestamp;
 use std::time::Duration;
 
 /// Bytes in powers of ten with one decimal: `999 B`, `1.2 GB`.
@@ -29,6 +30,16 @@ pub fn duration(time: Duration) -> String {
         3600..86400 => format!("{}h {:02}m", seconds / 3600, seconds / 60 % 60),
         _ => format!("{}d {:02}h", seconds / 86400, seconds / 3600 % 24),
     }
+}
+
+/// A time in a sentence: `2026-02-01 10:30:05 UTC`.
+pub(super) fn time(time: Timestamp) -> String {
+    time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
+}
+
+/// A time in a table: `2026-02-01 10:30`.
+pub(super) fn minute(time: Timestamp) -> String {
+    time.strftime("%Y-%m-%d %H:%M").to_string()
 }
 
 /// Objects per second: `8,123/s`, and with a decimal below ten.

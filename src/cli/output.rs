@@ -129,6 +129,19 @@ impl Out {
             .map_or_else(|| text.to_owned(), |it| wrapped(text, it))
     }
 
+    /// The columns of its terminal, if it is one and knows them.
+    pub(super) fn width(&self) -> Option<usize> {
+        self.width.filter(|it| *it > 0)
+    }
+
+    /// The text with the time in front of it, unless somebody sees it on a terminal as it is written.
+    pub(super) fn dated(&self, text: &str, clock: &Clock) -> String {
+        match self.width {
+            Some(_) => text.to_owned(),
+            None => format!("{:.0} {text}", clock.time()),
+        }
+    }
+
     /// The colours of this stream.
     pub fn paint(&self) -> Paint {
         self.paint

@@ -170,16 +170,23 @@ pub fn render_summary(
     took: Duration,
     paint: Paint,
 ) -> String {
-    render_result(&kind.to_string(), subject, kept, summary, took, paint)
+    render_result(
+        &kind.to_string(),
+        subject,
+        kept,
+        summary,
+        (took, &[]),
+        paint,
+    )
 }
 
-/// Like [`render_summary`], with any word for the kind of the job.
+/// Like [`render_summary`], with any word for the kind of the job, and with remarks after the time.
 pub(crate) fn render_result(
     kind: &str,
     subject: &str,
     kept: &Tally,
     summary: &Summary,
-    took: Duration,
+    (took, remarks): (Duration, &[String]),
     paint: Paint,
 ) -> String {
     let word = match summary.verdict {
@@ -203,6 +210,7 @@ pub(crate) fn render_result(
         parts.push(numbers::bytes(summary.tally.bytes));
     }
     parts.push(numbers::duration(took));
+    parts.extend_from_slice(remarks);
     let mut lines = vec![format!(
         "{word} {kind} of `{}`: {}",
         clean(subject),

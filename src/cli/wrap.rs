@@ -15,6 +15,60 @@ pub(super) fn wrapped(text: &str, width: usize) -> String {
     lines.join("\n")
 }
 
+/// The first words of a text that fit into `width` columns, and at least one.
+pub(super) fn abridged(text: &str, width: usize) -> String {
+    let mut kept = text;
+    while columns(kept) + usize::from(kept != text) > width
+        && let Some((start, _)) = kept.rsplit_once(' ')
+    {
+        kept = start;
+    }
+    if kept == text {
+        text.to_owned()
+    } else {
+        format!("{kept}…")
+    }
+}
+
+/// A table in lines of at most `width` columns. The cells that do not fit continue below their row, still aligned.
+pub(super) fn folded(table: &str, width: usize) -> String {
+    const INDENT: &str = "    ";
+    let rows = Vec::from_iter(table.lines().map(|it| Vec::from_iter(it.chars())));
+    let longest = rows.iter().map(Vec::len).max().unwrap_or(0);
+    if longest <= width || width < NARROWEST {
+        return table.to_owned();
+    }
+    let is_blank = |at: usize| {
+        rows.iter()
+            .all(|row| row.get(at).is_none_or(|it| *it == ' '))
+    };
+    let starts = (2..longest).filter(|at| is_blank(at - 2) && is_blank(at - 1) && !is_blank(*at));
+    let (mut parts, mut from, mut last) = (Vec::new(), 0, 0);
+    for next in starts.chain([longest + 2]) {
+        let room = if from == 0 {
+            width
+        } else {
+            width - INDENT.len()
+        };
+        if next - 2 - from > room && last > from {
+            parts.push(from..last);
+            from = last;
+        }
+        last = next;
+    }
+    parts.push(from..longest);
+    let mut lines = Vec::new();
+    for row in &rows {
+        for part in &parts {
+            let cells = String::from_iter(row.iter().take(part.end).skip(part.start));
+            let indent = if part.start == 0 { "" } else { INDENT };
+            lines.push(wrap_line(format!("{indent}{cells}").trim_end(), width));
+        }
+    }
+    lines.retain(|it| !it.is_empty());
+    lines.join("\n")
+}
+
 fn wrap_line(line: &str, width: usize) -> String {
     if columns(line) <= width {
         return line.to_owned();
@@ -110,5 +164,21 @@ mod tests {
         // A shell removes a backslash together with the end of its line.
         let shown = text.split('`').nth(1).unwrap().replace("\\\n", "");
         assert_eq!(shlex::split(&shown), shlex::split(command));
+    }
+
+    #[test]
+    fn a_wide_table_is_folded_between_its_columns() {
+        let table = "id        collection      started           size\n7f3c9a1b  SupportTickets  2026-02-01 10:30  1 MB";
+        assert_eq!(folded(table, 48), table);
+        assert_eq!(
+            folded(table, 41),
+            "id        collection\n    started           size\n7f3c9a1b  SupportTickets\n    2026-02-01 10:30  1 MB"
+        );
+    }
+
+    #[test]
+    fn a_heading_loses_whole_words() {
+        let all = [13, 12, 0].map(|width| abridged("one two three", width));
+        assert_eq!(all, ["one two three", "one two…", "one…"]);
     }
 }

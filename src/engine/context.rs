@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use crate::engine::Stop;
-use crate::event::{Event, Reporter};
+use crate::event::{Event, Notice, Reporter};
 use crate::job::Tuning;
-use crate::retry::{Policy, Waiting};
+use crate::retry::{Policy, Turn, Waiting};
 
 /// What a run needs besides the job.
 #[derive(Clone)]
@@ -41,7 +41,15 @@ impl Context {
                 delay,
             });
         };
+        let listener = reporter.clone();
+        let watch = move |turn| {
+            listener.notice(match turn {
+                Turn::Failed(left) => Notice::GivesUpIn(left),
+                Turn::Recovered(ago) => Notice::Recovered(ago),
+            })
+        };
         let policy = Policy {
+            progress: policy.progress.watched_by(watch),
             observer: Arc::new(observer),
             stop: stop.token(),
             ..policy

@@ -95,6 +95,11 @@ impl Ends {
         let work = Work {
             lanes,
             expected: job.expected,
+            linked: job
+                .references
+                .values()
+                .map(|it| it.accepted + it.rejected)
+                .sum(),
         };
         self.pair.walk(context, committer, ids, work, self.far)
     }

@@ -23,6 +23,7 @@ mod tests;
 mod threads;
 mod verb;
 mod worker;
+mod write_size;
 
 pub use committer::Committer;
 pub use context::Context;

@@ -9,7 +9,7 @@ use crate::pipe::{Budget, Page, Portion};
 use crate::retry::Policy;
 use crate::sync::Mutex;
 
-/// Maximum bytes of all pages in memory together.
+/// Maximum bytes of all pages in memory together, with the default of --max-memory.
 const BYTES_IN_FLIGHT: usize = 48 << 20;
 /// Larger pages are not read faster and use more memory and CPU cache on both sides.
 pub(super) const PAGE_BYTES: usize = 4 << 20;
@@ -26,6 +26,8 @@ const FAR_PAGE_BYTES: usize = 5 << 20;
 const REST: usize = 8;
 /// The number of pages in memory per lane that a plan assumes.
 const USUAL_PAGES_PER_LANE: usize = 4;
+/// The most memory that a lane needs, as a multiple of its page. Binary vectors that become decimal text need this much.
+const MOST_PAGES_PER_LANE: usize = 11;
 /// The ids of a page of this size fit into one journal record.
 const FIRST_PAGE: u32 = 1_000;
 /// The first page of a source that cannot limit bytes. It shows how large objects are; a thousand of them might take
@@ -40,7 +42,14 @@ const SMALL_PAGE_BYTES: usize = 128 << 10;
 
 /// Maximum bytes of all pages in memory together, for this run.
 pub(super) fn in_flight(tuning: &Tuning) -> usize {
-    BYTES_IN_FLIGHT.min((tuning.max_memory / 4) as usize)
+    BYTES_IN_FLIGHT.min((tuning.max_memory / 4) as usize) + granted(tuning) / 4
+}
+
+/// The memory that --max-memory allows beyond its default.
+fn granted(tuning: &Tuning) -> usize {
+    tuning
+        .max_memory
+        .saturating_sub(Tuning::default().max_memory) as usize
 }
 
 /// True if --max-memory makes pages smaller than they would be.
@@ -94,6 +103,10 @@ pub(super) struct PageSize {
     timely_bytes: Option<usize>,
     /// True after a page with only a few objects: the rest of a frame, for which the page before had no room.
     has_rests: bool,
+    /// The most objects of a page whose selected ones the sink writes in time.
+    writable: u32,
+    /// The selected objects of the last page, and all of its objects.
+    selected: (usize, usize),
 }
 
 impl PageSize {
@@ -109,7 +122,14 @@ impl PageSize {
         // out by reading three pages ahead; several lanes even each other out.
         let ahead = if workers <= 1 { 3 } else { 1 };
         let pages = workers.max(1) * (footprint + ahead - 1);
-        let bytes = (in_flight(tuning) / pages).clamp(64 << 10, PAGE_BYTES);
+        let bytes = in_flight(tuning).min(BYTES_IN_FLIGHT) / pages;
+        let bytes = bytes.clamp(64 << 10, PAGE_BYTES)
+            + granted(tuning) / (workers.max(1) * (MOST_PAGES_PER_LANE + ahead - 1));
+        let bytes = if tuning.batch_size.is_some() {
+            bytes
+        } else {
+            bytes.min(PAGE_BYTES)
+        };
         let min_objects = batch_size_for(total);
         let max_objects = tuning
             .batch_size
@@ -127,6 +147,8 @@ impl PageSize {
             portion: Portion::default(),
             timely_bytes: None,
             has_rests: false,
+            writable: u32::MAX,
+            selected: (1, 1),
         }
     }
 
@@ -166,11 +188,19 @@ impl PageSize {
         }
     }
 
+    /// Makes the next page so small that about `most` of its objects are selected.
+    pub fn limit_writes(&mut self, most: usize) {
+        let (selected, all) = self.selected;
+        self.writable =
+            u32::try_from(most.saturating_mul(all) / selected.max(1)).unwrap_or(u32::MAX);
+        self.is_settled &= self.objects <= self.writable;
+    }
+
     pub fn budget(&self) -> Budget {
         let max_objects = u32::try_from(self.portion.most()).unwrap_or(u32::MAX);
         Budget {
             is_bounded: self.is_bounded(),
-            ..Budget::of(self.objects.min(max_objects), self.bytes)
+            ..Budget::of(self.objects.min(max_objects).min(self.writable), self.bytes)
         }
     }
 
@@ -201,10 +231,14 @@ impl PageSize {
 
     /// Adapts to the size of the objects in a page.
     pub fn saw(&mut self, page: &Page) {
-        self.has_rests |= (1..self.objects as usize / REST).contains(&page.objects_read());
+        self.has_rests |=
+            (1..self.objects.min(self.writable) as usize / REST).contains(&page.objects_read());
         match page.objects_read() {
             0 => {}
-            objects => self.saw_size(page.bytes / objects),
+            objects => {
+                self.selected = (page.keys.len(), objects);
+                self.saw_size(page.bytes / objects);
+            }
         }
     }
 
@@ -216,11 +250,12 @@ impl PageSize {
             .map_or(seen, |old| seen.max((old * 3 + seen) / 4));
         self.bytes_per_object = Some(average);
         let fitting = (self.bytes / average.max(1)).clamp(1, self.max_objects as usize) as u32;
-        let floor = if self.min_objects as usize * average <= 2 * self.bytes {
-            self.min_objects
-        } else {
-            1
-        };
+        let floor =
+            if self.min_objects as usize * average <= self.bytes + self.bytes.min(PAGE_BYTES) {
+                self.min_objects
+            } else {
+                1
+            };
         // A page that shrank after an error grows back in steps.
         let wanted = fitting.max(floor).min(self.max_objects);
         self.objects = wanted.min(self.objects.saturating_mul(self.growth));
@@ -502,5 +537,32 @@ mod tests {
             waits[2] > Duration::from_millis(1_400) && waits[2] <= Duration::from_millis(1_500),
             "{waits:?}"
         );
+    }
+
+    #[test]
+    fn more_memory_than_the_default_makes_room_for_the_chosen_batches() {
+        let objects = |batch_size, max_memory| {
+            let tuning = Tuning {
+                batch_size,
+                max_memory,
+                ..Tuning::default()
+            };
+            let mut size = PageSize::new(&tuning, (16, 8), 2_000, None);
+            size.saw_size(20_000);
+            size.budget().objects
+        };
+        assert_eq!(objects(Some(1_000), Tuning::default().max_memory), 19);
+        assert_eq!(objects(Some(1_000), 4_000_000_000), 1_000);
+        assert_eq!(objects(None, 4_000_000_000) as usize, PAGE_BYTES / 20_000);
+    }
+
+    #[test]
+    fn the_limit_of_writes_counts_only_selected_objects() {
+        let mut size = PageSize::new(&Tuning::default(), (1, 8), 2_000, None);
+        for (selected, objects) in [(100, 50), (10, 500), (0, 1_000)] {
+            size.selected = (selected, 100);
+            size.limit_writes(50);
+            assert_eq!(size.budget().objects, objects);
+        }
     }
 }

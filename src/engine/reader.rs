@@ -71,6 +71,7 @@ async fn read_all<S: Source, K: Sink>(
                 size.fit_requests(multiple);
             }
         }
+        size.limit_writes(shared.most_written());
         // The following page may be requested ahead if there is a place for it.
         let prefetch_next =
             sender.capacity() > 0 && size.is_settled && shared.rate_limiter.is_off();

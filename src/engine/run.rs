@@ -7,7 +7,7 @@ use crate::engine::committer::Committer;
 use crate::engine::ends::Ends;
 use crate::engine::verb::{Stage, Verb, keep, learned};
 use crate::error::{Error, Kind, Reaction, Result};
-use crate::event::Event;
+use crate::event::{Event, Notice};
 use crate::job::{Job, Lane, LaneId, Pass, Phase, Step, Summary};
 use crate::journal::{JobFolder, KeptIds, Opened};
 
@@ -166,6 +166,9 @@ impl<V: Verb> Run<'_, V> {
             Phase::Moving(pass) if job.open_lanes().next().is_some() => {
                 let (context, committer, ids) = (self.context, self.committer, self.ids.clone());
                 let ends = self.ends(*pass, job, &facts).await?;
+                if *pass == Pass::Objects {
+                    context.reporter.notice(Notice::Moving);
+                }
                 ends.walk(context, committer, &ids, job).await?;
                 Ok(None)
             }
@@ -220,6 +223,9 @@ impl<V: Verb> Run<'_, V> {
         job: &Job,
         facts: V::Facts,
     ) -> Result<Step> {
+        self.context
+            .reporter
+            .notice(Notice::Activity(stage.activity()));
         let run = || Box::pin(self.verb.run(stage, job, facts.clone()));
         let facts = self.context.policy.run(doing, run).await?;
         Ok(Step::Staged {

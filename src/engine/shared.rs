@@ -1,7 +1,7 @@
 //! State that the lanes of a pass share: both ends, the queue of lanes, and the learned page size.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,8 @@ use crate::engine::committer::Committer;
 use crate::engine::memory::Memory;
 use crate::engine::page_size;
 use crate::engine::page_size::{FarSource, PageSize, RateLimiter};
-use crate::event::{Event, Load};
+use crate::engine::write_size::WriteSize;
+use crate::event::{Event, Load, Notice};
 use crate::job::{Lane, Tuning};
 use crate::journal::KeptIds;
 use crate::pipe::{Sink, Source};
@@ -31,6 +32,8 @@ pub(super) struct Work {
     pub lanes: VecDeque<Lane>,
     /// The number of objects of the whole pass, if known.
     pub expected: Option<u64>,
+    /// The number of objects whose references earlier attempts have written.
+    pub linked: u64,
 }
 
 /// State that all lanes of a run share.
@@ -43,6 +46,11 @@ pub(super) struct Shared<S: Source, K: Sink> {
     pub rate_limiter: RateLimiter,
     /// The page size after the last page of any lane. A new lane starts with it.
     size: Mutex<PageSize>,
+    /// `None` if the sink is no server, or if the user has chosen a batch size.
+    pub write_size: Option<Mutex<WriteSize>>,
+    /// The progress of a references pass, which the tally of the job does not show.
+    linked: AtomicU64,
+    expected: Option<u64>,
     /// The bytes of the pages of the last batch, divided by those that the sink made of them.
     pub page_multiple: Mutex<Option<f64>>,
     /// Cancelled when no new work may start, because of a signal or because a lane failed.
@@ -104,6 +112,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
                 "using smaller pages to stay within --max-memory; this is slower",
             ));
         }
+        let is_timed = K::NEEDS_INTENT && context.tuning.batch_size.is_none();
         Shared {
             source,
             sink,
@@ -111,6 +120,9 @@ impl<S: Source, K: Sink> Shared<S, K> {
             ids: ids.clone(),
             rate_limiter: RateLimiter::new(&context.tuning),
             size: Mutex::new(size),
+            write_size: is_timed.then(|| Mutex::new(WriteSize::new(workers, total))),
+            linked: work.linked.into(),
+            expected: total,
             page_multiple: Mutex::default(),
             halt: context.stop.token().child_token(),
             context: context.clone(),
@@ -127,6 +139,21 @@ impl<S: Source, K: Sink> Shared<S, K> {
             splitting: tokio::sync::Mutex::default(),
             readers: TaskTracker::new(),
         }
+    }
+
+    /// The most objects that the next batch should have.
+    pub fn most_written(&self) -> usize {
+        self.write_size
+            .as_ref()
+            .map_or(usize::MAX, |it| it.lock().most())
+    }
+
+    /// Reports that the references pass has dealt with this many more objects.
+    pub fn count_linked(&self, objects: u64) {
+        let done = self.linked.fetch_add(objects, Ordering::Relaxed) + objects;
+        self.context
+            .reporter
+            .notice(Notice::Counted(done, self.expected));
     }
 
     /// True if a worker is idle.

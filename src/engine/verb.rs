@@ -14,6 +14,11 @@ use crate::journal::JobFolder;
 pub trait Stage: Copy + Send + Sync {
     /// Its name, unique within the verb.
     fn name(self) -> &'static str;
+
+    /// What people see during the stage, in the imperative, until it names something more exact.
+    fn activity(self) -> &'static str {
+        self.name()
+    }
 }
 
 /// The results of a verb's stages that a resume needs: one struct for each verb.

@@ -17,10 +17,10 @@ use super::shared::Shared;
 use super::stop;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::job::{Cursor, Intent, Lane, Step, Written};
+use crate::job::{Cursor, Intent, Lane, Pass, Step, Written};
 use crate::journal::Entry;
 use crate::model::Key;
-use crate::pipe::{Appetite, Page, Reject, Sink, Source};
+use crate::pipe::{Appetite, Page, Reject, Sink, Source, server_time};
 
 /// After this many objects that are not selected, the position is committed even if the batch is empty. A resumed job
 /// reads at most these again.
@@ -74,9 +74,13 @@ pub(super) async fn walk<S: Source, K: Sink>(
         // Store what was read before the failure, because the network may be down for long.
         let is_checkpoint = unselected >= CHECKPOINT && !matches!(end, End::Drained);
         reached = gathered.end.clone();
-        if !gathered.keys.is_empty() || is_checkpoint {
+        let objects = gathered.keys.len() as u64;
+        if objects > 0 || is_checkpoint {
             before = Some(write(&shared, &mut lane, &mut batch, gathered).await?);
             unselected = 0;
+            if lane.pass == Pass::References {
+                shared.count_linked(objects);
+            }
         }
         if matches!(end, End::Open) && !shared.halt.is_cancelled() {
             continue;
@@ -176,6 +180,7 @@ fn is_batch(read: &[Key], intent: &Intent, recorded: &[Key]) -> bool {
 /// If the user chose a batch size, a batch is never larger than one page, because two pages could exceed it.
 fn is_large_enough<S: Source, K: Sink>(shared: &Shared<S, K>, gathered: &Gathered) -> bool {
     shared.context.tuning.batch_size.is_some() && !gathered.keys.is_empty()
+        || gathered.keys.len() >= shared.most_written()
 }
 
 async fn write<S: Source, K: Sink>(
@@ -209,17 +214,28 @@ async fn apply<S: Source, K: Sink>(
 ) -> Result<Submitted> {
     let policy = &shared.context.policy;
     let mut tries = policy.tries("store a batch");
-    let mut done = 0;
+    let (mut done, mut is_repeated) = (0, lane.intent.is_some());
     // Only among keys is there a cursor after each object.
     let is_divisible = !K::NEEDS_INTENT && matches!(gathered.end, Cursor::After(_));
     let applied = loop {
         if is_divisible && let Some(first) = shared.sink.piece(batch)? {
             return apply_pieces(shared, lane, batch, first, gathered.end).await;
         }
-        let error = match shared.sink.apply(batch).await {
+        let (began, retries) = (Instant::now(), policy.progress.retries());
+        let (outcome, stated) = server_time::measure(Box::pin(shared.sink.apply(batch))).await;
+        // Without the server's own figure, only a time without any wait for a retry says something about its speed.
+        let took = stated.or((policy.progress.retries() == retries).then(|| began.elapsed()));
+        if let (Ok(_), Some(size), Some(took), false) =
+            (&outcome, &shared.write_size, took, is_repeated)
+        {
+            size.lock()
+                .record(gathered.keys.len(), took.min(began.elapsed()));
+        }
+        let error = match outcome {
             Ok(applied) => break applied,
             Err(error) => error,
         };
+        is_repeated = true;
         // A batch that is stored in several requests may take longer than the retry limit, and on a bad network
         // some of them always fail. So progress resets the timer and the delays.
         if K::done(batch) > done {

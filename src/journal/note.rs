@@ -8,6 +8,9 @@ use super::State;
 use crate::error::{Error, Kind, Result};
 use crate::job::Member;
 
+/// Set if the job compares both ends before it ends.
+pub(crate) const VERIFY: Flag = Flag::named("verify");
+
 /// The id of the run that the job belongs to.
 pub(crate) const RUN: Note<String> = Note::named("run");
 

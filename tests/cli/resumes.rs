@@ -1,5 +1,8 @@
 //! The command that is printed after an interruption does what the first command was asked to do.
 
+mod history;
+mod restores;
+
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 

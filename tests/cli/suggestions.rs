@@ -1,5 +1,6 @@
 //! Hints for mistyped commands, variables and addresses.
 
+use std::io::{Read as _, Write as _};
 use std::time::Duration;
 
 use support::program::{World, start};
@@ -67,7 +68,7 @@ fn only_a_variable_near_a_known_one_gets_a_warning() {
 fn the_first_retry_has_the_hint() {
     let world = World::with(1);
     world.sandbox.refuse_connections(Duration::from_secs(3600));
-    let said = world.start("col backup Article").says("attempt 3");
+    let said = world.start("col backup Article -v").says("attempt 3");
     assert_eq!(
         said.matches("hint: start the server or check --url")
             .count(),
@@ -100,4 +101,71 @@ fn rm_says_what_to_do_with_an_archive_that_cannot_be_opened() {
     std::fs::remove_file(world.path().join(&path).join("manifest.json")).unwrap();
     let words = format!("backups rm {} --force", path.file_name().unwrap().display());
     assert!(world.run(&words).with(2).stderr.contains("by hand"));
+}
+
+#[test]
+fn a_first_guess_leads_on() {
+    let world = World::with(1);
+    for (words, hint) in [
+        (
+            "col backup Article --keep-daily 3",
+            "`elysiactl backups prune`",
+        ),
+        ("col backup Article --keep-day 3", "col backup --help"),
+        ("col backup Article ./out", "-o "),
+        ("completion bash", "`elysiactl completions`"),
+        ("snapshots", "`elysiactl backups ls`"),
+        ("version", "`elysiactl --version`"),
+        ("jobs logs", "`elysiactl jobs show"),
+        ("col clear Article -y", "--force"),
+        ("col restore x --overwrite", "--merge"),
+    ] {
+        let said = world.run(words).with(2).stderr;
+        assert!(
+            said.contains(hint) && !said.contains("--keep-tag"),
+            "{said}"
+        );
+    }
+    assert!(world.archives("backups").is_empty());
+}
+
+#[test]
+fn the_commands_that_hints_about_archives_name_work() {
+    let world = World::with(1);
+    world.run("col backup Article").with(0);
+    for words in [
+        "backups ls backups",
+        "col verify Article",
+        "backups check --max-age 1d",
+    ] {
+        let said = world.run(words).stderr;
+        let command = said.split('`').find_map(|it| it.strip_prefix("elysiactl "));
+        assert!(
+            world
+                .run(command.expect(&said))
+                .with(0)
+                .stdout
+                .contains("Article")
+        );
+    }
+}
+
+#[test]
+fn the_grpc_port_in_the_url_is_recognised() {
+    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let world = World::with(0);
+    let running = world.start(&format!(
+        "col ls --url http://{}",
+        port.local_addr().unwrap()
+    ));
+    // A gRPC server answers anything with the settings of HTTP/2.
+    let (mut connection, _) = port.accept().unwrap();
+    connection.read_exact(&mut [0]).unwrap();
+    connection.write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0]).unwrap();
+    assert!(
+        running
+            .wait()
+            .stderr
+            .contains("the gRPC port to --grpc-url")
+    );
 }

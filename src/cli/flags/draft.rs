@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, Command};
+use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::Environment;
 use super::environment::{conflict, ignores_variable, is_true, leaf, variable_of};
@@ -119,6 +119,31 @@ impl<'a> Draft<'a> {
             self.rest.push("--".into());
         }
         self.rest.extend(names.iter().map(OsString::from));
+    }
+
+    /// The typed flags without `left_out`, as words for another command.
+    pub fn flags_without(&self, left_out: &str) -> Vec<OsString> {
+        let mut words = Vec::new();
+        for arg in self.command.get_arguments() {
+            let Some(flag) = arg
+                .get_long()
+                .filter(|it| *it != left_out && self.is_typed(it))
+            else {
+                continue;
+            };
+            let (id, flag) = (arg.get_id().as_str(), OsString::from(format!("--{flag}")));
+            match arg.get_action() {
+                ArgAction::Count => words.extend(vec![flag; self.typed.get_count(id).into()]),
+                action if action.takes_values() => {
+                    let values = self.typed.get_raw(id).into_iter().flatten();
+                    words.extend(
+                        values.map(|it| OsString::from_iter([flag.as_os_str(), "=".as_ref(), it])),
+                    );
+                }
+                _ => words.push(flag),
+            }
+        }
+        words
     }
 
     pub fn into_words(self) -> Vec<OsString> {

@@ -29,7 +29,7 @@ pub(crate) struct JobFlags {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Tuning")]
 pub struct TuningArgs {
-    /// Maximum objects per batch [default: chosen by the size of the objects, at least 100]
+    /// Maximum objects per batch [default: chosen by the size of the objects and the speed of the server]
     #[arg(long, value_name = "N", value_parser = values::batch_size)]
     pub batch_size: Option<NonZeroU32>,
     /// Number of parallel workers [default: chosen by the size of the collection]
@@ -38,7 +38,7 @@ pub struct TuningArgs {
     /// Maximum objects or bytes per second: 500/s, 20MB/s, or both
     #[arg(long, value_name = "RATE", value_delimiter = ',', value_parser = values::rate)]
     pub rate: Vec<Rate>,
-    /// Maximum memory
+    /// Maximum memory; more than the default allows larger batches
     #[arg(long, value_name = "SIZE", default_value = "256MiB", value_parser = values::size)]
     pub max_memory: u64,
     /// Give up after this time without progress; 0 retries forever

@@ -15,7 +15,7 @@ pub(crate) enum JobsCommand {
     /// List jobs
     #[command(alias = "list", after_help = "Example:\n  elysiactl jobs ls")]
     Ls(JobsLsArgs),
-    /// Show the settings, progress and last error of a job
+    /// Show the settings and progress of a job, and its attempts, outages, stages and verification
     #[command(
         aliases = ["get", "describe"],
         after_help = "Example:\n  elysiactl jobs show 7f3c9a1b"
@@ -65,9 +65,9 @@ pub(crate) struct JobsWatchArgs {
 /// A job.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct JobArgs {
-    /// Id of the job, as `jobs ls` shows it
+    /// Id of the job, as `jobs ls` shows it; without it, the unfinished jobs are listed
     #[arg(value_name = "ID")]
-    pub id: String,
+    pub id: Option<String>,
     #[command(flatten)]
     pub place: CheckpointFlags,
 }
@@ -75,9 +75,9 @@ pub(crate) struct JobArgs {
 /// `jobs resume`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct JobsResumeArgs {
-    /// Id of the job, as `jobs ls` shows it
+    /// Id of the job, as `jobs ls` shows it; without it, the unfinished jobs are listed
     #[arg(value_name = "ID")]
-    pub id: String,
+    pub id: Option<String>,
     /// Discard the unfinished job and start over with the same request
     #[arg(long)]
     pub restart: bool,
@@ -173,9 +173,9 @@ impl JobsCommand {
     pub fn id(&self) -> Option<&String> {
         match self {
             JobsCommand::Ls(_) | JobsCommand::Prune(_) => None,
-            JobsCommand::Show(args) => Some(&args.id),
+            JobsCommand::Show(args) => args.id.as_ref(),
             JobsCommand::Watch(args) => args.id.as_ref(),
-            JobsCommand::Resume(args) => Some(&args.id),
+            JobsCommand::Resume(args) => args.id.as_ref(),
             JobsCommand::Cancel(args) => Some(&args.id),
             JobsCommand::Finish(args) => Some(&args.run_id),
         }

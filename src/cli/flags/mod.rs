@@ -18,6 +18,7 @@ mod environment;
 #[cfg(test)]
 mod fuzz_tests;
 pub mod globals;
+mod guesses;
 mod help;
 pub mod job;
 pub mod job_commands;
@@ -188,7 +189,7 @@ fn missing_argument(error: &clap::Error) -> (String, Option<String>) {
             Some("add --verify: --keep-last deletes archives only after the new one was verified")
         }
         ("col restore", "<FILE>...") => Some(
-            "name an archive; with --from <DEST>, you can also pass --latest <COLLECTION> or --all",
+            "name an archive, or pass --latest <COLLECTION> or --all; --resume alone continues an unfinished restore",
         ),
         ("backups prune", "<COLLECTION>...") => Some("name the collections that are to be retired"),
         (_, "--from <DEST>") => Some("add --from with the folder or the address of the archives"),
@@ -209,7 +210,12 @@ fn unknown_argument(error: &clap::Error) -> (String, Option<String>) {
     // clap also suggests flags that are not much like the typed one, and its opposite.
     let is_alike = meant.starts_with(&typed) || closest(&typed, [meant.as_str()]).is_some();
     let is_opposite = typed.starts_with("--no-") != meant.starts_with("--no-");
+    // The rules of retention look alike and accept each other's values, but delete different archives.
+    let is_slip = strsim::osa_distance(&typed, &meant) <= 1;
+    let guessed = guesses::about_flag(&asked_command(error), &typed).filter(|_| !is_slip);
     let hint = match meant.as_str() {
+        _ if guessed.is_some() => guessed,
+        meant if meant.starts_with("--keep-") && !is_slip => None,
         meant if meant.is_empty() || !suggestions::is_harmless(meant) => Some(usage_line(error)),
         meant => (is_alike && !is_opposite).then(|| format!("did you mean `{meant}`?")),
     };
@@ -229,7 +235,9 @@ fn unknown_command(error: &clap::Error) -> (String, Option<String>) {
         (None, meant) if meant.is_empty() || !suggestions::is_harmless(meant) => None,
         (None, meant) => Some(format!("{} {meant}", asked_command(error))),
     };
-    let hint = hint.map(|meant| format!("did you mean `{meant}`?"));
+    let hint = guesses::command_for(&typed)
+        .or(hint)
+        .map(|meant| format!("did you mean `{meant}`?"));
     (format!("unknown command `{typed}`"), hint)
 }
 

@@ -1,7 +1,7 @@
 //! `col restore`.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use jiff::Timestamp;
@@ -25,10 +25,13 @@ const NOT_WITH_RETRIES: &str = "files names name_suffix skip_data merge on_confl
     exclude cluster_label use_archive with_access partition column properties_from vector_type \
     replace backup_to switch_alias";
 
+/// Where a backup goes if nothing else is said.
+pub(crate) const USUAL_FOLDER: &str = "./backups";
+
 /// Restore collections from archives
 ///
 /// Each archive is checked before anything is written. Objects that the server rejects are listed in rejects.jsonl with
-/// the reason, and the exit code is 3.
+/// the reason, and the exit code is 3. With --resume alone, the command continues the only unfinished restore.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
     elysiactl col restore --from ./backups --all --verify --resume\n  \
@@ -38,7 +41,7 @@ const NOT_WITH_RETRIES: &str = "files names name_suffix skip_data merge on_confl
 pub(crate) struct RestoreArgs {
     /// Archives: paths, a glob, or @FILE; with --from also ids, `latest` or `latest:COLLECTION`; `-` is standard input.
     /// With --latest, --run or --at: collections
-    #[arg(value_name = "FILE", required_unless_present_any = ["all", "latest", "run", "at", "retry_rejects"])]
+    #[arg(value_name = "FILE", required_unless_present_any = ["all", "latest", "run", "at", "retry_rejects", "resume"])]
     pub files: Vec<String>,
     /// Print the plan and change nothing
     #[arg(long)]
@@ -115,22 +118,22 @@ pub(crate) struct RestoreArgs {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Selection")]
 pub(crate) struct ChoiceFlags {
-    /// Find the archives in this folder, or at an address such as s3://BUCKET/FOLDER
+    /// Find the archives in this folder, or at an address such as s3://BUCKET/FOLDER [default: ./backups]
     #[arg(long, value_name = "DEST")]
     pub from: Option<String>,
     /// Restore the last saved state of a whole server
     ///
     /// That is every collection that was not deleted, with its aliases. A collection that exists and is empty is filled.
-    #[arg(long, requires = "from", conflicts_with_all = ["files", "latest", "run"])]
+    #[arg(long, conflicts_with_all = ["files", "latest", "run"])]
     pub all: bool,
     /// Restore the last complete archive of each collection
-    #[arg(long, requires = "from")]
+    #[arg(long)]
     pub latest: bool,
     /// Take exactly the archives of this run: an id from `backups ls --runs`, or `latest`
-    #[arg(long, value_name = "ID", requires = "from", conflicts_with_all = ["latest", "at"])]
+    #[arg(long, value_name = "ID", conflicts_with_all = ["latest", "at"])]
     pub run: Option<String>,
     /// Use the last backup run before this time, or with --all the last archive of each collection, such as "2026-02-01 10:30" (UTC), or 3d for three days ago
-    #[arg(long, value_name = "TIME", value_parser = values::time, requires = "from", conflicts_with = "latest")]
+    #[arg(long, value_name = "TIME", value_parser = values::time, conflicts_with = "latest")]
     pub at: Option<Timestamp>,
     /// Take this archive instead of the chosen one of its collection: a path or an id; repeatable
     #[arg(long, value_name = "FILE")]
@@ -175,9 +178,19 @@ pub struct ForeignArgs {
 }
 
 impl RestoreArgs {
+    /// True for `--resume` without archives or collections.
+    pub fn names_nothing(&self) -> bool {
+        self.files.is_empty() && !self.choice.is_by_collection() && self.retry_rejects.is_none()
+    }
+
     pub(super) fn expand(&mut self) -> Result<()> {
-        if self.retry_rejects.is_some() {
+        if self.retry_rejects.is_some() || self.names_nothing() {
             return Ok(());
+        }
+        if self.choice.is_by_collection() || self.files.iter().all(|it| needs_folder(it)) {
+            self.choice
+                .from
+                .get_or_insert_with(|| USUAL_FOLDER.to_owned());
         }
         self.files = match self.choice.is_by_collection() {
             true => values::expand_some(&self.files, "collections")?,
@@ -298,6 +311,18 @@ pub(super) fn expand_archives(typed: &[String], from: Option<&str>) -> Result<Ve
         }
     }
     Ok(files)
+}
+
+/// True for `latest` and `latest:COLLECTION`.
+pub(crate) fn is_latest(word: &str) -> bool {
+    word.split(':').next() == Some("latest")
+}
+
+/// True for a word that is no file, and may name an archive in the usual folder.
+fn needs_folder(word: &str) -> bool {
+    let is_id = word.chars().all(|it| matches!(it, '0'..='9' | 'a'..='f'));
+    let is_archive = is_id || is_latest(word) || Path::new(USUAL_FOLDER).join(word).exists();
+    is_archive && !is_path(word) && !Path::new(word).exists()
 }
 
 /// True for a path, false for an id or a name at a destination.

@@ -114,6 +114,15 @@ impl Command {
         }
     }
 
+    /// True if the command is about an unfinished job, and does not say which.
+    pub fn lacks_job(&self) -> bool {
+        match self {
+            Self::Col(ColCommand::Restore(args)) => args.names_nothing(),
+            Self::Jobs(it @ (JobsCommand::Resume(_) | JobsCommand::Show(_))) => it.id().is_none(),
+            _ => false,
+        }
+    }
+
     /// The flags of a command that continues a recorded request.
     pub fn later_run(&self) -> Option<&LaterRunFlags> {
         match self {
@@ -136,7 +145,7 @@ impl Command {
     /// Who learns about the job; `None` if the command runs none.
     pub fn monitoring(&self) -> Option<MonitoringArgs> {
         match self {
-            _ if self.is_dry_run() => None,
+            _ if self.is_dry_run() || self.lacks_job() => None,
             Self::Col(ColCommand::Check(args)) => args.repair.then(MonitoringArgs::default),
             Self::Backups(BackupsCommand::Drill(args)) => Some(args.tuning.monitoring.clone()),
             _ => Some(self.job()?.tuning.monitoring.clone()),

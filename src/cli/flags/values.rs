@@ -38,7 +38,9 @@ pub(crate) fn time(text: &str) -> Result<Timestamp, String> {
     let text = text.trim();
     let in_utc = || {
         // The parser would ignore the name of a time zone.
-        let text = Some(text).filter(|text| !text.contains('['))?;
+        let text = Some(text)
+            .filter(|text| !text.contains('['))?
+            .trim_end_matches(" UTC");
         let civil: jiff::civil::DateTime = text.parse().ok()?;
         jiff::tz::Offset::UTC.to_timestamp(civil).ok()
     };

@@ -1,19 +1,28 @@
 //! Words a stage as an activity. Events name it in the imperative, which programs read and which must not change.
 
 /// The verbs that stages start with, and their participles.
-const VERBS: [(&str, &str); 24] = [
+const VERBS: &[(&str, &str)] = &[
     ("add", "adding"),
+    ("catch", "catching"),
     ("check", "checking"),
     ("compare", "comparing"),
     ("copy", "copying"),
     ("count", "counting"),
     ("create", "creating"),
+    ("cut", "cutting"),
+    ("deactivate", "deactivating"),
     ("delete", "deleting"),
+    ("deliver", "delivering"),
     ("divide", "dividing"),
     ("find", "finding"),
+    ("finish", "finishing"),
     ("index", "indexing"),
     ("look", "looking"),
     ("measure", "measuring"),
+    ("mend", "mending"),
+    ("move", "moving"),
+    ("prepare", "preparing"),
+    ("publish", "publishing"),
     ("re-create", "re-creating"),
     ("read", "reading"),
     ("record", "recording"),
@@ -22,6 +31,8 @@ const VERBS: [(&str, &str); 24] = [
     ("seal", "sealing"),
     ("search", "searching"),
     ("sort", "sorting"),
+    ("switch", "switching"),
+    ("sync", "syncing"),
     ("train", "training"),
     ("verify", "verifying"),
     ("wait", "waiting"),
@@ -29,7 +40,7 @@ const VERBS: [(&str, &str); 24] = [
 ];
 
 /// "checking the archive" for "check the archive", and "deleting and re-creating it" for "delete and re-create it".
-pub(super) fn activity(stage: &str) -> String {
+pub(crate) fn activity(stage: &str) -> String {
     let (verb, rest) = stage.split_once(' ').unwrap_or((stage, ""));
     let Some((_, participle)) = VERBS.iter().find(|it| it.0 == verb) else {
         return stage.to_owned();

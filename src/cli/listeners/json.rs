@@ -19,7 +19,7 @@ use crate::cli::listeners::{Ending, Listener, RunState, SHOWN_REJECTS, Slots};
 use crate::cli::output::{Clock, Out};
 use crate::cli::render::causes;
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Plan, Reporter};
+use crate::event::{Event, Notice, Plan, Reporter};
 use crate::sync::Mutex;
 use ReleasedValue::{Minus, Same};
 
@@ -296,6 +296,17 @@ impl Progress {
 }
 
 impl Reporter for JsonLines {
+    fn notice(&self, notice: Notice<'_>) {
+        let (now, mut progress) = (self.clock.elapsed(), self.progress());
+        let run = progress.runs.current_mut();
+        if run.job.is_some() && run.summary.is_none() {
+            run.notice(notice, now);
+            if matches!(notice, Notice::Activity(_) | Notice::Counted(..)) {
+                let _ = self.status_if_due(&mut progress, now);
+            }
+        }
+    }
+
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.elapsed();
         let mut progress = self.progress();

@@ -7,9 +7,10 @@ use std::time::Duration;
 use crate::cli::listeners::total::Total;
 use crate::cli::listeners::{Detail, Ending, Listener, RunState, Slots};
 use crate::cli::output::{Clock, Out};
+use crate::cli::report::News;
 use crate::count::counted;
 use crate::error::Result;
-use crate::event::{Event, Reporter};
+use crate::event::{Event, Notice, Reporter};
 use crate::sync::{Heartbeat, Mutex};
 
 /// The minimum time between two progress lines. Without `-v`, a job or a stage that ends sooner is not announced.
@@ -62,22 +63,41 @@ impl Lines {
             }
             Event::Stage { .. } => Some(run.heading()),
             Event::Committed { .. } | Event::Compared { .. } => {
-                state.unannounced = None;
-                if now.saturating_sub(state.last_status) < STATUS_EVERY {
-                    return None;
-                }
-                state.last_status = now;
-                let progress = self.detail.progress(run, now);
-                return Some(format!("{}: {progress}", run.heading()));
+                return self.status_if_due(state, now);
             }
             Event::Finished { .. } => None,
             _ => return None,
         };
         if self.detail.verbosity > 0 {
+            state.unannounced = None;
             return begun;
         }
         state.unannounced = begun.map(|line| (line, now));
         None
+    }
+
+    fn status_if_due(&self, state: &mut Progress, now: Duration) -> Option<String> {
+        if now.saturating_sub(state.last_status) < STATUS_EVERY {
+            // The next count may be far away.
+            state.unannounced = state
+                .unannounced
+                .take()
+                .filter(|_| state.run.doing.is_some())
+                .map(|it| (it.0, now));
+            return None;
+        }
+        (state.last_status, state.unannounced) = (now, None);
+        Some(format!(
+            "{}: {}",
+            state.run.heading(),
+            self.detail.progress(&state.run, now)
+        ))
+    }
+
+    fn print_dated(&self, line: Option<String>) {
+        if let Some(line) = line {
+            self.out.line(&self.out.dated(&line, &self.clock));
+        }
     }
 
     fn start_ticks(&self) {
@@ -85,7 +105,7 @@ impl Lines {
         if ticks.is_none() {
             let (out, clock, state) = (self.out.clone(), self.clock.clone(), self.state.clone());
             let tick = move || {
-                announce_long(&out, &state, clock.elapsed());
+                announce_long(&out, &state, &clock);
                 ControlFlow::Continue(())
             };
             // Without a thread, only these announcements are missing.
@@ -94,11 +114,12 @@ impl Lines {
     }
 }
 
-fn announce_long(out: &Out, state: &Mutex<Slots<Progress>>, now: Duration) {
+fn announce_long(out: &Out, state: &Mutex<Slots<Progress>>, clock: &Clock) {
+    let now = clock.elapsed();
     for slot in state.lock().all() {
         let is_long = |it: &mut (String, Duration)| now.saturating_sub(it.1) >= STATUS_EVERY;
         if let Some((line, _)) = slot.unannounced.take_if(is_long) {
-            out.line(&line);
+            out.line(&out.dated(&line, clock));
         }
     }
 }
@@ -120,18 +141,45 @@ impl Reporter for Lines {
         let mut slots = self.state.lock();
         let state = slots.of(event);
         state.run.update(event, now);
-        if self.shows_progress
-            && let Some(line) = self.progress(event, state, now)
-        {
-            self.out.line(&line);
+        if self.shows_progress {
+            self.print_dated(self.progress(event, state, now));
         }
         for line in self.detail.tell(event, &state.run, now) {
             self.out.line(&line);
         }
     }
+
+    fn notice(&self, notice: Notice<'_>) {
+        if !self.shows_progress {
+            return;
+        }
+        self.start_ticks();
+        let (now, mut slots) = (self.clock.elapsed(), self.state.lock());
+        let state = slots.current_mut();
+        state.run.notice(notice, now);
+        match notice {
+            Notice::Activity(_) => state.unannounced = Some((state.run.heading(), now)),
+            Notice::Moving => state.unannounced = Some((started(&state.run), now)),
+            Notice::Counted(..) => self.print_dated(self.status_if_due(state, now)),
+            Notice::Left(..) => state.unannounced = None,
+            _ => {}
+        }
+    }
 }
 
 impl Listener for Lines {
+    fn news(&self, news: &News) {
+        match news {
+            News::Done { .. } => self
+                .state
+                .lock()
+                .current_mut()
+                .run
+                .hear(news, self.clock.elapsed()),
+            _ => self.print_dated(self.detail.news(news)),
+        }
+    }
+
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
         drop(self.ticks.lock().take());
         if let Some(line) = self.total.lock().line(self.clock.elapsed()) {
@@ -176,7 +224,7 @@ mod tests {
         }
         assert_eq!(
             captured.text(),
-            "comparing objects: 10%  10,000/100,000  1,000/s  about 1m 30s left\n"
+            "2026-02-01T10:30:10Z comparing objects: 10%  10,000/100,000  1,000/s  about 1m 30s left\n"
         );
     }
 
@@ -193,7 +241,7 @@ mod tests {
                 lines.event(&Event::Compared { objects, total });
             }
         }
-        let expected = "searching: 10,000 objects  1,000/s\ncomparing: 10%  10,000/100,000  1,000/s  about 1m 30s left\n";
+        let expected = "searching: 10,000 objects  1,000/s\n2026-02-01T10:30:20Z comparing: 10%  10,000/100,000  1,000/s  about 1m 30s left\n";
         assert!(captured.text().ends_with(expected), "{}", captured.text());
     }
 
@@ -208,7 +256,7 @@ mod tests {
             hands.forward(Duration::from_secs(1));
             commit(&lines, hands.clock().elapsed().as_secs() * 5_000);
         }
-        retry(&lines);
+        outage(&lines);
         lines.event(&Event::Warning(
             "gRPC is not reachable at localhost:50051; REST is used",
         ));
@@ -219,9 +267,9 @@ mod tests {
             .unwrap();
         assert_eq!(
             captured.text(),
-            "backup of `Article`: 41%  50,000/120,000  5,000/s  about 14s left\n\
-             backup of `Article`: 83%  100,000/120,000  5,000/s  about 4s left\n\
-             retry: read a page: cannot reach Weaviate: connection refused; attempt 3 in 2s\n\
+            "2026-02-01T10:30:10Z backup of `Article`: 41%  50,000/120,000  5,000/s  about 14s left\n\
+             2026-02-01T10:30:20Z backup of `Article`: 83%  100,000/120,000  5,000/s  about 4s left\n\
+             2026-02-01T10:30:24Z outage: refused; retrying until 2026-02-01 10:45:00 UTC\n\
              warning: gRPC is not reachable at localhost:50051; REST is used\n\
              note: 2 objects were added meanwhile\n\
              done: backup of `Article`: 120,000 objects, 1.2 GB, 24s\n"
@@ -236,7 +284,7 @@ mod tests {
             let doing = "wait for the index";
             lines.event(&Event::Stage { doing });
             hands.forward(Duration::from_secs(seconds));
-            announce_long(&lines.out, &lines.state, hands.clock().elapsed());
+            announce_long(&lines.out, &lines.state, &hands.clock());
             finish(&lines, code, 100);
         }
         let ending = Ending::with_code(crate::cli::exit::ExitCode(3), &[]);
@@ -244,7 +292,7 @@ mod tests {
         assert_eq!(
             captured.text(),
             "done: backup of `Article`: 100 objects, 1.0 MB, 9s\n\
-             waiting for the index\n\
+             2026-02-01T10:30:19Z waiting for the index\n\
              incomplete: backup of `Article`: 100 objects, 1.0 MB, 10s\n\
              total: 1 job done, 1 incomplete or different, 200 objects, 2.0 MB, 19s\n"
         );
@@ -336,5 +384,19 @@ mod tests {
         });
         lines.event(&Event::Warning("careful"));
         assert_eq!(captured.text(), "warning: careful\n");
+    }
+
+    #[test]
+    fn an_activity_before_the_job_is_counted() {
+        let (lines, captured, hands) = lines(0);
+        lines.notice(Notice::Activity("repair"));
+        for done in [0, 10, 20] {
+            lines.notice(Notice::Counted(done, Some(80)));
+            hands.forward(Duration::from_secs(5));
+        }
+        assert_eq!(
+            captured.text(),
+            "2026-02-01T10:30:10Z repairing: 25%  20/80  2.0/s  about 30s left\n"
+        );
     }
 }

@@ -17,6 +17,7 @@ mod terminal;
 mod total;
 mod words;
 
+pub(crate) use activity::activity;
 pub use json::JsonLines;
 pub use lines::Lines;
 pub use log::{Log, LogFormat};
@@ -30,6 +31,7 @@ pub use terminal::{Drawing, Terminal};
 pub use words::{Detail, load_of, progress_of};
 
 use crate::cli::exit::ExitCode;
+use crate::cli::report::News;
 use crate::error::{Error, Result};
 use crate::event::Reporter;
 
@@ -76,6 +78,10 @@ impl<'a> Ending<'a> {
 pub trait Listener: Reporter {
     /// Clears the progress bar, so that other text can be printed.
     fn clear(&self) {}
+
+    /// Hears what the history of the job has to say.
+    #[doc(hidden)]
+    fn news(&self, _: &News) {}
 
     /// Called at the end of the run, after the last event. Fails only if data could not be written.
     fn end(&self, ending: &Ending<'_>) -> Result<()>;
@@ -129,6 +135,15 @@ mod testing {
             tries: 2,
             delay,
         });
+    }
+
+    pub(super) fn outage(to: &impl super::Listener) {
+        to.news(&super::News::Outage {
+            cause: "refused".to_owned(),
+            hint: None,
+            gives_up: Some(1_769_942_700_000),
+        });
+        retry(to);
     }
 
     pub(super) fn reject(to: &impl Reporter, count: usize) {

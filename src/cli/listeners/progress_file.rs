@@ -10,7 +10,7 @@ use crate::cli::listeners::json::status_line;
 use crate::cli::listeners::{Ending, Listener, RunState, Slots};
 use crate::cli::output::Clock;
 use crate::error::Result;
-use crate::event::{Event, Reporter};
+use crate::event::{Event, Notice, Reporter};
 use crate::journal::StateDir;
 use crate::sync::Mutex;
 
@@ -71,6 +71,14 @@ impl Progress {
 }
 
 impl Reporter for ProgressFile {
+    fn notice(&self, notice: Notice<'_>) {
+        self.progress
+            .run
+            .lock()
+            .current_mut()
+            .notice(notice, self.progress.clock.elapsed());
+    }
+
     fn event(&self, event: &Event<'_>) {
         let now = self.progress.clock.elapsed();
         self.progress.run.lock().of(event).update(event, now);

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use crate::cli::exit::ExitCode;
 use crate::cli::listeners::{Detail, Ending, Listener, RunState, Slots};
 use crate::cli::output::{Clock, Out};
+use crate::cli::report::News;
 use crate::count::counted;
 use crate::error::Result;
 use crate::event::{Event, Reporter};
@@ -67,6 +68,14 @@ impl Reporter for Quiet {
 }
 
 impl Listener for Quiet {
+    fn news(&self, news: &News) {
+        let mut held = self.held.lock();
+        held.runs.current_mut().hear(news, self.clock.elapsed());
+        if let Some(line) = self.detail.news(news) {
+            held.keep(self.out.dated(&line, &self.clock));
+        }
+    }
+
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
         let mut held = self.held.lock();
         let lines = std::mem::take(&mut held.lines);

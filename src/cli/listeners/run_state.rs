@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::cli::listeners::activity::activity;
-use crate::event::{Event, Load};
+use crate::cli::report::News;
+use crate::event::{Event, Load, Notice};
 use crate::job::{Identity, JobId, JobKind, Summary, Tally};
 
 /// The maximum number of rejected objects that are printed; `rejects.jsonl` has all.
@@ -45,6 +46,10 @@ impl Speed {
         {
             self.samples.pop_front();
         }
+    }
+
+    pub(super) fn last_time(&self) -> Option<Duration> {
+        self.samples.back().map(|it| it.0)
     }
 
     /// The growth per second up to `now`, which falls if nothing happens. `None` if there are too few samples.
@@ -96,6 +101,12 @@ pub struct RunState {
     /// The progress of the current stage of a job, if that counts objects itself.
     stage: Option<Box<RunState>>,
     began: Duration,
+    /// When the current stage began.
+    pub(super) stage_began: Duration,
+    /// When the current outage began.
+    pub(super) waits_since: Option<Duration>,
+    /// The running time of all attempts and the remarks about them, once the job is done.
+    pub(super) account: Option<(Duration, Vec<String>)>,
     speed: Speed,
 }
 
@@ -136,12 +147,12 @@ impl RunState {
                     self.deletes_collection = *deletes == true;
                 }
             }
-            Event::Stage { doing } => (self.doing, self.stage) = (Some((*doing).to_owned()), None),
+            Event::Stage { doing } => self.notice(Notice::Activity(doing), now),
             Event::Committed { tally, .. } => self.commit(*tally, now),
             // A job counts its own objects.
             Event::Compared { objects, total } if self.job.is_none() => {
                 self.tally.accepted = self.tally.accepted.max(*objects);
-                self.total = *total;
+                (self.total, self.stage) = (*total, None);
                 self.speed.record(now, self.done());
             }
             Event::Compared { .. } => self.stage.get_or_insert_default().update(event, now),
@@ -167,6 +178,54 @@ impl RunState {
         }
     }
 
+    /// Updates the state with a notice.
+    pub(crate) fn notice(&mut self, notice: Notice<'_>, now: Duration) {
+        match notice {
+            Notice::Activity(doing) => {
+                (self.doing, self.stage, self.stage_began) = (Some(doing.to_owned()), None, now)
+            }
+            Notice::Counted(objects, total) => self
+                .stage
+                .get_or_insert_default()
+                .update(&Event::Compared { objects, total }, now),
+            Notice::Moving => {
+                // The stages before the pass say nothing about its speed.
+                (self.doing, self.stage) = (None, None);
+                self.restart_speed(now);
+            }
+            _ => {}
+        }
+    }
+
+    /// Updates the state with news from the history.
+    pub(super) fn hear(&mut self, news: &News, now: Duration) {
+        match news {
+            News::Outage { .. } => self.waits_since = Some(now),
+            News::Recovery { .. } => self.waits_since = None,
+            News::Done { millis, remarks } => {
+                self.account = Some((
+                    Duration::from_millis(millis.unsigned_abs()),
+                    remarks.clone(),
+                ))
+            }
+        }
+    }
+
+    fn restart_speed(&mut self, now: Duration) {
+        self.speed = Speed::default();
+        self.speed.record(now, self.done());
+    }
+
+    /// True during a stage that counts nothing. The speed of the job says nothing about its end.
+    pub(crate) fn is_uncounted(&self) -> bool {
+        self.doing.is_some()
+            && self.stage.is_none()
+            && self
+                .speed
+                .last_time()
+                .is_none_or(|it| it < self.stage_began)
+    }
+
     // Events of several threads may arrive in the wrong order; the number of committed objects never decreases.
     fn commit(&mut self, tally: Tally, now: Duration) {
         if tally.batches > self.tally.batches {
@@ -174,6 +233,12 @@ impl RunState {
             (self.doing, self.stage) = (None, None);
             self.speed.record(now, self.done());
         }
+    }
+
+    /// How long the job has been waiting for an outage to end. One that still moves does not wait.
+    pub(super) fn waited(&self, now: Duration) -> Option<Duration> {
+        let moved = self.shown().speed.last_time().unwrap_or_default();
+        Some(now.saturating_sub(self.waits_since?.max(moved))).filter(|it| it.as_secs() > 0)
     }
 
     /// The numbers that belong to the heading: those of the current stage if it has any, otherwise those of the job.

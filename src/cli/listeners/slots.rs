@@ -46,6 +46,11 @@ impl<T> Slots<T> {
         &self.values[self.current]
     }
 
+    /// The value that a notice is about.
+    pub(crate) fn current_mut(&mut self) -> &mut T {
+        &mut self.values[self.current]
+    }
+
     /// The values of all slots.
     pub fn all(&mut self) -> &mut [T] {
         &mut self.values

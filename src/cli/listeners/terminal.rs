@@ -8,12 +8,17 @@ use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressState, P
 use crate::cli::listeners::total::Total;
 use crate::cli::listeners::{Detail, Ending, Listener, RunState};
 use crate::cli::output::{Clock, Out};
+use crate::cli::report::News;
+use crate::cli::wrap::abridged;
 use crate::error::Result;
-use crate::event::{Event, Reporter};
+use crate::event::{Event, Notice, Reporter};
 use crate::sync::Mutex;
 
 /// The interval of the spinner.
 const TICK: Duration = Duration::from_millis(100);
+
+/// The columns of the spinner and the shortest bar, with their spaces.
+const DRAWN: usize = 8;
 
 /// A listener that draws a progress bar.
 pub struct Terminal {
@@ -82,7 +87,8 @@ impl Terminal {
     }
 
     fn begin(&self, total: Option<u64>) {
-        self.clear();
+        let mut drawn = self.bar();
+        self.remove(drawn.take());
         let bar = match total {
             Some(total) => ProgressBar::new(total),
             None => ProgressBar::no_length(),
@@ -92,18 +98,33 @@ impl Terminal {
             bar.enable_steady_tick(TICK);
         }
         bar.tick();
-        *self.bar() = Some(bar);
+        *drawn = Some(bar);
     }
 
-    fn begin_once(&self, total: Option<u64>) {
-        let is_drawn = self.bar().is_some();
-        if !is_drawn {
+    /// Makes the bar show the state. With `is_work`, it is drawn even if there is none, as before a job.
+    fn follow(&self, is_work: bool) {
+        let (done, total) = {
+            let run = self.run_state();
+            (
+                run.shown().done(),
+                run.shown().total.filter(|_| !run.is_uncounted()),
+            )
+        };
+        let drawn = self.bar().as_ref().map(ProgressBar::length);
+        if drawn.map_or(is_work, |length| length != total) {
             self.begin(total);
+        }
+        if let Some(bar) = &*self.bar() {
+            bar.set_position(done);
         }
     }
 
     fn clear(&self) {
-        if let Some(bar) = self.bar().take() {
+        self.remove(self.bar().take());
+    }
+
+    fn remove(&self, bar: Option<ProgressBar>) {
+        if let Some(bar) = bar {
             bar.finish_and_clear();
             self.screen.remove(&bar);
         }
@@ -124,6 +145,14 @@ impl Terminal {
             false => "{spinner} {heading}  {standing}".to_owned(),
         };
         let (headed, stood, clock) = (self.run.clone(), self.run.clone(), self.clock.clone());
+        let (width, time) = (self.out.width().unwrap_or(usize::MAX), clock.clone());
+        let heading = move || {
+            let run = read(&headed);
+            abridged(
+                &run.heading(),
+                width.saturating_sub(DRAWN + detail.progress(&run, time.elapsed()).len()),
+            )
+        };
         ProgressStyle::with_template(&template)
             .unwrap_or_else(|_| ProgressStyle::default_bar())
             .progress_chars(bar)
@@ -131,7 +160,7 @@ impl Terminal {
             .with_key(
                 "heading",
                 move |_: &ProgressState, text: &mut dyn std::fmt::Write| {
-                    let _ = text.write_str(&paint.description(&read(&headed).heading()));
+                    let _ = text.write_str(&paint.description(&heading()));
                 },
             )
             .with_key(
@@ -151,36 +180,33 @@ impl Reporter for Terminal {
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.elapsed();
         self.total.lock().update(event);
-        let (lines, done, new_total) = {
+        let lines = {
             let mut run = self.run_state();
-            let before = run.shown().total;
             run.update(event, now);
-            let shown = run.shown();
-            let new_total = (shown.total != before).then_some(shown.total);
-            (self.detail.tell(event, &run, now), shown.done(), new_total)
+            self.detail.tell(event, &run, now)
         };
-        match event {
-            Event::Started { total, .. } => self.begin(*total),
-            // A comparison without a job has no `Started` event.
-            Event::Compared { total, .. } if self.run_state().job.is_none() => {
-                self.begin_once(*total)
-            }
-            Event::Finished { .. } => self.clear(),
-            // A stage has started or stopped counting by itself.
-            _ => {
-                if let Some(total) = new_total {
-                    self.begin(total);
-                }
-            }
+        if matches!(event, Event::Finished { .. }) {
+            self.clear();
         }
+        self.follow(matches!(
+            event,
+            Event::Started { .. } | Event::Stage { .. } | Event::Compared { .. }
+        ));
         self.print(&lines);
-        if let Some(bar) = &*self.bar() {
-            bar.set_position(done);
-        }
+    }
+
+    fn notice(&self, notice: Notice<'_>) {
+        self.run_state().notice(notice, self.clock.elapsed());
+        self.follow(matches!(notice, Notice::Activity(_) | Notice::Moving));
     }
 }
 
 impl Listener for Terminal {
+    fn news(&self, news: &News) {
+        self.run_state().hear(news, self.clock.elapsed());
+        self.print(self.detail.news(news).as_slice());
+    }
+
     fn clear(&self) {
         Terminal::clear(self);
     }
@@ -264,24 +290,26 @@ mod tests {
     }
 
     #[test]
-    fn retries_and_warnings_are_lines_above_the_bar() {
-        let (terminal, screen, _) = terminal(100);
+    fn outages_and_warnings_are_lines_above_the_bar_which_shows_the_wait() {
+        let (terminal, screen, hands) = terminal(100);
         terminal.event(&Event::Warning("before the job"));
         start(&terminal, Some(100), 0);
-        retry(&terminal);
+        outage(&terminal);
+        hands.forward(Duration::from_secs(7));
         let text = drawn(&terminal, &screen);
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(
             lines[..2],
             [
                 "warning: before the job",
-                "retry: read a page: cannot reach Weaviate: connection refused; attempt 3 in 2s"
+                "outage: refused; retrying until 2026-02-01 10:45:00 UTC"
             ]
         );
         assert!(
             lines[2][1..].starts_with(" backup of `Article` ["),
             "{text}"
         );
+        assert!(text.ends_with("0/100  waiting for 7s"), "{text}");
         assert_eq!(lines.len(), 3);
     }
 
@@ -292,10 +320,12 @@ mod tests {
         hands.forward(Duration::from_secs(2));
         commit(&terminal, 5_000);
         assert!(drawn(&terminal, &screen).ends_with("backup of `Article`  5,000 objects  2,500/s"));
+        hands.forward(Duration::from_secs(1));
         terminal.event(&Event::Stage {
             doing: "seal the archive",
         });
-        assert!(drawn(&terminal, &screen).contains("sealing the archive  5,000 objects"));
+        hands.forward(Duration::from_secs(3));
+        assert!(drawn(&terminal, &screen).contains("sealing the archive  for 3s"));
     }
 
     #[test]

@@ -6,6 +6,7 @@ use crate::cli::listeners::{Ending, RunState, SHOWN_REJECTS};
 use crate::cli::numbers;
 use crate::cli::output::Paint;
 use crate::cli::render::{clean, render_error, render_plan, render_result, render_table};
+use crate::cli::report::{News, account};
 use crate::count::{counted, counted_of, grouped};
 use crate::event::Event;
 
@@ -29,21 +30,14 @@ impl Detail {
                 error,
                 tries,
                 delay,
-            } => {
-                let mut lines = vec![format!(
-                    "{} {}: {}; attempt {} in {}",
-                    self.paint.doubtful("retry:"),
-                    clean(doing),
-                    clean(error.message()),
-                    tries + 1,
-                    numbers::duration(*delay)
-                )];
-                // Before a job has started, the cause is often a wrong address, and the retries take minutes.
-                let hint = error.hint().filter(|_| *tries == 1 && run.kind.is_none());
-                let hint = hint.map(|it| clean(it.trim_end_matches(", then resume")));
-                lines.extend(hint.map(|it| format!("  {} {it}", self.paint.helpful("hint:"))));
-                lines
-            }
+            } if self.verbosity > 0 => vec![format!(
+                "{} {}: {}; attempt {} in {}",
+                self.paint.doubtful("retry:"),
+                clean(doing),
+                clean(error.message()),
+                tries + 1,
+                numbers::duration(*delay)
+            )],
             Event::Reject { key, reason } if run.rejects <= SHOWN_REJECTS => {
                 vec![format!(
                     "{} {}: {}",
@@ -67,6 +61,35 @@ impl Detail {
             }
             Event::Finished { .. } => self.finished(run, now),
             event => self.batch(event).into_iter().collect(),
+        }
+    }
+
+    /// The text about the start or the end of an outage.
+    pub(super) fn news(self, news: &News) -> Option<String> {
+        match news {
+            News::Outage {
+                cause,
+                hint,
+                gives_up,
+            } => {
+                let end = gives_up.map_or("retrying without a time limit".to_owned(), |it| {
+                    format!("retrying until {}", account::time(it))
+                });
+                let mut text =
+                    format!("{} {}; {end}", self.paint.doubtful("outage:"), clean(cause));
+                let hint = hint
+                    .as_ref()
+                    .map(|it| clean(it.trim_end_matches(", then resume")));
+                text.extend(hint.map(|it| format!("\n  {} {it}", self.paint.helpful("hint:"))));
+                Some(text)
+            }
+            News::Recovery { millis, retries } => Some(format!(
+                "{} after {} and {}",
+                self.paint.good("recovered:"),
+                account::span(*millis),
+                account::retries(*retries)
+            )),
+            News::Done { .. } => None,
         }
     }
 
@@ -112,13 +135,13 @@ impl Detail {
     fn finished(self, run: &RunState, now: Duration) -> Vec<String> {
         let mut lines: Vec<String> = more_rejects(run).into_iter().collect();
         if let (Some(kind), Some(summary)) = (run.kind, &run.summary_to_print()) {
-            let took = run.took(now);
+            let (took, remarks) = run.account.clone().unwrap_or((run.took(now), Vec::new()));
             lines.push(render_result(
                 &run.noun(kind),
                 &run.subject,
                 &run.kept,
                 summary,
-                took,
+                (took, &remarks),
                 self.paint,
             ));
         }
@@ -181,17 +204,28 @@ pub fn load_of(run: &RunState) -> String {
 pub fn progress_of(run: &RunState, now: Duration) -> String {
     let mut parts = Vec::new();
     let shown = run.shown();
-    parts.extend(shown.percent().map(|percent| format!("{percent}%")));
-    parts.push(match shown.total {
-        Some(total) => format!("{}/{}", grouped(shown.done()), grouped(total)),
-        None => counted(shown.done(), "object"),
-    });
-    parts.extend(shown.rate(now).map(numbers::rate));
-    parts.extend(
-        shown
-            .left(now)
-            .map(|left| format!("about {} left", numbers::duration(left))),
-    );
+    if !run.is_uncounted() {
+        parts.extend(shown.percent().map(|percent| format!("{percent}%")));
+        parts.push(match shown.total {
+            Some(total) => format!("{}/{}", grouped(shown.done()), grouped(total)),
+            None => counted(shown.done(), "object"),
+        });
+    }
+    if let Some(waited) = run.waited(now) {
+        parts.push(format!("waiting for {}", numbers::duration(waited)));
+    } else if run.is_uncounted() {
+        parts.push(format!(
+            "for {}",
+            numbers::duration(now.saturating_sub(run.stage_began))
+        ));
+    } else {
+        parts.extend(shown.rate(now).map(numbers::rate));
+        parts.extend(
+            shown
+                .left(now)
+                .map(|left| format!("about {} left", numbers::duration(left))),
+        );
+    }
     if run.is_stopping {
         parts.push("stopping".to_owned());
     }

@@ -1,13 +1,14 @@
-//! `--report`: a page about each job, for people.
+//! What has happened to a job, for people: the lines of `jobs show`, and the page of `--report`.
 //!
-//! A [`Recorder`] listens to the events of the run. At the end, [`Recorder::write`] combines what it heard with
-//! `report.json` into `report.html`, in the folder of the job and beside the archive of a backup. The page needs no
-//! other file and no script. Names, reasons and ids in it come from servers and archives, so all text is escaped.
+//! A [`Recorder`] turns the events of the process into the history of each job. The page combines that with
+//! `report.json`, and needs no other file and no script. Names, reasons and ids in it come from servers and archives, so
+//! all text is escaped.
 
-mod history;
+pub(super) mod account;
 mod page;
 mod plot;
 mod recorder;
 mod tables;
 
-pub use recorder::Recorder;
+pub(super) use page::write_page;
+pub use recorder::{News, Recorder};

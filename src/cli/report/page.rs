@@ -1,7 +1,6 @@
 //! The page itself: what was asked, how it ended, and what happened meanwhile.
 
 use std::path::Path;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -10,11 +9,13 @@ use serde_json::Value;
 use crate::cli::exit::ExitCode;
 use crate::cli::numbers;
 use crate::cli::render::clean;
-use crate::cli::report::history::{History, RunRecord};
-use crate::cli::report::{plot, tables};
+use crate::cli::report::{account, plot, tables};
+use crate::commands;
 use crate::count::grouped;
+use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
-use crate::journal::State;
+use crate::journal::history::History;
+use crate::journal::{State, StateDir};
 
 /// No script and no other file: whatever a name in the page may contain, a browser loads and runs nothing.
 const POLICY: &str = concat!("default-src 'none';", "style-src 'unsafe-inline'");
@@ -33,6 +34,32 @@ pub struct Facts<'a> {
     pub folder: &'a Path,
     /// When the page is written.
     pub now: Timestamp,
+}
+
+/// Writes the page into the folder of the job and beside the archive of a backup, and returns the path to show. `hint`
+/// says how an unfinished job goes on.
+pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<String> {
+    const PAGE: &str = "report.html";
+    let mut history = jobs.history(&state.job);
+    if let Some(ending) = history.runs.last_mut().and_then(|it| it.ending.as_mut()) {
+        ending.hint = hint.map(str::to_owned);
+    }
+    let report: Value = match jobs.read_about(&state.job, "report.json")? {
+        Some(text) => serde_json::from_slice(&text).map_err(|cause| {
+            Error::new(Kind::Failed, "cannot read the report of the job").with_cause(cause)
+        })?,
+        None => Value::Null,
+    };
+    let page = render(&Facts {
+        state,
+        report: &report,
+        history: &history,
+        folder: &jobs.folder(&state.job),
+        now: Timestamp::now(),
+    });
+    let path = jobs.write_about(&state.job, PAGE, page.as_bytes())?;
+    let beside = commands::put_beside_archive(state, PAGE, page.as_bytes())?;
+    Ok(beside.unwrap_or(path).display().to_string())
 }
 
 /// The whole page.
@@ -63,6 +90,7 @@ pub fn render(facts: &Facts<'_>) -> String {
                     (plot::timeline(history))
                     (tables::runs(history))
                     (tables::outages(history))
+                    (tables::stages(history))
                     (tables::collections(&facts.report["collections"]))
                     (tables::tenants(&facts.report["tenants"]))
                     (tables::rejects(&facts.report["rejects"]))
@@ -125,6 +153,7 @@ fn verdict(facts: &Facts<'_>) -> Markup {
     let resume = || format!("to continue, run `elysiactl jobs resume {}`", state.job);
     html! {
         p.verdict.(class) { span.sign aria-hidden="true" { (sign) } " " (meaning) }
+        @if facts.history.verified().is_some() { p { "Verification: " (account::verification(facts.history)) } }
         @if !state.is_done {
             @if let Some(error) = error { p { (clean(error)) } }
             p { (capitalised(&clean(&hint.unwrap_or_else(resume)))) }
@@ -133,7 +162,7 @@ fn verdict(facts: &Facts<'_>) -> Markup {
 }
 
 fn figures(facts: &Facts<'_>) -> Markup {
-    let (state, runs) = (facts.state, &facts.history.runs);
+    let (state, history) = (facts.state, facts.history);
     let tally = &state.tally;
     let objects = match state.total {
         Some(total) if !state.is_done => {
@@ -141,19 +170,14 @@ fn figures(facts: &Facts<'_>) -> Markup {
         }
         _ => grouped(tally.accepted),
     };
-    let running: i64 = runs.iter().map(RunRecord::millis).sum();
-    let running = Duration::from_millis(running.unsigned_abs());
     let memory = facts.report["peak_memory_bytes"].as_u64();
     let mut figures = vec![
         ("objects", objects),
         ("rejected", grouped(tally.rejected)),
         ("data", numbers::bytes(tally.bytes)),
-        ("running time", numbers::duration(running)),
-        (
-            "attempts",
-            grouped(runs.len() as u64 + facts.history.dropped_runs),
-        ),
-        ("retries", grouped(state.retries)),
+        ("running time", account::span(history.millis())),
+        ("attempts", grouped(history.attempts())),
+        ("retries", grouped(history.retries())),
         ("repeated batches", grouped(state.repeats)),
     ];
     figures.extend(memory.map(|memory| ("highest memory", numbers::bytes(memory))));
@@ -240,9 +264,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::cli::report::history::{Ended, Shown};
     use crate::job::{Identity, JobId, Spec, Tuning};
     use crate::journal::StoreKind;
+    use crate::journal::history::{Ended, RunRecord, Shown};
 
     const HOSTILE: &str = "\"'><script>alert(1)</script><img src=x onerror=alert(1)>\u{202e}\n&lt;";
 
@@ -367,6 +391,7 @@ mod tests {
             return false;
         };
         let history = History::parse(input).map(|it| it.with(&RunRecord::starting(0)));
+        history.iter().for_each(|it| drop(it.members(false)));
         !page(&state(), &report, &history.unwrap_or_default()).contains("<script")
     }
 

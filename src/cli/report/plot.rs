@@ -7,9 +7,11 @@ use std::ops::Range;
 use jiff::Timestamp;
 use maud::{Markup, html};
 
+use crate::cli::listeners::activity;
 use crate::cli::numbers;
-use crate::cli::report::history::{History, RunRecord, Sample};
+use crate::cli::render::clean;
 use crate::count::counted;
+use crate::journal::history::{History, RunRecord, Sample};
 
 /// The size of the picture in its own units; the browser scales it.
 const WIDTH: f64 = 960.0;
@@ -233,7 +235,7 @@ fn outages(span: &Span<'_>) -> Markup {
         @for outage in &span.run.outages {
             @let (from, to) = (span.x(outage.from), span.x(outage.to));
             rect.outage x=(tenths(from)) y=(RATE.0) width=(tenths((to - from).max(1.5))) height=(bottom - RATE.0) {
-                title { (outage.doing) ": " (outage.error) " (" (counted(outage.retries, "retry attempt")) ")" }
+                title { (clean(&outage.doing)) ": " (clean(&outage.cause())) " (" (counted(outage.retries, "retry attempt")) ")" }
             }
         }
     }
@@ -247,6 +249,7 @@ fn stages(span: &Span<'_>) -> Markup {
     let (y, height) = STAGES;
     html! {
         @for ((at, doing), end) in stages.iter().zip(ends) {
+            @let doing = &activity(&clean(doing));
             @let (from, to) = (span.x(*at), span.x(end));
             @let width = (to - from - 1.0).max(0.5);
             rect.stage x=(tenths(from)) y=(y) width=(tenths(width)) height=(height) { title { (doing) } }

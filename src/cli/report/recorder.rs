@@ -1,257 +1,397 @@
-//! Records the events of a run, and writes the reports of its jobs at the end.
+//! Turns the events of the process into the history of each job, and says what people should hear of it at once.
 
-use std::path::PathBuf;
-
-use serde_json::Value;
+use std::time::Duration;
 
 use crate::cli::listeners::Slots;
 use crate::cli::output::Clock;
-use crate::cli::report::history::{Ended, History, RunRecord, Shown};
-use crate::cli::report::page::{self, Facts};
-use crate::commands;
-use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Reporter};
+use crate::cli::report::account;
+use crate::engine::Memory;
+use crate::error::{Error, Kind};
+use crate::event::{Event, Notice};
 use crate::job::JobId;
-use crate::journal::{State, StateDir, Stopped};
-use crate::sync::Mutex;
+use crate::journal::StateDir;
+use crate::journal::history::{CLOSE, Ended, History, MOVING, RunRecord, Shown};
 
-const HISTORY: &str = "history.json";
-const PAGE: &str = "report.html";
+/// Each record of a checkpoint carries the history, so an attempt has only this many samples there.
+const SAMPLES_AT_CHECKPOINT: usize = 60;
 
-/// Between two writes of the history, in milliseconds. After a kill, the report lacks at most this time.
-const SAVE_EVERY: i64 = 2_000;
-
-/// A listener that records the history of each job.
-pub struct Recorder {
-    jobs: StateDir,
-    clock: Clock,
-    recording: Mutex<Slots<Recording>>,
+/// What the history has to say while the process runs. Times are in milliseconds.
+#[derive(Debug, PartialEq, Eq)]
+pub enum News {
+    /// Requests have begun to fail.
+    Outage {
+        cause: String,
+        hint: Option<String>,
+        gives_up: Option<i64>,
+    },
+    /// They succeed again.
+    Recovery { millis: i64, retries: u64 },
+    /// The job is done, after this running time in all of its attempts.
+    Done { millis: i64, remarks: Vec<String> },
 }
 
-struct Recording {
-    /// The current run. Its job is unknown until it starts.
-    run: RunRecord,
-    /// The plans and warnings of the current job, and its earlier runs.
-    earlier: History,
+/// Records the history of each job.
+pub struct Recorder {
+    /// Without it, nothing is written, and outages are still told.
+    pub jobs: Option<StateDir>,
+    /// The jobs that have started, in order.
+    pub started: Vec<JobId>,
+    clock: Clock,
+    slots: Slots<Slot>,
+    news: Vec<News>,
+}
+
+/// The attempts of jobs that follow each other.
+#[derive(Default)]
+struct Slot {
+    /// Events belong to the last one. One before it waits for that, as a clear does for its backup.
+    open: Vec<Attempt>,
     /// The plans of the next job. During a job there are others, such as that of a comparison.
     plans: Vec<Shown>,
-    job: Option<JobId>,
-    is_finished: bool,
-    saved: i64,
-    /// All jobs of this slot, in order.
-    all: Vec<JobId>,
 }
 
-impl Recording {
+#[derive(Default)]
+struct Attempt {
+    /// `None` until the job is created or found.
+    job: Option<JobId>,
+    run: RunRecord,
+    /// The history of the job without this attempt.
+    earlier: History,
+    gives_up: Option<i64>,
+    /// True from the news of an outage to that of its end.
+    is_outage_told: bool,
+}
+
+impl Attempt {
     fn starting(now: i64) -> Self {
-        Recording {
-            run: RunRecord::starting(now),
-            earlier: History::default(),
-            plans: Vec::new(),
-            job: None,
-            is_finished: false,
-            saved: now,
-            all: Vec::new(),
+        let mut run = RunRecord::starting(now);
+        run.stage(now, "prepare");
+        Attempt {
+            run,
+            ..Attempt::default()
         }
     }
 
-    /// True if the event belongs to another job than the events before it.
-    fn is_of_next(&self, event: &Event<'_>) -> bool {
-        match event {
-            Event::Started { .. } => self.job.is_some(),
-            Event::Planned(_) | Event::Retry { .. } => self.is_finished,
-            _ => false,
+    /// The end of the outage, once no further retry could belong to it.
+    fn recovery(&mut self, now: i64) -> Option<News> {
+        let last = self
+            .run
+            .outages
+            .last()
+            .filter(|it| it.is_over && now - it.noticed >= CLOSE)?;
+        std::mem::take(&mut self.is_outage_told).then_some(News::Recovery {
+            millis: last.to - last.from,
+            retries: last.retries,
+        })
+    }
+
+    fn count(&mut self, now: i64, done: u64, total: Option<u64>) {
+        if self
+            .run
+            .counted
+            .replace((done, total))
+            .is_some_and(|it| it.0 < done)
+        {
+            self.run.progressed(now);
         }
     }
 
-    fn update(&mut self, event: &Event<'_>, now: i64) {
-        let run = &mut self.run;
-        match event {
-            Event::Planned(plan) => Shown::add(&mut self.plans, &plan.title, &plan.fields),
-            Event::Stage { doing } => run.stage(now, doing),
-            Event::Fetched { .. } => {
-                run.stage(now, "objects");
-                run.succeeded(now);
+    fn save(&mut self, jobs: Option<&StateDir>, now: i64) {
+        let (Some(jobs), Some(job)) = (jobs, &self.job) else {
+            return;
+        };
+        self.run.sample(now, self.run.ending.is_some(), used_memory);
+        let mut run = self.run.clone();
+        if jobs.checkpoint().is_some() {
+            run.thin_to(SAMPLES_AT_CHECKPOINT);
+        }
+        jobs.write_history(job, &self.earlier.with(&run));
+    }
+}
+
+impl Slot {
+    fn attempt(&mut self, now: i64) -> &mut Attempt {
+        if self.open.is_empty() {
+            self.open.push(Attempt::starting(now));
+        }
+        let last = self.open.len() - 1;
+        &mut self.open[last]
+    }
+
+    fn take(&mut self, job: Option<&JobId>) -> Option<Attempt> {
+        let at = self.open.iter().position(|it| it.job.as_ref() == job)?;
+        Some(self.open.remove(at))
+    }
+
+    /// Makes the attempt of this job the current one. What has happened before any job was known belongs to it.
+    fn take_up(&mut self, jobs: Option<&StateDir>, job: &JobId, now: i64) -> &mut Attempt {
+        let attempt = self.take(Some(job)).unwrap_or_else(|| {
+            let mut attempt = self.take(None).unwrap_or_else(|| Attempt::starting(now));
+            let mut earlier = jobs.map(|it| it.history(job)).unwrap_or_default();
+            attempt
+                .earlier
+                .warnings
+                .iter()
+                .for_each(|it| earlier.warn(it));
+            attempt
+                .run
+                .begin(earlier.runs.last().map_or(0, |it| it.done));
+            Attempt {
+                job: Some(job.clone()),
+                earlier,
+                ..attempt
             }
+        });
+        self.open.push(attempt);
+        self.attempt(now)
+    }
+}
+
+impl Recorder {
+    pub fn new(clock: Clock) -> Self {
+        Recorder {
+            jobs: None,
+            started: Vec::new(),
+            clock,
+            slots: Slots::default(),
+            news: Vec::new(),
+        }
+    }
+
+    fn now(&self) -> i64 {
+        self.clock.time().as_millisecond()
+    }
+
+    /// The news since the last call.
+    pub fn take_news(&mut self) -> Vec<News> {
+        std::mem::take(&mut self.news)
+    }
+
+    pub fn event(&mut self, event: &Event<'_>) {
+        let (now, jobs) = (self.now(), self.jobs.as_ref());
+        let slot = self.slots.of(event);
+        self.news.extend(slot.attempt(now).recovery(now));
+        match event {
+            Event::Planned(plan) => Shown::add(&mut slot.plans, &plan.title, &plan.fields),
+            Event::Started { job, kept, .. } => {
+                let plans = std::mem::take(&mut slot.plans);
+                let attempt = slot.take_up(jobs, job, now);
+                if !plans.is_empty() {
+                    attempt.earlier.plans = plans;
+                }
+                attempt.run.begin(kept.accepted + kept.rejected);
+                attempt.run.stage(now, "prepare");
+                attempt.save(jobs, now);
+                self.started.push((*job).clone());
+            }
+            Event::Stage { doing } => slot.attempt(now).run.stage(now, doing),
+            Event::Compared { objects, total } => slot.attempt(now).count(now, *objects, *total),
             Event::Committed { tally, .. } => {
-                run.finished(tally.accepted + tally.rejected);
-                run.succeeded(now);
+                let (run, done) = (&mut slot.attempt(now).run, tally.accepted + tally.rejected);
+                if done > run.done {
+                    run.stage(now, MOVING);
+                }
+                run.finished(done);
+                run.progressed(now);
+                run.sample(now, false, used_memory);
             }
             Event::Retry {
                 doing,
                 error,
                 delay,
                 ..
-            } => run.retry(now, delay.as_millis() as i64, doing, error.message()),
-            Event::Warning(text) => self.earlier.warn(text),
-            Event::Finished { summary, .. } => {
-                run.finished(summary.tally.accepted + summary.tally.rejected);
-                run.ending = Some(Ended {
-                    exit_code: summary.verdict.exit_code(),
-                    error: None,
-                    hint: None,
-                });
-                self.is_finished = true;
-                self.plans.clear();
+            } => {
+                let attempt = slot.attempt(now);
+                attempt
+                    .run
+                    .retry(now, millis(*delay), doing, error.message());
+                attempt.save(jobs, now);
+                if !std::mem::replace(&mut attempt.is_outage_told, true) {
+                    // Before a job has started, the cause is often a wrong address.
+                    let hint = error.hint().filter(|_| self.started.is_empty());
+                    self.news.push(News::Outage {
+                        cause: error.message().to_owned(),
+                        hint: hint.map(str::to_owned),
+                        gives_up: attempt.gives_up,
+                    });
+                }
             }
+            Event::Warning(text) => slot.attempt(now).earlier.warn(text),
             _ => {}
         }
-        let is_due = matches!(event, Event::Started { .. } | Event::Finished { .. });
-        run.sample(now, is_due, used_memory);
+    }
+
+    pub fn notice(&mut self, notice: Notice<'_>) {
+        let (now, jobs) = (self.now(), self.jobs.as_ref());
+        let slot = self.slots.current_mut();
+        let attempt = slot.attempt(now);
+        match notice {
+            Notice::Resuming(job, attempts) => {
+                let attempt = slot.take_up(jobs, job, now);
+                if attempt.earlier.runs.is_empty() {
+                    attempt.earlier.dropped_runs = attempts.into();
+                }
+                attempt.save(jobs, now);
+            }
+            Notice::Activity(doing) => attempt.run.stage(now, doing),
+            Notice::Counted(done, total) => attempt.count(now, done, total),
+            Notice::Moving => attempt.run.stage(now, MOVING),
+            Notice::GivesUpIn(left) => {
+                attempt.gives_up = left.map(|it| now.saturating_add(millis(it)))
+            }
+            Notice::Recovered(ago) => attempt.run.succeeded(now, millis(ago)),
+            Notice::Verified(verdict) => {
+                attempt.earlier.verification = attempt.earlier.verification.max(Some(verdict));
+                attempt.save(jobs, now);
+            }
+            Notice::Judged(job, summary) => {
+                slot.plans.clear();
+                let Some(mut attempt) = slot.take(Some(job)) else {
+                    return;
+                };
+                attempt
+                    .run
+                    .finished(summary.tally.accepted + summary.tally.rejected);
+                attempt.run.ending = Some(Ended::new(summary.verdict.exit_code(), None));
+                self.close(&mut attempt, None);
+                let stored = self.jobs.as_ref().map(|it| it.history(job));
+                let is_current =
+                    |it: &History| it.runs.last().is_some_and(|it| it.last == attempt.run.last);
+                let history = stored
+                    .filter(is_current)
+                    .unwrap_or_else(|| attempt.earlier.with(&attempt.run));
+                self.news.push(News::Done {
+                    millis: history.millis(),
+                    remarks: account::remarks(&history),
+                });
+            }
+            Notice::Left(job, error) => {
+                if let Some(mut attempt) = slot.take(Some(job)) {
+                    (attempt.run.is_part, attempt.run.ending) =
+                        (error.is_none(), Some(Ended::new(0, None)));
+                    self.close(&mut attempt, error);
+                }
+            }
+        }
+    }
+
+    fn close(&mut self, attempt: &mut Attempt, error: Option<&Error>) {
+        let now = self.now();
+        match error {
+            Some(error) => {
+                attempt.run.ending =
+                    Some(Ended::new(error.kind().exit_code(), Some(error.message())))
+            }
+            None => attempt.run.succeeded(now, 0),
+        }
+        if attempt.is_outage_told && error.is_some_and(|it| it.kind() == Kind::Exhausted) {
+            // The tries that were dropped at the end have not succeeded.
+            attempt
+                .run
+                .outages
+                .last_mut()
+                .into_iter()
+                .for_each(|it| it.is_over = false);
+        }
+        self.news.extend(attempt.recovery(now + CLOSE));
+        attempt.save(self.jobs.as_ref(), now);
+    }
+
+    /// Writes the histories. After a kill, they lack only the time since the last call.
+    pub fn tick(&mut self) {
+        let now = self.now();
+        for attempt in self.slots.all().iter_mut().flat_map(|it| &mut it.open) {
+            self.news.extend(attempt.recovery(now));
+            attempt.save(self.jobs.as_ref(), now);
+        }
+    }
+
+    /// Records that a second signal ends the process with this exit code.
+    pub fn abandon(&mut self, code: u8) {
+        for attempt in self.slots.all().iter_mut().flat_map(|it| &mut it.open) {
+            attempt.run.ending = Some(Ended::new(code, Some("ended by a second signal")));
+        }
+        self.tick();
+    }
+
+    /// Ends the attempts that are still open, because the process ends.
+    pub fn end(&mut self, error: Option<&Error>) {
+        let open = Vec::from_iter(self.slots.all().iter_mut().flat_map(|it| it.open.drain(..)));
+        for mut attempt in open {
+            self.close(&mut attempt, error);
+        }
     }
 }
 
-impl Recorder {
-    /// Records the jobs in this state directory.
-    pub fn new(jobs: StateDir, clock: Clock) -> Self {
-        let now = clock.time().as_millisecond();
-        Recorder {
-            jobs,
-            clock,
-            recording: Mutex::new(Slots::starting_with(Recording::starting(now))),
-        }
-    }
-
-    /// Combines the current run with the earlier ones of its job.
-    fn begin(&self, recording: &mut Recording, job: &JobId, kept: u64) {
-        recording.run.begin(kept);
-        if let Some(earlier) = self.history(job) {
-            let new = std::mem::replace(&mut recording.earlier, earlier);
-            new.warnings
-                .iter()
-                .for_each(|text| recording.earlier.warn(text));
-        }
-        // A resumed run shows its plan again.
-        let plans = std::mem::take(&mut recording.plans);
-        if !plans.is_empty() {
-            recording.earlier.plans = plans;
-        }
-        recording.job = Some(job.clone());
-        recording.all.push(job.clone());
-        // The next event saves it.
-        recording.saved = 0;
-    }
-
-    fn history(&self, job: &JobId) -> Option<History> {
-        let bytes = self.jobs.read_about(job, HISTORY).ok()?;
-        History::parse(&bytes?)
-    }
-
-    /// Best effort: without its history, the report shows less.
-    fn save(&self, recording: &mut Recording, now: i64) {
-        recording.saved = now;
-        if let Some(job) = &recording.job {
-            let history = recording.earlier.with(&recording.run);
-            let _ = self.save_history(job, &history);
-        }
-    }
-
-    fn save_history(&self, job: &JobId, history: &History) -> Result<PathBuf> {
-        let bytes = history.to_json().map_err(|cause| {
-            Error::new(Kind::Failed, "cannot write the history of the job").with_cause(cause)
-        })?;
-        self.jobs.write_about(job, HISTORY, &bytes)
-    }
-
-    /// Writes the report of each job of this run and returns their paths. `error` ended the run. Jobs that were deleted,
-    /// because the server refused them before anything was done, have none.
-    pub fn write(&self, error: Option<&Error>) -> Vec<Result<String>> {
-        let now = self.clock.time().as_millisecond();
-        let (mut slots, mut all) = (self.recording.lock(), Vec::new());
-        for recording in slots.all() {
-            self.save(recording, now);
-            all.extend(recording.all.iter().cloned());
-        }
-        let mut seen = std::collections::BTreeSet::new();
-        let states = all
-            .iter()
-            .filter(|id| seen.insert(*id))
-            .filter_map(|id| self.jobs.job(id));
-        // Of parallel jobs, any may have caused the error. Each has recorded its own.
-        let last = all.last().filter(|_| slots.all().len() == 1);
-        let written = states.map(|job| {
-            let error = error.filter(|_| last == Some(&job.id));
-            self.write_page(&job.state?, error)
-        });
-        written.collect()
-    }
-
-    fn write_page(&self, state: &State, error: Option<&Error>) -> Result<String> {
-        let mut history = self.history(&state.job).unwrap_or_default();
-        if let Some(run) = history.runs.last_mut().filter(|_| !state.is_done) {
-            run.ending = run
-                .ending
-                .take()
-                .or_else(|| ending(state, run.started, error));
-            self.save_history(&state.job, &history)?;
-        }
-        let report = self.jobs.read_about(&state.job, "report.json")?;
-        let report: Value = match report {
-            Some(text) => serde_json::from_slice(&text).map_err(|cause| {
-                Error::new(Kind::Failed, "cannot read the report of the job").with_cause(cause)
-            })?,
-            None => Value::Null,
-        };
-        let page = page::render(&Facts {
-            state,
-            report: &report,
-            history: &history,
-            folder: &self.jobs.folder(&state.job),
-            now: self.clock.time(),
-        });
-        let path = self.jobs.write_about(&state.job, PAGE, page.as_bytes())?;
-        let beside = commands::put_beside_archive(state, PAGE, page.as_bytes())?;
-        Ok(beside.unwrap_or(path).display().to_string())
-    }
-}
-
-/// How a run ended whose job is not finished: by the error of the process, or as the job recorded it.
-fn ending(state: &State, started: i64, error: Option<&Error>) -> Option<Ended> {
-    let by_error = error.map(|error| Ended {
-        exit_code: error.kind().exit_code(),
-        error: Some(error.message().to_owned()),
-        hint: error.hint().map(str::to_owned),
-    });
-    // An earlier run may have recorded it.
-    let is_of_run = |stopped: &&Stopped| {
-        let at = stopped.at.parse::<jiff::Timestamp>();
-        at.is_ok_and(|at| at.as_millisecond() >= started)
-    };
-    let recorded = state.stopped.as_ref().filter(is_of_run);
-    let recorded = recorded.map(|stopped| Ended {
-        exit_code: stopped.exit_code,
-        error: Some(stopped.message.clone()),
-        hint: None,
-    });
-    by_error.or(recorded)
-}
-
-impl Reporter for Recorder {
-    fn event(&self, event: &Event<'_>) {
-        let now = self.clock.time().as_millisecond();
-        let mut slots = self.recording.lock();
-        let recording = slots.of_or_else(event, || Recording::starting(now));
-        if recording.is_of_next(event) {
-            self.save(recording, now);
-            let all = std::mem::take(&mut recording.all);
-            let plans = std::mem::take(&mut recording.plans);
-            *recording = Recording {
-                all,
-                plans,
-                ..Recording::starting(now)
-            };
-        }
-        if let Event::Started { job, kept, .. } = event {
-            self.begin(recording, job, kept.accepted + kept.rejected);
-        }
-        recording.update(event, now);
-        if now - recording.saved >= SAVE_EVERY {
-            self.save(recording, now);
-        }
-    }
+fn millis(time: Duration) -> i64 {
+    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// The memory of this process in bytes; `None` if the system does not tell.
 fn used_memory() -> Option<u64> {
-    crate::engine::Memory::now().map(|it| it.resident)
+    Memory::now().map(|it| it.resident)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::output::testing::Hands;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    /// A recorder after 20 seconds with a retry in each, of which the last has not failed.
+    fn after_a_cut(hands: &Hands) -> Recorder {
+        let mut recorder = Recorder::new(hands.clock());
+        let (error, gives_up) = (&Error::transient("refused"), Some(recorder.now() + 60_000));
+        for tries in 0..20 {
+            recorder.notice(Notice::GivesUpIn(Some(SECOND * (60 - tries))));
+            recorder.event(&Event::Retry {
+                doing: "write",
+                error,
+                tries,
+                delay: SECOND,
+            });
+            recorder.event(&Event::Fetched {
+                lane: 0,
+                objects: 1,
+            });
+            hands.forward(SECOND);
+            recorder.tick();
+        }
+        hands.forward(SECOND);
+        recorder.notice(Notice::Recovered(SECOND));
+        assert_eq!(
+            recorder.take_news(),
+            [News::Outage {
+                cause: "refused".to_owned(),
+                hint: None,
+                gives_up
+            }]
+        );
+        recorder
+    }
+
+    #[test]
+    fn an_outage_is_told_at_its_start_and_at_its_end() {
+        let hands = Hands::default();
+        let mut recorder = after_a_cut(&hands);
+        hands.forward(2 * SECOND);
+        recorder.tick();
+        assert_eq!(
+            recorder.take_news(),
+            [News::Recovery {
+                millis: 20_000,
+                retries: 20
+            }]
+        );
+        recorder.end(None);
+        assert_eq!(recorder.take_news(), []);
+    }
+
+    #[test]
+    fn a_process_that_gives_up_tells_no_recovery() {
+        let mut recorder = after_a_cut(&Hands::default());
+        recorder.end(Some(&Error::new(Kind::Exhausted, "gave up")));
+        assert_eq!(recorder.take_news(), []);
+    }
 }

@@ -1,17 +1,16 @@
 //! The tables of the page. Long ones show their most important rows and say how many more there are.
 
 use std::cmp::Reverse;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use maud::{Markup, html};
 use serde_json::Value;
 
 use crate::cli::exit::ExitCode;
-use crate::cli::numbers;
 use crate::cli::render::clean;
-use crate::cli::report::history::{Ended, History, Outage, RunRecord};
+use crate::cli::report::account::{self, ended, span};
 use crate::count::{counted, grouped};
+use crate::journal::history::{History, Outage, RunRecord};
 
 /// The most rows of a table.
 const MAX_ROWS: usize = 50;
@@ -97,10 +96,6 @@ fn at(millis: i64) -> String {
     Timestamp::from_millisecond(millis).map_or_else(|_| "-".to_owned(), time)
 }
 
-fn span(millis: i64) -> String {
-    numbers::duration(Duration::from_millis(millis.max(0).unsigned_abs()))
-}
-
 /// The runs of a job that needed several.
 pub fn runs(history: &History) -> Markup {
     let runs = &history.runs;
@@ -120,8 +115,11 @@ pub fn runs(history: &History) -> Markup {
     let shown = runs.iter().skip(runs.len().saturating_sub(MAX_ROWS));
     let more = match (earlier, is_first_known) {
         (0, true) => None,
-        (0, false) => Some("Earlier attempts were not recorded, because they ran without --report or were killed at their start.".to_owned()),
-        (earlier, _) => Some(format!("{} are not listed.", counted(earlier, "earlier attempt"))),
+        (0, false) => Some("Earlier attempts were not recorded.".to_owned()),
+        (earlier, _) => Some(format!(
+            "{} are not listed.",
+            counted(earlier, "earlier attempt")
+        )),
     };
     Table {
         title: "Attempts",
@@ -133,20 +131,22 @@ pub fn runs(history: &History) -> Markup {
     .render()
 }
 
-fn ended(ending: Option<&Ended>) -> String {
-    let Some(ending) = ending else {
-        return "killed, or the machine stopped".to_owned();
-    };
-    let code = ExitCode(ending.exit_code);
-    match &ending.error {
-        Some(error) => format!("exit code {code}: {}", clean(error)),
-        None => format!("exit code {code}: {}", code.meaning()),
+/// The time of each stage, over all attempts.
+pub fn stages(history: &History) -> Markup {
+    let rows = account::stages(history).into_iter().take(MAX_ROWS);
+    Table {
+        title: "Stages",
+        heading: &["stage", "took"],
+        numbers: &[1],
+        rows: rows.map(Vec::from).collect(),
+        more: None,
     }
+    .render()
 }
 
 /// The times in which requests failed, the longest first.
 pub fn outages(history: &History) -> Markup {
-    let mut all: Vec<&Outage> = history.runs.iter().flat_map(|run| &run.outages).collect();
+    let mut all: Vec<&Outage> = history.outages().collect();
     all.sort_by_key(|outage| Reverse(outage.to - outage.from));
     let more = all.len().saturating_sub(MAX_ROWS);
     let row = |outage: &&Outage| {
@@ -155,12 +155,12 @@ pub fn outages(history: &History) -> Markup {
             span(outage.to - outage.from),
             grouped(outage.retries),
             clean(&outage.doing),
-            clean(&outage.error),
+            clean(&outage.cause()),
         ]
     };
     Table {
         title: "Failed requests",
-        heading: &["from", "for", "retries", "while", "last error"],
+        heading: &["from", "for", "retries", "while", "cause"],
         numbers: &[1, 2],
         rows: all.iter().take(MAX_ROWS).map(row).collect(),
         more: (more > 0).then(|| format!("{} shorter ones are not listed.", grouped(more as u64))),

@@ -7,7 +7,7 @@ use super::Run;
 use crate::cli::flags::Command;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::collections::ColCommand;
-use crate::cli::flags::restore::{ChoiceFlags, is_path};
+use crate::cli::flags::restore::{ChoiceFlags, USUAL_FOLDER, is_latest, is_path};
 use crate::cli::flags::values::expand_list;
 use crate::commands::{self, ArchiveChoice, ChosenArchives, RestorePoint, Scope, apart};
 use crate::error::{Error, Kind, Result};
@@ -18,7 +18,7 @@ use crate::storage::Destination;
 
 /// The hint for `latest` or `latest:COLLECTION` without a destination, unless a file has that name.
 pub(super) fn hint_for_latest(word: &str, from: Option<&str>) -> Option<&'static str> {
-    let is_latest = word.split(':').next() == Some("latest") && !Path::new(word).exists();
+    let is_latest = is_latest(word) && !Path::new(word).exists();
     (is_latest && from.is_none())
         .then_some("`latest` needs --from with the folder or the address of the archives")
 }
@@ -57,7 +57,7 @@ impl Run {
         Ok(words.iter().filter_map(path).collect())
     }
 
-    /// The hint for a restore that names collections in the place of archives, and for `latest` without a destination.
+    /// The hint for a command that names collections in the place of archives, and for `latest` without a destination.
     fn hint_for_names(&self, words: &[String], from: Option<&str>) -> Option<String> {
         if let Some(hint) = words.first().and_then(|it| hint_for_latest(it, from)) {
             return Some(hint.to_owned());
@@ -67,20 +67,28 @@ impl Run {
                 word.contains("_full_") || word.contains("_diff_") || Path::new(word).exists();
             !is_archive && CollectionName::parse(word).is_ok_and(|name| name.as_str() == word)
         };
-        let is_restored = matches!(&self.line.command, Command::Col(ColCommand::Restore(args)) if args.files == words);
-        let place = from.map_or(" and --from with the folder of the archives", |_| "");
-        (is_restored && words.iter().all(is_collection))
-            .then(|| format!("for the last archive of a collection, add --latest{place}"))
+        let hint = match &self.line.command {
+            Command::Col(ColCommand::Restore(args)) if args.files == words => {
+                "for the last archive of a collection, add --latest".to_owned()
+            }
+            Command::Col(ColCommand::Verify(_)) => format!(
+                "to check the last archive of a collection, run `elysiactl col verify latest:{} --from {}`; add --live to compare it with the collection",
+                words.first()?,
+                commands::quoted(from.unwrap_or(USUAL_FOLDER))
+            ),
+            _ => return None,
+        };
+        words.iter().all(is_collection).then_some(hint)
     }
 
-    /// The archives of these collections at `from`, or of all: those of `--run` or `--at`, or else the last complete ones.
-    pub(super) async fn choose_archives(
+    /// What the flags ask for at `from`.
+    pub(super) async fn choice(
         &self,
         names: &[String],
         args: &ChoiceFlags,
         from: &str,
-    ) -> Result<ChosenArchives> {
-        let choice = ArchiveChoice {
+    ) -> Result<ArchiveChoice> {
+        Ok(ArchiveChoice {
             replacements: self.replacements(&args.use_archive, Some(from)).await?,
             point: match (args.run.clone(), args.at) {
                 (_, time) if args.all => RestorePoint::Everything(time),
@@ -94,7 +102,17 @@ impl Run {
             },
             own_server: None,
             exclude: expand_list(&args.exclude)?,
-        };
+        })
+    }
+
+    /// The archives of these collections at `from`, or of all: those of `--run` or `--at`, or else the last complete ones.
+    pub(super) async fn choose_archives(
+        &self,
+        names: &[String],
+        args: &ChoiceFlags,
+        from: &str,
+    ) -> Result<ChosenArchives> {
+        let choice = self.choice(names, args, from).await?;
         let (session, from) = (self.looking_session()?, destination(from)?);
         let chosen = apart(move || commands::choose_archives(&session, &from, &choice)).await;
         let chosen = chosen.map_err(|error| self.with_same_command(error))?;

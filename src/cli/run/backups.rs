@@ -52,7 +52,17 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     let session = run.looking_session()?;
     let from = destination(&args.scope.from)?;
     let scope = scope(&args.scope);
-    let listing = apart(move || commands::list_archives(&session, &from, &scope)).await?;
+    let listing = apart(move || commands::list_archives(&session, &from, &scope)).await;
+    let folder = args
+        .scope
+        .collections
+        .iter()
+        .find(|it| std::path::Path::new(it).is_dir());
+    let hint = folder.map(|it| format!("`{it}` is taken for a collection; for that folder, run `elysiactl backups ls --from {}`", commands::quoted(it)));
+    let listing = listing.map_err(|error| hint.iter().fold(error, Error::with_hint))?;
+    if let Some(hint) = hint.filter(|_| listing.archives.is_empty()) {
+        run.screen.event(&Event::Note(&hint));
+    }
     let (mut archives, drills) = (listing.archives.clone(), Drills(listing.drills.clone()));
     let is_tagged = |it: &Archived| it.entry.tags.iter().any(|tag| args.tags.contains(tag));
     archives.retain(|archived| args.tags.is_empty() || is_tagged(archived));
@@ -88,7 +98,11 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
         let drill = [drill::cell(drills.of_archive(it))];
         [&cells, &drill[..drilled], &labels(it)[..columns]].concat()
     });
-    run.screen.table(&render_table(&heading, rows, &NUMBERS))?;
+    run.screen.table(&render_table(
+        &run.screen.with_zone(&heading),
+        rows,
+        &NUMBERS,
+    ))?;
     Ok(Done::default())
 }
 
@@ -111,7 +125,7 @@ fn cells(archived: &Archived, last: &str) -> Vec<String> {
     vec![
         entry.id.clone(),
         entry.collection.clone(),
-        minute(entry.timestamp),
+        numbers::minute(entry.timestamp),
         holds(archived).to_owned(),
         grouped(entry.object_count),
         numbers::bytes(entry.size),
@@ -285,6 +299,11 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
         ];
         let heading = [&heading, drills.heading()].concat();
         run.screen.table(&render_table(&heading, rows, &[]))?;
+    }
+    if let Some(archive) = found.iter().find_map(|it| it.freshness.last.as_ref()) {
+        run.screen.event(&Event::Note(&format!(
+            "this check has read no objects; to read all of an archive, run `elysiactl col verify {} --from {}`",
+            archive.entry.id, commands::quoted(&args.scope.from))));
     }
     let stale: Vec<&CheckedCollection> = found.iter().filter(|it| !it.freshness.is_fresh).collect();
     let Some(first) = stale.first() else {
@@ -481,7 +500,11 @@ fn show_fates(run: &Run, plan: &PrunePlan) -> Result<Done> {
         });
         let mut heading = HEADING;
         heading[6] = "fate";
-        run.screen.table(&render_table(&heading, rows, &NUMBERS))?;
+        run.screen.table(&render_table(
+            &run.screen.with_zone(&heading),
+            rows,
+            &NUMBERS,
+        ))?;
     }
     run.screen.event(&Event::Note(&format!(
         "{} would be deleted, {} kept",

@@ -133,10 +133,14 @@ impl FromProfile {
     ) -> Result<()> {
         self.is_output_implied = self.table.is_some() && !draft.is_typed("output");
         let is_whole = !OF_A_PART.split(' ').any(|flag| draft.has(flag));
+        // Who asks to skip inactive tenants does not want the profile to activate them.
+        if !draft.has("skip-inactive") || table.is_on("skip_inactive") {
+            add(draft, table, "activate_tenants");
+        }
         add(
             draft,
             table,
-            "output cluster_label format activate_tenants skip_inactive verify resume resume_within",
+            "output cluster_label format skip_inactive verify resume resume_within",
         );
         if draft.names().is_empty() {
             add(draft, table, "exclude");

@@ -15,6 +15,8 @@ use crate::cli::flags::job_commands::{
     LaterRunFlags,
 };
 use crate::cli::flags::restore::RestoreArgs;
+use crate::cli::numbers::minute;
+use crate::cli::report::account;
 use crate::cli::run::replicas::replace_nodes;
 use crate::commands::request::{Task, Work};
 use crate::commands::run::{RunState, RunStatus};
@@ -64,7 +66,8 @@ fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
     for it in &runs {
         rows.push(row_of_run(&state, it, &all)?);
     }
-    run.screen.table(&table(rows))?;
+    run.screen
+        .table(&table(&run.screen.with_zone(&HEADING), rows))?;
     Ok(Done::default())
 }
 
@@ -85,7 +88,7 @@ const HEADING: [&str; 7] = [
 ];
 
 /// The table of jobs, one line each. `jobs show` and `--json` have more details.
-fn table(mut rows: Vec<Vec<String>>) -> String {
+fn table(heading: &[&str], mut rows: Vec<Vec<String>>) -> String {
     let width = |column: usize| {
         let cells = rows.iter().map(|row| row[column].chars().count());
         cells.max().unwrap_or(0).max(HEADING[column].len())
@@ -98,7 +101,7 @@ fn table(mut rows: Vec<Vec<String>>) -> String {
     for row in &mut rows {
         row[2] = shortened(&row[2], room);
     }
-    render_table(&HEADING, rows, &[4, 5])
+    render_table(heading, rows, &[4, 5])
 }
 
 fn shortened(name: &str, room: usize) -> String {
@@ -127,7 +130,7 @@ fn row(listed: &Listed) -> Vec<String> {
         row[5] = state
             .last_exit_code()
             .map_or_else(dash, |code| code.to_string());
-        row[6] = minute(&state.started);
+        row[6] = state.started_at().map_or_else(|_| dash(), minute);
     }
     row
 }
@@ -141,16 +144,11 @@ fn row_of_run(jobs: &StateDir, run: &RunState, all: &[Listed]) -> Result<Vec<Str
         "-".to_owned(),
         run.exit_code
             .map_or("-".to_owned(), |code| code.to_string()),
-        minute(&run.started.to_string()),
+        minute(run.started),
     ])
 }
 
-/// A time without seconds, such as 2026-02-01 10:30.
-fn minute(time: &str) -> String {
-    time.chars().take(16).collect::<String>().replace('T', " ")
-}
-
-fn members(listed: &Listed) -> Value {
+pub(super) fn members(listed: &Listed) -> Value {
     let status = commands::status(listed);
     match &listed.state {
         Err(error) => {
@@ -180,7 +178,7 @@ fn members(listed: &Listed) -> Value {
 fn show(run: &Run, args: &JobArgs) -> Result<Done> {
     let state = run.jobs_with_shares()?;
     let all = commands::list_jobs(&state)?;
-    let id = match Entry::find(&state, &args.id)? {
+    let id = match Entry::find(&state, args.id.as_deref().unwrap_or_default())? {
         Entry::Job(id) => id,
         Entry::Run(found) => {
             run.print_plan("run", &commands::describe_run(&state, &found, &all)?)?;
@@ -191,6 +189,7 @@ fn show(run: &Run, args: &JobArgs) -> Result<Done> {
     let listed = listed
         .ok_or_else(|| Error::new(Kind::NotFound, format!("job {id} was deleted meanwhile")))?;
     let mut plan = commands::describe_job(&state, &listed)?;
+    account::describe(&mut plan, &state.history(&id), listed.is_running);
     plan.member("job", id.as_str());
     run.print_plan("job", &plan)?;
     Ok(Done::default())
@@ -262,7 +261,8 @@ async fn run_again(
 
 async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
     let session = later_session(run, &args.later, args.restart)?;
-    let mut recorded = Entry::find(&session.state, &args.id)?.to_resume(&session.state)?;
+    let mut recorded = Entry::find(&session.state, args.id.as_deref().unwrap_or_default())?
+        .to_resume(&session.state)?;
     let ends = reconnect_for(run, &recorded)?;
     let request = &mut recorded.request;
     if args.restart

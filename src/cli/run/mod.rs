@@ -30,11 +30,13 @@ mod restore_all;
 mod rows;
 mod runs;
 mod same_command;
+mod same_selection;
 mod several;
 mod signals;
 mod status;
 mod surroundings;
 mod tools;
+mod unfinished;
 
 use std::ffi::OsString;
 use std::io::IsTerminal;
@@ -105,6 +107,7 @@ pub fn run() -> ExitCode {
     let mut place = JobPlace::default();
     let recalled = parsed.and_then(|line| {
         place = JobPlace::open(&line, &environment).map_err(Refusal::Usage)?;
+        let (words, line) = unfinished::complete(&words, line, &place, &environment);
         surroundings::recall(&words, line, &place, &mut environment)
     });
     let code = match recalled {
@@ -212,6 +215,7 @@ fn run_line(
         resumed,
         place,
     };
+    let ticks = screen.clone().start_ticks();
     let mut done = runtime
         .block_on(run.command_or_signal())
         .unwrap_or_else(Done::from);
@@ -223,6 +227,7 @@ fn run_line(
     if let Some(warning) = crate::disk::owner::take_warning() {
         screen.event(&Event::Warning(&warning));
     }
+    drop(ticks);
     let rejects = run.rejects(&done.archives);
     let reports = screen.write_reports(done.error.as_ref());
     let code = screen.end(&Ending {
@@ -317,6 +322,7 @@ impl Run {
         }
         self.fetch_jobs()?;
         match &self.line.command {
+            command if command.lacks_job() => unfinished::list(self),
             Command::Col(command) => collections::run(self, command).await,
             Command::Backups(command) => backups::run(self, command).await,
             Command::Jobs(command) => jobs::run(self, command).await,
@@ -369,6 +375,7 @@ impl Run {
                 if let Some(warning) = state.warning() {
                     self.screen.event(&Event::Warning(warning));
                 }
+                self.screen.keep_history(&state);
                 Ok(state)
             }
         }
@@ -436,6 +443,7 @@ impl Run {
             tokio::spawn(async move {
                 while signals.recv().await.is_some() {
                     if stop.is_asked() {
+                        screen.end_history_at_once(second);
                         screen.clear();
                         std::process::exit(i32::from(second.0));
                     }

@@ -6,18 +6,20 @@ use std::path::{Path, PathBuf};
 use super::super::config::Purpose;
 use super::super::protect::refuse_protected;
 use super::request::Connections;
-use super::{Done, Run, jobs};
+use super::{Done, Run, jobs, same_selection};
 use crate::api::{Limits, Request, RestoreOptions};
 use crate::archive::Reading;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::receiver::DefinitionFlags;
 use crate::cli::flags::restore::{ChoiceFlags, RestoreArgs, renames};
 use crate::cli::flags::values::expand_list;
+use crate::cli::numbers;
 use crate::cli::run::access::refuse_piped_access;
 use crate::cli::run::clear::BackupFirst;
 use crate::commands::request::LeftOut;
 use crate::commands::{self, ChosenArchives, OpenedArchives, Reshape, Session, Wishes};
 use crate::error::{Error, IoContext, Kind, Result};
+use crate::event::{Event, Reporter as _};
 use crate::model::{CollectionName, Definition};
 use crate::storage::read_small_text;
 
@@ -46,8 +48,11 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
 }
 
 async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
-    let mut chosen = ChosenArchives::default();
+    let of_job = same_selection::archives_of_job(run, args).await?;
+    let is_continued = of_job.is_some();
+    let (mut chosen, left_out) = of_job.unwrap_or_default();
     match &args.choice.from {
+        _ if is_continued => {}
         Some(from) if args.choice.is_by_collection() => {
             chosen = run.choose_archives(&args.files, &args.choice, from).await?;
         }
@@ -71,7 +76,9 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
     let server = &ends.servers().main;
     opened.leave_out_dependents(&session, server).await?;
-    if !args.choice.is_by_collection() {
+    if is_continued {
+        opened.left_out.extend(left_out);
+    } else if !args.choice.is_by_collection() {
         opened.warn_of_losses(&session).await?;
     } else {
         if args.replace && args.choice.all {
@@ -99,11 +106,25 @@ pub(super) fn request_of(
 ) -> Result<Request> {
     // The order in which the archives are named is no part of the job.
     commands::sort_by_path(&mut requests, |options| &options.archive)?;
+    requests.iter().for_each(|it| name_archive(run, it));
     let mut request = Request::restore(requests).limits(run.limits(&args.job, Limits::default())?);
     (request.is_forced, request.left_out) = (args.force, left_out);
     request.access = args.access.options()?;
     request.limits.skips_index_wait = args.write.no_wait_for_index;
     Ok(request)
+}
+
+/// Says which state of a collection is restored. A file of another program does not tell.
+fn name_archive(run: &Run, request: &RestoreOptions) {
+    if let Some(archive) = request.opened.as_ref().filter(|it| it.is_ours()) {
+        let (path, time) = (
+            request.archive.display(),
+            numbers::time(archive.header().started),
+        );
+        run.screen.event(&Event::Note(&format!(
+            "using `{path}`, the backup of {time}"
+        )));
+    }
 }
 
 /// The requests for the `chosen` archives.

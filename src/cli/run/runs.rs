@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 
 use crate::catalog::RunMember;
+use crate::cli::numbers::minute;
 use crate::cli::render::render_table;
 use crate::cli::run::{Done, Run};
-use crate::commands::{self, ListedRun, Remains, Scope, apart, minute};
+use crate::commands::{self, ListedRun, Remains, Scope, apart};
 use crate::count::{grouped, some_of};
 use crate::error::Result;
 
@@ -31,8 +32,11 @@ pub(super) async fn list(run: &Run, from: PathBuf, scope: Scope) -> Result<Done>
                 .data_of("backup_run", String::new, members(listed))?;
         }
     } else {
-        run.screen
-            .table(&render_table(&HEADING, all.iter().map(cells), &[3, 4]))?;
+        run.screen.table(&render_table(
+            &run.screen.with_zone(&HEADING),
+            all.iter().map(cells),
+            &[3, 4],
+        ))?;
     }
     Ok(Done::default())
 }

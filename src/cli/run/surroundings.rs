@@ -16,6 +16,7 @@ use crate::cli::flags::job::TuningArgs;
 use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::{Command, CommandLine, Environment, Refusal, env_file};
 use crate::cli::run::checkpoint::JobPlace;
+use crate::cli::run::same_selection::selection_of;
 use crate::commands::{Entry, Recorded};
 use crate::error::Result;
 use crate::journal::StateDir;
@@ -47,6 +48,9 @@ pub(super) struct Surroundings {
     /// The folder above that of `config.toml`.
     config_home: Option<PathBuf>,
     has_ping: bool,
+    /// How a restore has chosen its archives.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selection: Option<String>,
 }
 
 /// What a command has learned from the job that it names. Empty for other commands.
@@ -56,6 +60,7 @@ pub(super) struct Resumed {
     /// Where the recorded hooks run.
     pub directory: Option<PathBuf>,
     pub has_ping: bool,
+    pub selection: Option<String>,
     /// True if several jobs may run at the same time.
     pub is_parallel: bool,
     pub warnings: Vec<String>,
@@ -104,6 +109,7 @@ impl Surroundings {
             env_file: environment.get(env_file::USED).map(PathBuf::from),
             config_home: config.and_then(|file| Some(file.parent()?.parent()?.to_owned())),
             has_ping: resumed.has_ping || line.given(PING).is_some(),
+            selection: selection_of(line).or(resumed.selection.clone()),
         }
     }
 
@@ -117,6 +123,7 @@ impl Surroundings {
         Surroundings {
             flags: self.flags,
             has_ping: self.has_ping,
+            selection: self.selection,
             ..Surroundings::default()
         }
     }
@@ -143,6 +150,7 @@ pub(super) fn recall(
         return Ok((line, resumed));
     };
     let (id, found) = (&recorded.main.id, found.at(place));
+    resumed.selection.clone_from(&found.selection);
     if !recorded.is_trusted {
         resumed.warnings.push(format!(
             "the folder of job {id} belongs to another user, or others may write to it; its recorded hooks, metrics, log and --env-file are not used" ));
@@ -243,7 +251,7 @@ fn named_job(
         Entry::find(&jobs, id)?.to_resume(&jobs).map(Some)
     };
     match &line.command {
-        Command::Jobs(JobsCommand::Resume(args)) => to_resume(&args.id),
+        Command::Jobs(JobsCommand::Resume(args)) => args.id.as_deref().map_or(Ok(None), to_resume),
         Command::Jobs(JobsCommand::Finish(args)) => to_resume(&args.run_id),
         Command::Jobs(JobsCommand::Cancel(args)) => {
             let jobs = jobs()?;

@@ -8,7 +8,9 @@ mod streams;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use indicatif::ProgressDrawTarget;
 use serde_json::Value;
@@ -19,17 +21,23 @@ use crate::cli::listeners::{
 };
 use crate::cli::output::{Clock, Out};
 use crate::cli::render::{clean, print_archive, render_error};
-use crate::cli::report::Recorder;
+use crate::cli::report::{Recorder, write_page};
+use crate::cli::wrap::folded;
 use crate::error::{Error, Result};
-use crate::event::{Event, Plan, Reporter};
+use crate::event::{Event, Notice, Plan, Reporter};
 use crate::job::{JobId, Summary};
 use crate::journal::StateDir;
-use crate::sync::Mutex;
+use crate::sync::{Heartbeat, Mutex};
 use failures::Failures;
 use names::Names;
 pub(crate) use names::ServerFlags;
 use plans::render_plans;
 pub use streams::{Settings, Streams};
+
+/// The time between two writes of a history.
+const TICK: Duration = Duration::from_secs(1);
+/// The types of data that are sentences, which a terminal shows broken between words.
+const PROSE: [&str; 4] = ["finding", "job", "run", "backup"];
 
 /// All listeners of a run.
 pub struct Screen {
@@ -53,8 +61,9 @@ pub struct Screen {
     failures: Mutex<Failures>,
     /// The plans of a dry run that were not printed yet.
     plans: Mutex<Vec<Plan>>,
-    /// Records the events for `--report`.
-    recorder: OnceLock<Recorder>,
+    recorder: Mutex<Recorder>,
+    /// Where the jobs are that get a page; set by `--report`.
+    reported: OnceLock<StateDir>,
     /// What is printed instead of the paths of some files.
     pub names: Names,
 }
@@ -81,7 +90,7 @@ impl Screen {
         let machine = settings
             .json
             .then(|| JsonLines::new(stdout.clone(), clock.clone()));
-        let people = people(&settings, &stderr, terminal, is_unicode, clock);
+        let people = people(&settings, &stderr, terminal, is_unicode, clock.clone());
         Ok(Screen {
             people,
             log,
@@ -98,7 +107,8 @@ impl Screen {
             warnings: Mutex::default(),
             failures: Mutex::default(),
             plans: Mutex::default(),
-            recorder: OnceLock::new(),
+            recorder: Mutex::new(Recorder::new(clock)),
+            reported: OnceLock::new(),
             names: Names::default(),
         })
     }
@@ -123,17 +133,70 @@ impl Screen {
         metrics.chain(self.others.iter().map(|it| &**it))
     }
 
+    /// Keeps the history of the jobs in `state` from now on.
+    pub(crate) fn keep_history(&self, state: &StateDir) {
+        self.recorder
+            .lock()
+            .jobs
+            .get_or_insert_with(|| state.clone());
+    }
+
     /// Records all later events for the reports of the jobs in `state`.
     pub fn record(&self, state: &StateDir) {
-        self.recorder
-            .get_or_init(|| Recorder::new(state.clone(), Clock::system()));
+        self.keep_history(state);
+        self.reported.get_or_init(|| state.clone());
+    }
+
+    /// Lets the recorder hear something, and tells people its news.
+    fn with_recorder(&self, hear: impl FnOnce(&mut Recorder)) {
+        let mut recorder = self.recorder.lock();
+        hear(&mut recorder);
+        recorder
+            .take_news()
+            .iter()
+            .for_each(|it| self.people.news(it));
+    }
+
+    /// Keeps the histories current while no event arrives, until the result is dropped.
+    pub(crate) fn start_ticks(self: Arc<Self>) -> Option<Heartbeat> {
+        let tick = move || {
+            self.with_recorder(Recorder::tick);
+            ControlFlow::Continue(())
+        };
+        Heartbeat::start("history", TICK, tick).ok()
+    }
+
+    /// Records that a second signal ends the process. A disk that hangs does not hold that up.
+    pub(crate) fn end_history_at_once(self: &Arc<Self>, code: ExitCode) {
+        let (screen, (written, wait)) = (self.clone(), std::sync::mpsc::channel());
+        let write = move || {
+            screen.recorder.lock().abandon(code.0);
+            written.send(())
+        };
+        let _thread = std::thread::Builder::new().spawn(write);
+        let _ = wait.recv_timeout(TICK / 4);
     }
 
     /// Writes the reports, if they were recorded, and returns their paths. `error` has ended the run.
     pub fn write_reports(&self, error: Option<&Error>) -> Vec<String> {
-        let written = self.recorder.get().map(|recorder| recorder.write(error));
-        let mut paths = Vec::new();
-        for outcome in written.into_iter().flatten() {
+        self.with_recorder(|it| it.end(error));
+        let Some(jobs) = self.reported.get() else {
+            return Vec::new();
+        };
+        let started = self.recorder.lock().started.clone();
+        // Of parallel jobs, any may have caused the error.
+        let last = started.last().filter(|_| self.job.lock().all().len() == 1);
+        let (mut paths, mut seen) = (Vec::new(), BTreeSet::new());
+        // A job that the server has refused at once is deleted, and has no report.
+        for job in started
+            .iter()
+            .filter(|it| seen.insert(*it))
+            .filter_map(|it| jobs.job(it))
+        {
+            let hint = error
+                .filter(|_| last == Some(&job.id))
+                .and_then(Error::hint);
+            let outcome = job.state.and_then(|state| write_page(jobs, &state, hint));
             match outcome {
                 Ok(path) => paths.push(path),
                 Err(error) => {
@@ -202,7 +265,22 @@ impl Screen {
     /// A table on standard output, for people.
     pub fn table(&self, text: &str) -> Result<()> {
         self.clear();
-        self.stdout.data(text)
+        self.stdout
+            .data(&folded(text, self.stdout.width().unwrap_or(usize::MAX)))
+    }
+
+    /// The heading of a table with the zone of its times, on a terminal. Scripts get the released heading.
+    pub(crate) fn with_zone<'a>(&self, heading: &[&'a str]) -> Vec<&'a str> {
+        let is_time = |name| name == "started" && self.stdout.width().is_some();
+        heading
+            .iter()
+            .map(|it| if is_time(*it) { "started (UTC)" } else { it })
+            .collect()
+    }
+
+    /// Sentences as standard output shows them.
+    pub(crate) fn fitted(&self, text: &str) -> String {
+        self.stdout.fitted(text)
     }
 
     /// Prints data on standard output: `text`, or with `--json` a line of this type with these members.
@@ -214,6 +292,7 @@ impl Screen {
                 kind,
                 serde_json::Map::from_iter([("value".to_owned(), value)]),
             ),
+            (None, _) if PROSE.contains(&kind) => self.stdout.data(&self.fitted(&text())),
             (None, _) => self.stdout.data(&text()),
         }
     }
@@ -318,23 +397,38 @@ fn people(
 /// The reporter of one of the jobs that run in parallel.
 pub struct Slot(pub Arc<Screen>, pub usize);
 
-impl Reporter for Slot {
-    fn event(&self, event: &Event<'_>) {
+impl Slot {
+    fn tell(&self, tell: impl FnOnce(&Screen)) {
         let Slot(screen, slot) = self;
         let mut current = screen.slot.lock();
         if std::mem::replace(&mut *current, *slot) != *slot {
             screen.event(&Event::Slot(*slot));
         }
-        screen.event(event);
+        tell(screen);
+    }
+}
+
+impl Reporter for Slot {
+    fn event(&self, event: &Event<'_>) {
+        self.tell(|screen| screen.event(event));
+    }
+
+    fn notice(&self, notice: Notice<'_>) {
+        self.tell(|screen| screen.notice(notice));
     }
 }
 
 impl Reporter for Screen {
+    fn notice(&self, notice: Notice<'_>) {
+        self.with_recorder(|it| it.notice(notice));
+        self.people.notice(notice);
+        self.machine.iter().for_each(|it| it.notice(notice));
+        self.silent_listeners().for_each(|it| it.notice(notice));
+    }
+
     fn event(&self, event: &Event<'_>) {
         self.note_job(event);
-        if let Some(recorder) = self.recorder.get() {
-            recorder.event(event);
-        }
+        self.with_recorder(|it| it.event(event));
         match event {
             Event::Planned(plan) => self.tell_plan(&self.with_origin(plan)),
             Event::Warning(message) => {

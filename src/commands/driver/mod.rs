@@ -21,6 +21,7 @@ use crate::commands::session::question::{Confirm, Question, Risk};
 use crate::commands::session::shares::{PLANNED, RUN_ID, SHARES};
 use crate::commands::session::{Claimed, Outcome, Session, Unfinished, denies_writes, describe};
 use crate::error::{Error, Kind, Result};
+use crate::event::Notice;
 use crate::job::{Identity, JobId, JobKind, Spec};
 use crate::journal::checkpoint::Hold;
 use crate::journal::{JobFolder, Obligation, State};
@@ -148,8 +149,15 @@ impl<'a> Driver<'a> {
         let earlier = self.find_earlier(operation);
         let unfinished = earlier.iter().flatten().find(|it| it.may_have_written());
         let unfinished = unfinished.map(|it| it.state.job.clone());
-        let outcome = async { Box::pin(self.drive_claimed(operation, earlier?)).await };
-        outcome.await.map_err(|error| {
+        let mut attempted = Vec::new();
+        let outcome =
+            async { Box::pin(self.drive_claimed(operation, earlier?, &mut attempted)).await }.await;
+        outcome.map_err(|error| {
+            for job in &attempted {
+                self.session
+                    .reporter
+                    .notice(Notice::Left(job, Some(&error)));
+            }
             let error = match unfinished {
                 Some(job) if denies_writes(&error) => {
                     error.with_kept(format!("what job {job} has written so far"))
@@ -191,15 +199,24 @@ impl<'a> Driver<'a> {
         checkpoint::take_over(session, checkpoint, &log).await
     }
 
+    /// Adds each job that it works on to `attempted`.
     async fn drive_claimed<O: Operation>(
         &self,
         operation: &mut O,
         mut earlier: Option<Earlier>,
+        attempted: &mut Vec<JobId>,
     ) -> Result<Outcome> {
         let session = self.session;
         if let Some(earlier) = earlier.as_mut().filter(|it| !it.is_refused()) {
             operation.check_addresses(&earlier.state)?;
             if !session.is_dry_run {
+                if earlier.continues() {
+                    let attempts = RESUMED.of(&earlier.state)?.unwrap_or(0).saturating_add(1);
+                    session
+                        .reporter
+                        .notice(Notice::Resuming(&earlier.state.job, attempts));
+                    attempted.push(earlier.state.job.clone());
+                }
                 if earlier.fate == Fate::Restarts && self.confirm.is_some() {
                     let questions = Box::pin(operation.restart_questions(earlier)).await?;
                     self.ask(&questions).await?;
@@ -238,6 +255,7 @@ impl<'a> Driver<'a> {
             Some(earlier) if earlier.continues() => self.resume(operation.work(), earlier)?,
             earlier => Box::pin(self.start(operation, &mut plan, earlier)).await?,
         };
+        attempted.push(claimed.state.job.clone());
         match (Box::pin(operation.run(plan, claimed)).await, self.access) {
             (Err(error), Some(access)) => Err(access.explain(error)),
             (Err(error), None) => Err(error),

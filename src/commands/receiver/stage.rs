@@ -80,6 +80,16 @@ impl engine::Stage for Stage {
             Stage::Sync => "sync",
         }
     }
+
+    fn activity(self) -> &'static str {
+        match self {
+            Stage::Create => "prepare the target",
+            Stage::MakeSearchable => "check the indexes",
+            Stage::Count => "count the objects",
+            Stage::Settle | Stage::Release => "finish the target",
+            _ => self.name(),
+        }
+    }
 }
 
 /// The results that every job records for each target.

@@ -1,6 +1,7 @@
 //! What all jobs share: their settings and services, the run of the engine, and the explanation of errors.
 
 pub(super) mod cancel;
+pub(super) mod counter;
 pub(super) mod estimate;
 pub(super) mod facts;
 pub(super) mod notes;
@@ -19,7 +20,7 @@ use std::time::Duration;
 use crate::count::counted_of;
 use crate::engine::{self, Context, Stop, Verb};
 use crate::error::{Error, Kind, Reaction, Result};
-use crate::event::{Event, Plan, Reporter};
+use crate::event::{Event, Notice, Plan, Reporter};
 use crate::job::{Identity, JobId, JobKind, Summary, Tally, Tuning};
 use crate::journal::{Claim, JobFolder, Opened, Reached, State, StateDir, StoreKind};
 use crate::retry::Policy;
@@ -280,10 +281,12 @@ impl Session {
         .await;
         match outcome {
             Ok(None) => {
+                self.reporter.notice(Notice::Left(folder.id(), None));
                 folder.update_state(|state| part.iter().for_each(|part| part.end(state)))?;
                 Ok(None)
             }
             Ok(Some(summary)) => {
+                self.reporter.notice(Notice::Judged(folder.id(), &summary));
                 let kept = "the work is done, but the report of the job may be missing";
                 report::conclude(&folder, &summary).map_err(|error| error.with_kept(kept))?;
                 self.reporter.event(&Event::Finished {

@@ -10,6 +10,7 @@ use crate::commands::session::rejects::{SameReason, by_reason};
 use crate::engine::Memory;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{Phase, Summary, Verdict};
+use crate::journal::history::History;
 use crate::journal::{JobFolder, State};
 use crate::model::{Tenant, set_member};
 
@@ -166,7 +167,7 @@ pub(in crate::commands) fn write_unfinished(
         tally: state.tally,
         notes: vec![error.message().to_owned()],
     };
-    folder.write_report(&of_job(&state, &summary))?;
+    folder.write_report(&of_job(folder, &state, &summary))?;
     add_to_report(folder, "exit_code", error.kind().exit_code().into())?;
     add_to_report(folder, "collections", collections)
 }
@@ -175,7 +176,7 @@ pub(in crate::commands) fn write_unfinished(
 pub(super) fn conclude(folder: &JobFolder, summary: &Summary) -> Result<()> {
     // A clear that re-creates the collection has no batches; only its summary has the counts.
     let state = folder.update_state(|state| state.tally = summary.tally)?;
-    folder.write_report(&of_job(&state, summary))?;
+    folder.write_report(&of_job(folder, &state, summary))?;
     folder.delete_journal()
 }
 
@@ -206,8 +207,8 @@ pub(in crate::commands) fn summary_of_finished(folder: &JobFolder) -> Result<Sum
 }
 
 /// The report that every job writes. The verb adds to it afterwards.
-fn of_job(state: &State, summary: &Summary) -> String {
-    let report = json!({
+fn of_job(folder: &JobFolder, state: &State, summary: &Summary) -> String {
+    let mut report = json!({
         "version": 1,
         "job": state.job,
         "kind": state.spec.identity.kind,
@@ -221,12 +222,14 @@ fn of_job(state: &State, summary: &Summary) -> String {
         "rejected": summary.tally.rejected,
         "bytes": summary.tally.bytes,
         "batches": summary.tally.batches,
-        "retries": state.retries,
         "batches_repeated": state.repeats,
         "peak_memory_bytes": Memory::now().map(|memory| memory.peak),
         "notes": summary.notes,
         "archives": state.archives,
     });
+    for (name, value) in History::read(folder.path(), state).members(false) {
+        report[name] = value;
+    }
     format!("{report:#}\n")
 }
 

@@ -283,7 +283,7 @@ fn a_signal_ends_the_wait_for_an_unavailable_server() {
         .faults()
         .add(Rule::new(PAGES.0, PAGES.1, When::Nth(3..=u64::MAX), away));
     let running = world.start("col backup Article -o out --batch-size 40 --workers 1");
-    running.says("retry: ");
+    running.says("outage: ");
     running.signal(Signal::TERM);
     let ended = running.wait().with(4);
     // The third page is requested while the second one is being written, and the signal may arrive before that is

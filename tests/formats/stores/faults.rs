@@ -121,9 +121,7 @@ fn a_store_that_never_answers_is_a_time_out_that_is_tried_again() {
     command.env("AWS_TIMEOUT", "1s");
     let ended = support::program::start(command).wait().with(0);
     assert!(
-        ended
-            .stderr
-            .contains("retry: use the object store: cannot write "),
+        ended.stderr.contains("outage: cannot write "),
         "{}",
         ended.stderr
     );

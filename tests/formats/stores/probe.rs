@@ -16,7 +16,7 @@ fn the_probe_waits_for_a_limit_on_writes_and_keeps_no_refused_connection() {
             .then_some(StoreFault::Answer(429, ""))
     });
     let ended = desk.run("col backup Article -o s3://backups/a").with(0);
-    assert!(!ended.stderr.contains("retry:"), "{ended:#?}");
+    assert!(!ended.stderr.contains("outage:"), "{ended:#?}");
     let uploads = desk.store.uploads();
     let refused = uploads.iter().find(|it| it.contains_key("if-match"));
     assert_eq!(refused.unwrap()["connection"], "close");

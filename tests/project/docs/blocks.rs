@@ -96,10 +96,11 @@ fn run(scene: &Scene, steps: &[Step]) -> Vec<(String, i32)> {
 
 /// A line without the parts that change from run to run.
 fn lasting(line: &str) -> String {
-    // The system has several words for a broken connection.
-    if line.starts_with("retry:") {
-        return "retry:".to_owned();
+    // The system has several words for a broken connection, which may hit several requests.
+    if undated(line).starts_with("outage:") {
+        return "outage:".to_owned();
     }
+    let line = line.replace(" retries", " retry");
     let words = line.split_whitespace().map(|word| {
         // The id of a job, or a digest or the start of one.
         let is_id = |part: &str| {
@@ -142,11 +143,16 @@ fn as_shown(output: &str) -> Vec<String> {
     let lasting = output
         .trim_end()
         .lines()
-        .filter(|line| !line.contains("%  ") && !is_stage(line));
-    let mut lines: Vec<String> = lasting.map(line).collect();
-    // One broken connection may hit several requests.
-    lines.dedup_by(|one, other| one.starts_with("retry:") && other.starts_with("retry:"));
-    lines
+        .filter(|line| !line.contains("%  ") && !is_stage(undated(line)));
+    lasting.map(line).collect()
+}
+
+/// A line without the time in front of it.
+fn undated(line: &str) -> &str {
+    let dated = line
+        .split_once(' ')
+        .filter(|it| it.0.parse::<jiff::Timestamp>().is_ok());
+    dated.map_or(line, |it| it.1)
 }
 
 fn check(page: &Path) {

@@ -13,11 +13,13 @@ use crate::cli::exit::ExitCode;
 use crate::cli::flags::job_commands::JobsWatchArgs;
 use crate::cli::listeners::{RunState, load_of, progress_of, status};
 use crate::cli::render::clean;
+use crate::cli::report::account;
 use crate::commands;
-use crate::count::{counted, grouped};
+use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Load};
+use crate::event::{Event, Load, Notice};
 use crate::job::{JobId, Tally};
+use crate::journal::history::{Ended, History, MOVING, RunRecord};
 use crate::journal::{Holder, Listed, State, StateDir};
 
 /// The time between two looks at the job.
@@ -39,8 +41,6 @@ struct Progress {
     objects_rejected: u64,
     bytes: u64,
     batches: u64,
-    retries: u64,
-    last_error: Option<String>,
     workers: Option<u64>,
     batch_size: Option<u64>,
     memory_bytes: Option<u64>,
@@ -73,7 +73,7 @@ pub(in crate::cli::run) async fn watch(
         } else {
             is_seen_ended = false;
             holder = listed.holder.clone().or(holder);
-            view.show(&listed.state?, jobs.progress(&id)?)?;
+            view.show(&listed.state?, jobs.progress(&id)?, &jobs.history(&id))?;
         }
         let every = jobs.checkpoint().map_or(EVERY, |_| AT_CHECKPOINT);
         tokio::time::sleep(every).await;
@@ -124,7 +124,7 @@ fn only_running(jobs: &StateDir) -> Result<JobId> {
     }
 }
 
-/// How the job is shown: one line that is drawn again, or lines in a pipe, or JSON.
+/// How the job is shown: lines that are drawn again, or lines in a pipe, or JSON.
 struct View<'a> {
     run: &'a Run,
     bar: Option<ProgressBar>,
@@ -140,7 +140,7 @@ impl<'a> View<'a> {
         let is_drawn = std::io::stdout().is_terminal() && !run.line.output.json;
         let bar = is_drawn.then(|| {
             let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stdout());
-            let style = ProgressStyle::with_template("{wide_msg}");
+            let style = ProgressStyle::with_template("{msg}");
             bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
         });
         View {
@@ -153,22 +153,31 @@ impl<'a> View<'a> {
         }
     }
 
-    fn show(&mut self, state: &State, progress: Option<Vec<u8>>) -> Result<()> {
+    fn show(&mut self, state: &State, progress: Option<Vec<u8>>, history: &History) -> Result<()> {
         let bytes = progress.unwrap_or_default();
         // Without a readable file, for example just after the start, there is only the state.
         let progress: Option<Progress> = serde_json::from_slice(&bytes).ok();
         let progress = progress.filter(|progress| progress.schema == 1);
         let is_readable = progress.is_some();
+        let stage = progress.as_ref().and_then(|it| it.stage.clone());
         self.update(state, progress);
-        if self.run.line.output.json {
-            return self.print_json(bytes, is_readable);
+        match history.runs.last().filter(|it| it.ending.is_none()) {
+            Some(attempt) => self.follow_stage(attempt),
+            None => self.state.doing = stage,
         }
-        let line = self.line();
+        if self.run.line.output.json {
+            return self.print_json(bytes, is_readable, history);
+        }
+        let lines = self.lines(history);
         match &self.bar {
-            Some(bar) => bar.set_message(line),
+            Some(bar) => bar.set_message(self.run.screen.fitted(&lines.join("\n"))),
             None if self.printed.is_none_or(|time| time.elapsed() >= LINE_EVERY) => {
                 self.printed = Some(Instant::now());
-                self.run.screen.table(&line)?;
+                self.run.screen.table(&format!(
+                    "{}  at {:.0}",
+                    lines.join("  "),
+                    jiff::Timestamp::now()
+                ))?;
             }
             None => {}
         }
@@ -176,7 +185,7 @@ impl<'a> View<'a> {
     }
 
     /// Prints the progress as the job wrote it. The sum of shares has no speed, which is measured here.
-    fn print_json(&mut self, bytes: Vec<u8>, is_readable: bool) -> Result<()> {
+    fn print_json(&mut self, bytes: Vec<u8>, is_readable: bool, history: &History) -> Result<()> {
         if !is_readable || bytes == self.last {
             return Ok(());
         }
@@ -188,6 +197,8 @@ impl<'a> View<'a> {
         for (name, value) in members.into_iter().filter(|(name, _)| !is_common(name)) {
             all[name] = value;
         }
+        all["job_attempts"] = history.attempts().into();
+        all["job_retries"] = history.retries().into();
         self.run.screen.data_of("status", String::new, all)
     }
 
@@ -226,10 +237,7 @@ impl<'a> View<'a> {
             },
             now,
         );
-        self.state.doing = progress.stage;
         self.state.is_stopping = progress.stopping;
-        self.state.retries = progress.retries;
-        self.state.last_error = progress.last_error;
         self.state.load = progress.workers.map(|workers| Load {
             workers,
             batch_size: progress.batch_size.unwrap_or_default(),
@@ -237,24 +245,52 @@ impl<'a> View<'a> {
         });
     }
 
-    fn line(&self) -> String {
-        let state = &self.state;
-        let mut parts = vec![
-            format!("{}:", state.heading()),
-            progress_of(state, self.began.elapsed()),
-            load_of(state),
+    /// Takes the stage from the history, which also knows those before the job has started, and their counts.
+    fn follow_stage(&mut self, attempt: &RunRecord) {
+        let now = self.began.elapsed();
+        let doing = attempt.doing().filter(|it| *it != MOVING);
+        if doing != self.state.doing.as_ref() {
+            self.state
+                .notice(doing.map_or(Notice::Moving, |it| Notice::Activity(it)), now);
+        }
+        if let Some((done, total)) = attempt.counted {
+            self.state.notice(Notice::Counted(done, total), now);
+        }
+    }
+
+    /// The progress, what the job uses and has met, and its last error.
+    fn lines(&self, history: &History) -> Vec<String> {
+        let (state, attempt) = (&self.state, history.runs.last());
+        let progress = match attempt.and_then(|it| Some((it, it.stages.last()?.0))) {
+            // The stage may have begun before this command.
+            Some((attempt, began)) if state.is_uncounted() => {
+                format!("for {}", account::span(attempt.last - began))
+            }
+            _ => progress_of(state, self.began.elapsed()),
+        };
+        let mut lines = vec![
+            format!("{}:  {progress}", state.heading()),
+            format!(
+                "{}  {}",
+                load_of(state),
+                account::remarks(history).join("  ")
+            )
+            .trim()
+            .to_owned(),
         ];
-        if state.retries > 0 {
-            parts.push(match state.retries {
-                1 => "1 retry".to_owned(),
-                more => format!("{} retries", grouped(more)),
-            });
-        }
-        if let Some(error) = &state.last_error {
-            parts.push(format!("last error: {}", clean(error)));
-        }
-        parts.retain(|part| !part.is_empty());
-        parts.join("  ")
+        lines.extend(
+            attempt
+                .and_then(RunRecord::outage)
+                .map(|it| format!("waiting since {}", account::time(it.from))),
+        );
+        lines.extend(
+            history
+                .outages()
+                .next_back()
+                .map(|it| format!("last error: {}", clean(&it.error))),
+        );
+        lines.retain(|line| !line.is_empty());
+        lines
     }
 
     /// Shows how the job ended. `holder` is the process that ran it, if it was seen.
@@ -262,18 +298,22 @@ impl<'a> View<'a> {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
-        let has_died = has_died(ended, holder);
-        if has_died {
-            members["exit_code"] = Value::Null;
+        let history = self.run.jobs()?.history(&ended.id);
+        let found = ended
+            .state
+            .as_ref()
+            .map(|it| (it, ending(it, &history, holder)));
+        if let Ok((_, ending)) = &found {
+            members["exit_code"] = ending.as_ref().map(|it| it.exit_code).into();
         }
-        let words = || match &ended.state {
+        let words = || match &found {
             Err(error) => format!("job {} cannot be read: {error}", ended.id),
-            Ok(_) if has_died => format!(
+            Ok((_, None)) => format!(
                 "died: {} ended without a result; to continue, run `elysiactl jobs resume {}`",
                 holder.map_or_else(|| "the process".to_owned(), ToString::to_string),
                 ended.id
             ),
-            Ok(state) => result(state),
+            Ok((state, Some(ending))) => result(state, ending, &history),
         };
         let screen = &self.run.screen;
         screen.data_of(
@@ -284,12 +324,16 @@ impl<'a> View<'a> {
     }
 }
 
-fn result(state: &State) -> String {
-    let code = ExitCode(state.last_exit_code().unwrap_or_default());
+fn result(state: &State, ending: &Ended, history: &History) -> String {
+    let code = ExitCode(ending.exit_code);
     let what = format!("{} of `{}`", state.spec.identity.kind, state.collection());
-    let done = counted(state.tally.accepted, "object");
-    let why = state.stopped.as_ref().filter(|_| !state.is_done);
-    let why = why.map(|stopped| format!(": {}", clean(&stopped.message)));
+    let done = [
+        vec![counted(state.tally.accepted, "object")],
+        account::remarks(history),
+    ]
+    .concat()
+    .join(", ");
+    let why = ending.error.as_ref().map(|it| format!(": {}", clean(it)));
     format!(
         "ended with exit code {code} ({}): {what}, {done}{}",
         code.meaning(),
@@ -297,12 +341,17 @@ fn result(state: &State) -> String {
     )
 }
 
-/// True if the last run of the job left no result: it was killed, or its machine failed.
-fn has_died(ended: &Listed, holder: Option<&Holder>) -> bool {
-    let Ok(state) = &ended.state else {
-        return false;
-    };
-    let is_of_this_run = |at: &str| holder.is_none_or(|holder| at >= holder.since.as_str());
-    let stopped = state.stopped.as_ref();
-    !state.is_done && !stopped.is_some_and(|stopped| is_of_this_run(&stopped.at))
+/// How the last attempt has ended; `None` if it was killed, or its machine failed.
+fn ending(state: &State, history: &History, holder: Option<&Holder>) -> Option<Ended> {
+    match history
+        .runs
+        .last()
+        .filter(|it| !it.is_part && !state.is_done)
+    {
+        Some(attempt) => attempt.ending.clone(),
+        None => {
+            let since = holder.and_then(|it| it.since.parse::<jiff::Timestamp>().ok());
+            Ended::of(state, since.map_or(0, |it| it.as_millisecond()))
+        }
+    }
 }

@@ -12,11 +12,12 @@ use serde_json::Value;
 use crate::commands::compare::diff::{Comparison, DELETED_SINCE};
 use crate::commands::session::{Session, add_to_report};
 use crate::error::{Error, Kind, Result};
+use crate::event::Notice;
 use crate::job::Verdict;
-use crate::journal::{Flag, JobFolder};
+use crate::journal::{Flag, JobFolder, VERIFY};
 
 /// Set once a run has requested the comparison; later runs make it, too.
-pub(crate) const WANTED: Flag = Flag::named("verify");
+pub(crate) const WANTED: Flag = VERIFY;
 
 /// The result of the comparison at the end of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +50,9 @@ pub(crate) async fn make(
     let found = session.stop.cuts_short(comparison).await?;
     // The list of tenants may be too long for the journal.
     folder.write_verification(&found.report().to_string())?;
+    session
+        .reporter
+        .notice(Notice::Verified(found.verdict_of_job()));
     Ok(Verification {
         verdict: found.verdict_of_job(),
         findings: found.sentences(),

@@ -19,6 +19,8 @@ use crate::weaviate::{Client, CollectionSource, Embedding, Index, Points, Vector
 const READ: Budget = Budget::of(PAGE as u32, 4 << 20);
 /// The number of objects that are read by their ids at once.
 const BY_ID: usize = 32;
+/// The progress moves after this many objects that need a search each.
+const COUNTED: usize = 200;
 /// A range is read as long as it has at most this many objects for each wanted one.
 const MAX_DENSITY: usize = 8;
 
@@ -201,8 +203,15 @@ impl IndexCheck<'_> {
         let graphs = self.indexes.vectors.iter().filter(|it| it.is_metric_graph);
         let graphs: Vec<Index> = graphs.map(|it| Index::Vector(it.name.clone())).collect();
         let mut found = BTreeSet::new();
-        for page in pages(keys) {
+        let keys = if graphs.is_empty() { &[] } else { keys };
+        let mut counter = self.count("search for single objects", keys.len());
+        for page in pages(keys)
+            .into_iter()
+            .flat_map(|it| it.chunks(COUNTED))
+            .collect::<Vec<_>>()
+        {
             let misses = Box::pin(self.cut_off(page.iter().cloned().collect(), &graphs)).await?;
+            counter.add(page.len());
             found.extend(misses);
         }
         Ok(Vec::from_iter(found))

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::session::Session;
+use crate::commands::session::counter::Counter;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::JobKind;
@@ -66,8 +67,16 @@ pub(crate) async fn put_back(
         let tenants: Vec<&[Key]> = keys.chunk_by(|one, two| one.tenant == two.tenant).collect();
         let policy = session.context().policy;
         let scope = TenantScope::new(&policy, folder, client, &name);
+        let mut counter = Counter::start(session, "repair interrupted writes", keys.len());
         for keys in tenants {
-            Box::pin(put_back_in_tenant(&scope, &policy, &mender, keys)).await?;
+            Box::pin(put_back_in_tenant(
+                &scope,
+                &policy,
+                &mender,
+                keys,
+                &mut counter,
+            ))
+            .await?;
         }
     }
     Ok(())
@@ -79,6 +88,7 @@ async fn put_back_in_tenant(
     policy: &Policy,
     mender: &Mender,
     keys: &[Key],
+    counter: &mut Counter<'_>,
 ) -> Result<()> {
     let tenants = Vec::from_iter(keys[0].tenant.name().map(str::to_owned));
     let work = async {
@@ -86,6 +96,7 @@ async fn put_back_in_tenant(
             policy
                 .run("put vectors back", || mender.put_back(some))
                 .await?;
+            counter.add(some.len());
         }
         Ok(())
     };

@@ -22,9 +22,10 @@ use serde::{Deserialize, Serialize};
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::live::handle::Handle;
 use crate::commands::session::Session;
+use crate::commands::session::counter::Counter;
 use crate::count::counted;
 use crate::error::{Error, Result};
-use crate::event::Event;
+use crate::event::{Event, Notice};
 use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
@@ -227,6 +228,14 @@ impl<'a> IndexCheck<'a> {
         self.session.reporter.event(&Event::Stage { doing });
     }
 
+    /// Starts an activity that interrupts the check.
+    fn count(&self, doing: &str, total: usize) -> Counter<'a> {
+        if total > 0 {
+            self.announce_again();
+        }
+        Counter::start(self.session, doing, total)
+    }
+
     /// Examines the next keys, which may come in any order, until it has a portion of findings. `None` at their end.
     pub async fn next(
         &self,
@@ -252,6 +261,8 @@ impl<'a> IndexCheck<'a> {
                     self.live.name
                 ));
                 self.is_announced.store(true, Ordering::Relaxed);
+                let (done, total) = *self.shown.lock();
+                self.session.reporter.notice(Notice::Counted(done, total));
             }
             let some = Vec::from_iter(some);
             self.examine(&some, false, &mut found).await?;
@@ -332,11 +343,12 @@ impl<'a> IndexCheck<'a> {
 
     /// Has these objects indexed again, without a look at the result. Returns for how many that was possible.
     pub async fn index_again(&self, mender: &Mender, keys: &[Key]) -> Result<usize> {
-        let mut done = 0;
+        let (mut done, doing) = (0, format!("index objects of `{}` again", self.live.name));
         if !keys.is_empty() {
             self.note_writes();
-            self.say(&format!("index objects of `{}` again", self.live.name));
+            self.say(&doing);
         }
+        let mut counter = self.count(&doing, keys.len());
         for some in keys.chunks(Mender::AT_ONCE) {
             self.session.stop.check()?;
             let stuck = self
@@ -344,18 +356,21 @@ impl<'a> IndexCheck<'a> {
                 .policy
                 .run("index objects again", || Box::pin(mender.mend(some)));
             done += some.len() - stuck.await?.len();
+            counter.add(some.len());
         }
         Ok(done)
     }
 
     /// Finishes what interrupted writes have left of these objects.
     pub async fn resolve(&self, mender: &Mender, keys: &[Key]) -> Result<()> {
+        let mut counter = self.count("repair interrupted writes", keys.len());
         for some in keys.chunks(Mender::AT_ONCE) {
             self.session.stop.check()?;
             self.live
                 .policy
                 .run("index objects again", || mender.resolve(some))
                 .await?;
+            counter.add(some.len());
         }
         Ok(())
     }

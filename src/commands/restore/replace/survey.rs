@@ -25,7 +25,7 @@ use crate::commands::restore::replace::activation::Activation;
 use crate::commands::session::Session;
 use crate::count::{grouped, some_of};
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Plan, Reporter};
+use crate::event::{Event, Notice, Plan, Reporter};
 use crate::job::Identity;
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Collection, TenantStatus};
@@ -89,6 +89,10 @@ impl Reporter for WithoutPlan {
         if !matches!(event, Event::Planned(_)) {
             self.0.event(event);
         }
+    }
+
+    fn notice(&self, notice: Notice<'_>) {
+        self.0.notice(notice);
     }
 }
 

@@ -1,11 +1,15 @@
-//! What a report shows over time: the runs of a job with their progress, memory, retries and stages.
+//! The history of a job: its attempts with their progress, memory, stages and outages.
 //!
-//! `history.json` in the folder of the job keeps it, so that a report also shows the earlier runs. Every list is
-//! bounded, however long the job takes and however often it is resumed. Times are Unix milliseconds.
+//! `history.json` in the folder of the job keeps it, and everything that tells a user what has happened reads it. No job
+//! depends on it. Every list is bounded, however long the job takes and however often it is resumed. Times are Unix
+//! milliseconds. The stored names call an attempt a run.
+
+mod file;
+mod totals;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cli::render::clean;
+use crate::job::Verdict;
 
 /// The version of `history.json`.
 const VERSION: u8 = 1;
@@ -17,11 +21,15 @@ const MAX_WARNINGS: usize = 20;
 const MAX_PLANS: usize = 10;
 /// The bound for each run.
 const MAX_STAGES: usize = 20;
+/// The name for the shortest stages, if there are too many.
+const OTHER_STAGES: &str = "other stages";
+/// The stage in which objects are moved.
+pub const MOVING: &str = "move objects";
 /// The longest text of others, in characters.
 const LONGEST: usize = 500;
 
 /// Retries that follow within this time belong to the same outage.
-const CLOSE: i64 = 2_000;
+pub const CLOSE: i64 = 2_000;
 /// A run has about this many samples, but not more than ten a second.
 const SAMPLES_OF_RUN: i64 = 200;
 const SPACING: i64 = 100;
@@ -38,6 +46,14 @@ pub struct History {
     pub dropped_runs: u64,
     /// Different warnings, at most 20.
     pub warnings: Vec<String>,
+    /// The retries and the milliseconds of the attempts that are not in the list.
+    #[serde(default)]
+    dropped_retries: u64,
+    #[serde(default)]
+    dropped_millis: i64,
+    /// The worst result of `--verify` for a collection.
+    #[serde(default)]
+    pub verification: Option<Verdict>,
 }
 
 /// A plan as it was printed.
@@ -68,6 +84,15 @@ pub struct RunRecord {
     pub stages: Vec<(i64, String)>,
     /// How the run ended; `None` if it was killed.
     pub ending: Option<Ended>,
+    /// The milliseconds of each stage, however often it has begun.
+    #[serde(default)]
+    spent: Vec<(String, i64)>,
+    /// The objects that the last stage has done and their total, if it counts them itself.
+    #[serde(default)]
+    pub counted: Option<(u64, Option<u64>)>,
+    /// True if it has finished the plan or a share of a partitioned job.
+    #[serde(default)]
+    pub is_part: bool,
 }
 
 /// A point in time: milliseconds since the start of the run, finished objects, and bytes of memory, if known.
@@ -87,7 +112,13 @@ pub struct Outage {
     pub doing: String,
     /// Why it failed.
     pub error: String,
-    is_over: bool,
+    pub is_over: bool,
+    /// Why the first request failed.
+    #[serde(default)]
+    first_error: Option<String>,
+    /// When its end was noticed.
+    #[serde(default)]
+    pub noticed: i64,
 }
 
 /// The end of a run.
@@ -99,6 +130,26 @@ pub struct Ended {
     pub error: Option<String>,
     /// What to do.
     pub hint: Option<String>,
+}
+
+impl Outage {
+    /// The first error, and the last one if that is another.
+    pub fn cause(&self) -> String {
+        match self.first_error.as_ref().filter(|it| **it != self.error) {
+            Some(first) => format!("{first}; then: {}", self.error),
+            None => self.error.clone(),
+        }
+    }
+}
+
+impl Ended {
+    pub fn new(exit_code: u8, error: Option<&str>) -> Self {
+        Ended {
+            exit_code,
+            error: error.map(short),
+            hint: None,
+        }
+    }
 }
 
 impl Shown {
@@ -130,9 +181,16 @@ impl History {
         let is_outage = |it: &Outage| is_time(it.from) && is_time(it.to) && is_count(it.retries);
         let is_run = |run: &RunRecord| {
             let stages = run.stages.iter().map(|(at, _)| *at);
-            stages.chain([run.started, run.last]).all(is_time) && run.outages.iter().all(is_outage)
+            let stages = stages.chain(run.spent.iter().map(|it| it.1));
+            run.spent.len() <= MAX_STAGES
+                && stages.chain([run.started, run.last]).all(is_time)
+                && run.outages.iter().all(is_outage)
         };
-        is_count(self.dropped_runs) && self.runs.len() <= MAX_RUNS && self.runs.iter().all(is_run)
+        is_count(self.dropped_runs)
+            && is_count(self.dropped_retries)
+            && is_time(self.dropped_millis)
+            && self.runs.len() <= MAX_RUNS
+            && self.runs.iter().all(is_run)
     }
 
     /// The content of `history.json`.
@@ -161,7 +219,10 @@ impl History {
         }
         history.runs.push(run.clone());
         let excess = history.runs.len().saturating_sub(MAX_RUNS);
-        history.runs.drain(..excess);
+        for dropped in history.runs.drain(..excess) {
+            history.dropped_retries += dropped.retries();
+            history.dropped_millis += dropped.millis();
+        }
         history.dropped_runs += excess as u64;
         let runs = &mut history.runs;
         reduce(runs, MAX_SAMPLES, |run| &mut run.samples, thin);
@@ -206,6 +267,7 @@ fn join_closest(outages: &mut Vec<Outage>) {
     let joined = &mut outages[at];
     *joined = Outage {
         from: joined.from,
+        first_error: joined.first_error.take(),
         retries: joined.retries + later.retries,
         ..later
     };
@@ -239,9 +301,58 @@ impl RunRecord {
 
     /// Another stage starts, unless it is the current one.
     pub fn stage(&mut self, now: i64, doing: &str) {
-        let is_current = self.stages.last().is_some_and(|(_, last)| last == doing);
-        if !is_current && self.stages.len() < MAX_STAGES {
-            self.stages.push((now, short(doing)));
+        self.advance(now);
+        self.counted = None;
+        let doing = short(doing);
+        if self.doing() == Some(&doing) {
+            return;
+        }
+        if self.spent.iter().all(|it| it.0 != doing) {
+            // The job has moved on. A stage that is retried only repeats its names.
+            self.progressed(now);
+            while self.spent.len() >= MAX_STAGES {
+                let named = (0..self.spent.len()).filter(|at| self.spent[*at].0 != OTHER_STAGES);
+                let shortest = named.min_by_key(|at| self.spent[*at].1).unwrap_or(0);
+                let (_, millis) = self.spent.remove(shortest);
+                spend(&mut self.spent, OTHER_STAGES, millis);
+            }
+            self.spent.push((doing.clone(), 0));
+        }
+        self.stages.push((now, doing));
+        if self.stages.len() > MAX_STAGES {
+            let shortest =
+                (0..MAX_STAGES).min_by_key(|at| self.stages[at + 1].0 - self.stages[*at].0);
+            self.stages.remove(shortest.unwrap_or(0));
+        }
+    }
+
+    /// The last stage.
+    pub fn doing(&self) -> Option<&String> {
+        self.stages.last().map(|it| &it.1)
+    }
+
+    /// The attempt is still alive at this time.
+    fn advance(&mut self, now: i64) {
+        let passed = (now - self.last).max(0);
+        self.last += passed;
+        if let Some((_, doing)) = self.stages.last() {
+            spend(&mut self.spent, doing, passed);
+        }
+    }
+
+    pub fn retries(&self) -> u64 {
+        self.outages.iter().map(|it| it.retries).sum()
+    }
+
+    /// The outage that is not over, if any.
+    pub fn outage(&self) -> Option<&Outage> {
+        self.outages.last().filter(|it| !it.is_over)
+    }
+
+    /// Keeps at most this many samples, and at least two.
+    pub fn thin_to(&mut self, most: usize) {
+        while self.samples.len() > most.max(2) {
+            thin(&mut self.samples);
         }
     }
 
@@ -250,7 +361,7 @@ impl RunRecord {
         let (doing, error) = (short(doing), short(error));
         let until = now + delay;
         if let Some(last) = self.outages.last_mut()
-            && (!last.is_over || now - last.to < CLOSE)
+            && (!last.is_over || now - last.noticed < CLOSE)
         {
             last.retries += 1;
             (last.to, last.is_over) = (until, false);
@@ -261,6 +372,8 @@ impl RunRecord {
             from: now,
             to: until,
             retries: 1,
+            first_error: Some(error.clone()),
+            noticed: now,
             doing,
             error,
             is_over: false,
@@ -270,16 +383,23 @@ impl RunRecord {
         }
     }
 
-    /// A request was successful: the outage is over.
-    pub fn succeeded(&mut self, now: i64) {
+    /// A retry that began `ago` milliseconds ago was successful: the outage is over.
+    pub fn succeeded(&mut self, now: i64, ago: i64) {
         if let Some(last) = self.outages.last_mut().filter(|last| !last.is_over) {
-            (last.to, last.is_over) = (now.max(last.from), true);
+            (last.to, last.noticed, last.is_over) = ((now - ago).max(last.from), now, true);
+        }
+    }
+
+    /// Some work is done. Before the last retry has begun, that proves nothing: pages were read ahead.
+    pub fn progressed(&mut self, now: i64) {
+        if let Some(retried) = self.outage().map(|it| it.to).filter(|it| *it <= now) {
+            self.succeeded(now, now - retried);
         }
     }
 
     /// Adds a sample, if it is time for one or `is_due`.
     pub fn sample(&mut self, now: i64, is_due: bool, memory: impl FnOnce() -> Option<u64>) {
-        self.last = self.last.max(now);
+        self.advance(now);
         let at = self.last - self.started;
         let spacing = SPACING.max(at / SAMPLES_OF_RUN);
         let is_time = self
@@ -296,12 +416,19 @@ impl RunRecord {
     }
 }
 
-/// A text of others: on one line and not too long.
+/// Adds milliseconds to a stage.
+fn spend(spent: &mut Vec<(String, i64)>, stage: &str, millis: i64) {
+    match spent.iter_mut().find(|it| it.0 == stage) {
+        Some((_, sum)) => *sum += millis,
+        None => spent.push((stage.to_owned(), millis)),
+    }
+}
+
+/// A text of others, not too long.
 fn short(text: &str) -> String {
-    let text = clean(text);
     match text.char_indices().nth(LONGEST) {
         Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
+        None => text.to_owned(),
     }
 }
 
@@ -320,7 +447,7 @@ mod tests {
         }
         for retry in 0..retries {
             run.retry(start + retry * 5_000, 10, "read", "refused");
-            run.succeeded(start + retry * 5_000 + 100);
+            run.succeeded(start + retry * 5_000 + 100, 0);
         }
         run
     }
@@ -338,6 +465,7 @@ mod tests {
         let retries =
             |run: &RunRecord| run.outages.iter().map(|outage| outage.retries).sum::<u64>();
         assert!(history.runs.iter().all(|run| retries(run) == 50));
+        assert_eq!((history.attempts(), history.retries()), (1_000, 50_000));
         assert!(history.to_json().unwrap().len() < 200_000);
     }
 
@@ -369,10 +497,10 @@ mod tests {
         for second in [1, 3, 60] {
             run.retry(second * 1_000, 500, "read a page", "connection refused");
         }
-        run.succeeded(61_000);
-        run.succeeded(99_000);
+        run.succeeded(61_000, 0);
+        run.succeeded(99_000, 0);
         run.retry(62_000, 500, "read a page", "connection reset");
-        run.succeeded(63_000);
+        run.succeeded(63_000, 0);
         run.retry(90_000, 500, "read a page", "connection reset");
         let outages: Vec<_> = run
             .outages
@@ -430,5 +558,35 @@ mod tests {
                 "{number}"
             );
         }
+    }
+
+    #[test]
+    fn the_times_of_any_number_of_stages_add_up() {
+        let mut run = RunRecord::starting(0);
+        for number in 0..500 {
+            run.stage(number * 100, "wait");
+            run.stage(number * 100 + 90, &format!("check {number}"));
+        }
+        run.advance(50_000);
+        assert_eq!(
+            (run.stages.len(), run.spent.len()),
+            (MAX_STAGES, MAX_STAGES)
+        );
+        let stages = History::default().with(&run).stages();
+        assert_eq!(stages[0], ("wait".to_owned(), 45_000));
+        assert_eq!(stages.iter().map(|it| it.1).sum::<i64>(), 50_000);
+    }
+
+    #[test]
+    fn neither_earlier_work_nor_a_repeated_stage_ends_an_outage() {
+        let mut run = RunRecord::starting(0);
+        run.stage(0, "verify");
+        run.stage(1, "compare");
+        run.retry(1_000, 5_000, "finish", "refused");
+        run.progressed(1_100);
+        run.stage(6_000, "verify");
+        assert!(run.outage().is_some());
+        run.progressed(9_000);
+        assert_eq!((run.outage(), run.outages[0].to), (None, 6_000));
     }
 }

@@ -1,0 +1,77 @@
+//! Hints for words that are right in other programs, or in another command of this one.
+
+use clap::Command;
+
+use super::suggestions::is_harmless;
+
+/// Commands of other programs, and what does the same here.
+const COMMANDS: [(&str, &str); 5] = [
+    ("completion", "completions"),
+    ("snapshots snapshot archives", "backups ls"),
+    ("version", "--version"),
+    ("logs log history events", "jobs show <ID>"),
+    ("ps", "jobs ls"),
+];
+
+/// A flag that more commands have is too general to tell which one was meant.
+const MOST_PLACES: usize = 3;
+
+/// The command that does what `typed` does elsewhere.
+pub(super) fn command_for(typed: &str) -> Option<String> {
+    let found = COMMANDS
+        .iter()
+        .find(|it| it.0.split(' ').any(|word| word == typed));
+    found.map(|it| format!("elysiactl {}", it.1))
+}
+
+/// The hint for a flag that `command`, such as `elysiactl col backup`, does not have.
+pub(super) fn about_flag(command: &str, typed: &str) -> Option<String> {
+    let has = |flag| places(flag).iter().any(|it| it == command);
+    let advice = match typed {
+        "-y" | "--yes" | "--assume-yes" if has("--force") => {
+            "--force answers the questions of this command in advance"
+        }
+        "-y" | "--yes" | "--assume-yes" => "leave it out; this command has no such confirmation",
+        "--overwrite" if has("--replace") => {
+            "--merge overwrites the objects with the same ids, and --replace also deletes all others; see the effect with --dry-run first"
+        }
+        "--overwrite" if has("--merge") => {
+            "--merge overwrites the objects with the same ids; see the effect with --dry-run first"
+        }
+        "--overwrite" if command.ends_with(" backup") => {
+            "leave it out; each backup makes a new archive"
+        }
+        _ => {
+            let places = places(typed);
+            let is_clear = is_harmless(typed) && (1..=MOST_PLACES).contains(&places.len());
+            return is_clear.then(|| {
+                format!(
+                    "{typed} is a flag of `{}`; for those of this command, run `{command} --help`",
+                    places.join("` and `")
+                )
+            });
+        }
+    };
+    Some(advice.to_owned())
+}
+
+/// The commands that have this flag.
+fn places(flag: &str) -> Vec<String> {
+    let (program, mut found) = (super::command(), Vec::new());
+    let mut open = vec![(program.get_name().to_owned(), &program)];
+    while let Some((path, command)) = open.pop() {
+        open.extend(
+            command
+                .get_subcommands()
+                .map(|it: &Command| (format!("{path} {}", it.get_name()), it)),
+        );
+        let mut flags = command.get_arguments().filter_map(|it| it.get_long());
+        found.extend(
+            flags
+                .any(|it| flag.strip_prefix("--") == Some(it))
+                .then_some(path),
+        );
+    }
+    found.sort();
+    found
+}

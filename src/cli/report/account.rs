@@ -1,0 +1,122 @@
+//! The history of a job in words. All views use these, so that they say the same.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::cli::exit::ExitCode;
+use crate::cli::listeners::activity;
+use crate::cli::numbers;
+use crate::cli::render::clean;
+use crate::count::{counted, grouped};
+use crate::event::Plan;
+use crate::job::Verdict;
+use crate::journal::history::{Ended, History};
+
+/// A stage is listed if it has taken this many milliseconds, or a hundredth of the job.
+const NOTABLE: i64 = 1_000;
+
+pub fn span(millis: i64) -> String {
+    numbers::duration(Duration::from_millis(millis.max(0).unsigned_abs()))
+}
+
+pub fn time(millis: i64) -> String {
+    Timestamp::from_millisecond(millis).map_or_else(|_| "-".to_owned(), numbers::time)
+}
+
+pub fn retries(count: u64) -> String {
+    format!(
+        "{} {}",
+        grouped(count),
+        if count == 1 { "retry" } else { "retries" }
+    )
+}
+
+pub fn ended(ending: Option<&Ended>) -> String {
+    let Some(ending) = ending else {
+        return "killed, or the machine stopped".to_owned();
+    };
+    let code = ExitCode(ending.exit_code);
+    format!(
+        "exit code {code}: {}",
+        clean(ending.error.as_deref().unwrap_or(code.meaning()))
+    )
+}
+
+pub fn verification(history: &History) -> &'static str {
+    match history.verified() {
+        Some(Verdict::Complete) => "verified, no differences",
+        Some(Verdict::Incomplete) => "not everything could be compared",
+        Some(Verdict::Different) => "differences found",
+        None => "none",
+    }
+}
+
+/// The names and times of the notable stages.
+pub fn stages(history: &History) -> Vec<[String; 2]> {
+    let least = NOTABLE.min(history.millis() / 100).max(1);
+    let notable = history.stages().into_iter().filter(|it| it.1 >= least);
+    notable
+        .map(|(name, millis)| [activity(&clean(&name)), span(millis)])
+        .collect()
+}
+
+/// What is worth saying in the line about a job, such as "3 attempts", "1 outage", "10 retries" and "verified".
+pub fn remarks(history: &History) -> Vec<String> {
+    let (attempts, outages) = (history.attempts(), history.outages().count() as u64);
+    let all = [
+        (attempts > 1).then(|| counted(attempts, "attempt")),
+        (outages > 0).then(|| counted(outages, "outage")),
+        (history.retries() > 0).then(|| retries(history.retries())),
+        (history.verified() == Some(Verdict::Complete)).then(|| "verified".to_owned()),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+/// Adds the history to the description of its job.
+pub fn describe(plan: &mut Plan, history: &History, is_running: bool) {
+    for (name, value) in history.members(is_running) {
+        plan.member(name, value);
+    }
+    for (_, value) in plan.fields.iter_mut().filter(|it| it.0 == "retries") {
+        *value = grouped(history.retries());
+    }
+    let mut number = history.dropped_runs;
+    for (at, run) in (1..).zip(&history.runs) {
+        number += u64::from(!run.is_part);
+        let name = if run.is_part {
+            "step".to_owned()
+        } else {
+            format!("attempt {number}")
+        };
+        let end = match &run.ending {
+            None if is_running && at == history.runs.len() => "running".to_owned(),
+            ending => ended(ending.as_ref()),
+        };
+        let objects = counted(run.done.saturating_sub(run.kept), "object");
+        plan.words(
+            name,
+            format!(
+                "{}, {}, {objects}; {end}",
+                time(run.started),
+                span(run.millis())
+            ),
+        );
+        for it in &run.outages {
+            plan.words(
+                "outage",
+                format!(
+                    "{}, {}, {}; {}",
+                    time(it.from),
+                    span(it.to - it.from),
+                    retries(it.retries),
+                    it.cause()
+                ),
+            );
+        }
+    }
+    for [name, took] in stages(history) {
+        plan.words("stage", format!("{name}: {took}"));
+    }
+    plan.words("verification", verification(history));
+}

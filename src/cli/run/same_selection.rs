@@ -1,0 +1,115 @@
+//! A repeated restore continues its unfinished job, although `--latest` may mean another archive by now.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::cli::flags::backups::destination;
+use crate::cli::flags::collections::ColCommand;
+use crate::cli::flags::restore::{RestoreArgs, is_latest};
+use crate::cli::flags::{Command, CommandLine};
+use crate::cli::run::surroundings::Surroundings;
+use crate::cli::run::{Run, unfinished};
+use crate::commands::request::{LeftOut, Work};
+use crate::commands::{self, ChosenArchives, EarlierRestore, Recorded, apart};
+use crate::error::Result;
+use crate::event::{Event, Reporter as _, Silent};
+
+/// A hash of the words that choose the archives and the targets of a restore; `None` if they name fixed archives.
+pub(super) fn selection_of(line: &CommandLine) -> Option<String> {
+    let Command::Col(ColCommand::Restore(args)) = &line.command else {
+        return None;
+    };
+    let choice = &args.choice;
+    if !choice.is_by_collection() && !args.files.iter().any(|it| is_latest(it)) {
+        return None;
+    }
+    let place = commands::absolute(&destination(choice.from.as_ref()?).ok()?).ok()?;
+    let mut lists = [
+        &args.files,
+        &args.names,
+        &choice.exclude,
+        &choice.use_archive,
+    ]
+    .map(Vec::clone);
+    lists.iter_mut().for_each(|it| it.sort());
+    // The time counts as it was typed, because an age means another one in each attempt.
+    let point = (choice.all, choice.latest, &choice.run, line.given("at"));
+    let all = serde_json::json!([
+        place.trim_end_matches('/'),
+        lists,
+        point,
+        choice.cluster_label,
+        args.name_suffix
+    ]);
+    Some(blake3::hash(all.to_string().as_bytes()).to_string())
+}
+
+/// The archives of the unfinished job that has the selection and the server of this command, and what it has left out.
+/// Mentions the archives that a new job would take instead.
+pub(super) async fn archives_of_job(
+    run: &Run,
+    args: &RestoreArgs,
+) -> Result<Option<(ChosenArchives, Vec<LeftOut>)>> {
+    let Some(earlier) = unfinished_job(run, args)? else {
+        return Ok(None);
+    };
+    let mut chosen = ChosenArchives::default();
+    for options in &earlier.options {
+        chosen.paths.push(options.archive.clone());
+        chosen
+            .moved_aliases
+            .insert(options.archive.clone(), options.moved_aliases.clone());
+    }
+    // The job does not depend on today's choice, so that may fail.
+    let today = choose_silently(run, args).await.unwrap_or_default();
+    for name in today.iter().filter_map(|it| it.file_name()) {
+        if chosen.paths.iter().all(|it| it.file_name() != Some(name)) {
+            let note = format!(
+                "job {} keeps the archives that it began with; the newer `{}` is not used",
+                earlier.job.job,
+                name.display()
+            );
+            run.screen.event(&Event::Note(&note));
+        }
+    }
+    Ok(Some((chosen, earlier.left_out)))
+}
+
+fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<EarlierRestore>> {
+    let Some(selection) = selection_of(&run.line).filter(|_| args.resume.resume) else {
+        return Ok(None);
+    };
+    let (jobs, server) = (
+        run.jobs()?,
+        unfinished::server(&run.line, &run.environment)?,
+    );
+    let mut all = unfinished::restores_to(&jobs, &server)?.into_iter().rev();
+    Ok(all.find_map(|job| {
+        let request = Recorded::of_job(&jobs, &job).ok()?.request;
+        let recorded: Surroundings = serde_json::from_value(request.caller).ok()?;
+        let Work::Restore(options) = request.work else {
+            return None;
+        };
+        let earlier = EarlierRestore {
+            job,
+            options,
+            left_out: request.left_out,
+            has_access: request.access.is_some(),
+        };
+        // A damaged archive is chosen again.
+        let is_intact = earlier.archives().all(|it| !it.2);
+        (recorded.selection? == selection && is_intact).then_some(earlier)
+    }))
+}
+
+async fn choose_silently(run: &Run, args: &RestoreArgs) -> Result<Vec<PathBuf>> {
+    let from = args.choice.from.as_deref().unwrap_or_default();
+    if !args.choice.is_by_collection() {
+        let found = run.find_archives(&args.files, Some(from)).await?;
+        return Ok(found.into_iter().map(PathBuf::from).collect());
+    }
+    let choice = run.choice(&args.files, &args.choice, from).await?;
+    let (mut session, from) = (run.looking_session()?, destination(from)?);
+    session.reporter = Arc::new(Silent);
+    apart(move || Ok(commands::choose_archives(&session, &from, &choice)?.paths)).await
+}

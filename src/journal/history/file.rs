@@ -1,0 +1,70 @@
+//! Reads and writes `history.json`.
+
+use std::path::Path;
+
+use super::{Ended, History};
+use crate::job::{JobId, JobKind, Verdict};
+use crate::journal::folder::read_state;
+use crate::journal::{State, StateDir, VERIFY, durable};
+
+const FILE: &str = "history.json";
+
+impl History {
+    /// The history in the folder of a job, completed with what only its `state` knows: a process can be killed between
+    /// the two writes, and earlier releases, other programs and other shares keep no history here.
+    pub fn read(folder: &Path, state: &State) -> Self {
+        let bytes = durable::read(&folder.join(FILE)).ok().flatten();
+        let mut history = bytes.and_then(|it| History::parse(&it)).unwrap_or_default();
+        let retries = state.retries.min(u32::MAX.into());
+        history.dropped_retries += retries.saturating_sub(history.retries());
+        for run in &mut history.runs {
+            for outage in run.outages.iter_mut().filter(|it| !it.is_over) {
+                outage.to = run.last.max(outage.from);
+            }
+        }
+        if let Some(last) = history.runs.last_mut().filter(|it| it.ending.is_none()) {
+            last.finished(state.tally.accepted.saturating_add(state.tally.rejected));
+            last.ending = Ended::of(state, last.started);
+        }
+        // A backup without its key, and a restore that is verified after its end, report no comparison.
+        let identity = &state.spec.identity;
+        let compares = identity.kind == JobKind::Backup
+            || identity.kind == JobKind::Restore && identity.with_data;
+        if state.exit_code == Some(0)
+            && (history.verification.is_some() || compares && VERIFY.is_in(state))
+        {
+            history.verification = Some(Verdict::Complete);
+        }
+        history
+    }
+}
+
+impl Ended {
+    /// The end that the job has recorded for the attempt that has started at this time.
+    pub fn of(state: &State, started: i64) -> Option<Ended> {
+        if let Some(code) = state.exit_code {
+            return Some(Ended::new(code, None));
+        }
+        let stopped = state.stopped.as_ref()?;
+        let at = stopped.at.parse::<jiff::Timestamp>().ok()?;
+        (at.as_millisecond() >= started)
+            .then(|| Ended::new(stopped.exit_code, Some(&stopped.message)))
+    }
+}
+
+impl StateDir {
+    /// The history of a job; empty if it cannot be read.
+    pub(crate) fn history(&self, id: &JobId) -> History {
+        let folder = self.folder(id);
+        read_state(&folder, id)
+            .map(|state| History::read(&folder, &state))
+            .unwrap_or_default()
+    }
+
+    /// Replaces the history of a job. A failure is ignored, because the job does not need it.
+    pub(crate) fn write_history(&self, id: &JobId, history: &History) {
+        if let Ok(bytes) = history.to_json() {
+            let _ = durable::write_fast(&self.folder(id).join(FILE), &bytes);
+        }
+    }
+}

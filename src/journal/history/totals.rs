@@ -1,0 +1,77 @@
+//! The sums over all attempts of a job, and the history as programs get it.
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::{History, Outage, RunRecord, spend};
+use crate::job::Verdict;
+
+impl History {
+    /// The steps of a partitioned job that have ended well are no attempts of their own.
+    pub fn attempts(&self) -> u64 {
+        self.dropped_runs + self.runs.iter().filter(|it| !it.is_part).count() as u64
+    }
+
+    pub fn retries(&self) -> u64 {
+        self.dropped_retries + self.runs.iter().map(RunRecord::retries).sum::<u64>()
+    }
+
+    /// The running time, without the time between attempts.
+    pub fn millis(&self) -> i64 {
+        self.dropped_millis + self.runs.iter().map(RunRecord::millis).sum::<i64>()
+    }
+
+    /// Oldest first.
+    pub fn outages(&self) -> impl DoubleEndedIterator<Item = &Outage> {
+        self.runs.iter().flat_map(|it| &it.outages)
+    }
+
+    /// The milliseconds of each stage, in the order in which they first began.
+    pub fn stages(&self) -> Vec<(String, i64)> {
+        let mut all = Vec::new();
+        for (stage, millis) in self.runs.iter().flat_map(|it| &it.spent) {
+            spend(&mut all, stage, *millis);
+        }
+        all
+    }
+
+    /// The result of `--verify`, once the job is done. Before that, other collections may still differ.
+    pub fn verified(&self) -> Option<Verdict> {
+        let is_done = |it: &RunRecord| it.ending.as_ref().is_some_and(|it| it.error.is_none());
+        self.verification
+            .filter(|_| self.runs.last().is_none_or(is_done))
+    }
+
+    /// The members of `report.json` and of `jobs show --json`.
+    pub fn members(&self, is_running: bool) -> [(&'static str, Value); 5] {
+        let time = |millis| {
+            Timestamp::from_millisecond(millis)
+                .ok()
+                .map(|it| it.to_string())
+        };
+        let seconds = |millis: i64| millis as f64 / 1000.0;
+        let attempt = |(number, run): (usize, &RunRecord)| {
+            let ending = run.ending.as_ref();
+            json!({
+                "started": time(run.started),
+                "seconds": seconds(run.millis()),
+                "objects": run.done.saturating_sub(run.kept),
+                "exit_code": ending.map(|it| it.exit_code),
+                "error": ending.and_then(|it| it.error.as_ref()),
+                "is_killed": ending.is_none() && !(is_running && number == self.runs.len()),
+            })
+        };
+        let outage = |it: &Outage| json!({"started": time(it.from), "seconds": seconds(it.to - it.from), "retries": it.retries, "cause": it.cause()});
+        let stage = |(name, millis)| json!({"stage": name, "seconds": seconds(millis)});
+        [
+            ("retries", self.retries().into()),
+            ("attempts", (1..).zip(&self.runs).map(attempt).collect()),
+            ("outages", self.outages().map(outage).collect()),
+            ("stages", self.stages().into_iter().map(stage).collect()),
+            (
+                "is_verified",
+                self.verified().map(|it| it == Verdict::Complete).into(),
+            ),
+        ]
+    }
+}
