@@ -48,7 +48,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
 }
 
 async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
-    let of_job = same_selection::archives_of_job(run, args).await?;
+    let of_job = same_selection::archives_of_job(run, args)?;
     let is_continued = of_job.is_some();
     let (mut chosen, left_out) = of_job.unwrap_or_default();
     match &args.choice.from {
@@ -76,16 +76,15 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
     let server = &ends.servers().main;
     opened.leave_out_dependents(&session, server).await?;
-    if is_continued {
-        opened.left_out.extend(left_out);
-    } else if !args.choice.is_by_collection() {
+    opened.left_out.extend(left_out);
+    if !args.choice.is_by_collection() {
         opened.warn_of_losses(&session).await?;
     } else {
         if args.replace && args.choice.all {
             let excluded = expand_list(&args.choice.exclude)?;
             Box::pin(opened.compare_with_server(&session, server, &excluded)).await?;
         }
-        if asks {
+        if asks && !is_continued {
             opened
                 .spare_untouched(&session, server, &args.files)
                 .await?;

@@ -45,8 +45,7 @@ pub(super) fn selection_of(line: &CommandLine) -> Option<String> {
 }
 
 /// The archives of the unfinished job that has the selection and the server of this command, and what it has left out.
-/// Mentions the archives that a new job would take instead.
-pub(super) async fn archives_of_job(
+pub(super) fn archives_of_job(
     run: &Run,
     args: &RestoreArgs,
 ) -> Result<Option<(ChosenArchives, Vec<LeftOut>)>> {
@@ -60,10 +59,20 @@ pub(super) async fn archives_of_job(
             .moved_aliases
             .insert(options.archive.clone(), options.moved_aliases.clone());
     }
-    // The job does not depend on today's choice, so that may fail.
-    let today = choose_silently(run, args).await.unwrap_or_default();
+    Ok(Some((chosen, earlier.left_out)))
+}
+
+/// Names the archives that a new job would take in the place of those of the unfinished one. That job does not depend on
+/// them, so a failure is ignored.
+pub(super) async fn mention_newer(run: &Run, args: &RestoreArgs) {
+    let Ok(Some(earlier)) = unfinished_job(run, args) else {
+        return;
+    };
+    let today = choose_silently(run, args, &earlier)
+        .await
+        .unwrap_or_default();
     for name in today.iter().filter_map(|it| it.file_name()) {
-        if chosen.paths.iter().all(|it| it.file_name() != Some(name)) {
+        if earlier.archives().all(|it| it.0.file_name() != Some(name)) {
             let note = format!(
                 "job {} keeps the archives that it began with; the newer `{}` is not used",
                 earlier.job.job,
@@ -72,7 +81,6 @@ pub(super) async fn archives_of_job(
             run.screen.event(&Event::Note(&note));
         }
     }
-    Ok(Some((chosen, earlier.left_out)))
 }
 
 fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<EarlierRestore>> {
@@ -102,7 +110,11 @@ fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<EarlierRestore
     }))
 }
 
-async fn choose_silently(run: &Run, args: &RestoreArgs) -> Result<Vec<PathBuf>> {
+async fn choose_silently(
+    run: &Run,
+    args: &RestoreArgs,
+    earlier: &EarlierRestore,
+) -> Result<Vec<PathBuf>> {
     let from = args.choice.from.as_deref().unwrap_or_default();
     if !args.choice.is_by_collection() {
         let found = run.find_archives(&args.files, Some(from)).await?;
@@ -111,5 +123,10 @@ async fn choose_silently(run: &Run, args: &RestoreArgs) -> Result<Vec<PathBuf>> 
     let choice = run.choice(&args.files, &args.choice, from).await?;
     let (mut session, from) = (run.looking_session()?, destination(from)?);
     session.reporter = Arc::new(Silent);
-    apart(move || Ok(commands::choose_archives(&session, &from, &choice)?.paths)).await
+    let chosen = apart(move || commands::choose_archives(&session, &from, &choice)).await?;
+    let all = chosen.collections.iter().zip(chosen.paths);
+    Ok(all
+        .filter(|it| earlier.job.spec.identity.collections.contains(it.0))
+        .map(|it| it.1)
+        .collect())
 }

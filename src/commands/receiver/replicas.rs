@@ -8,7 +8,7 @@ use crate::commands::live::lookup;
 use crate::commands::live::tenants::inactive::divide;
 use crate::commands::receiver::Target;
 use crate::error::{Error, Result};
-use crate::event::Event;
+use crate::event::{Event, Notice};
 use crate::model::{Key, Tenant};
 use crate::weaviate::{Effect, Recognise};
 
@@ -31,11 +31,13 @@ impl Target<'_> {
         lookup::incarnation(self.session, &self.client, &self.name, &self.definition).await?;
         // The job reports tenants that others have deactivated or deleted.
         let tenants: BTreeSet<Tenant> = self.windows().await?.into_iter().flatten().collect();
-        let mut keys = Vec::new();
+        let (mut keys, mut done) = (Vec::new(), 0);
         while let Some((key, _)) = written.next().await? {
             keys.extend(tenants.contains(&key.tenant).then_some(key));
             if keys.len() == GROUP {
                 self.spread_in_windows(&std::mem::take(&mut keys)).await?;
+                done += GROUP as u64;
+                self.session.reporter.notice(Notice::Counted(done, None));
             }
         }
         self.spread_in_windows(&keys).await

@@ -307,7 +307,8 @@ impl RunRecord {
         if self.doing() == Some(&doing) {
             return;
         }
-        if self.spent.iter().all(|it| it.0 != doing) {
+        let name = without_counts(&doing);
+        if self.spent.iter().all(|it| it.0 != name) {
             // The job has moved on. A stage that is retried only repeats its names.
             self.progressed(now);
             while self.spent.len() >= MAX_STAGES {
@@ -316,7 +317,7 @@ impl RunRecord {
                 let (_, millis) = self.spent.remove(shortest);
                 spend(&mut self.spent, OTHER_STAGES, millis);
             }
-            self.spent.push((doing.clone(), 0));
+            self.spent.push((name, 0));
         }
         self.stages.push((now, doing));
         if self.stages.len() > MAX_STAGES {
@@ -336,7 +337,7 @@ impl RunRecord {
         let passed = (now - self.last).max(0);
         self.last += passed;
         if let Some((_, doing)) = self.stages.last() {
-            spend(&mut self.spent, doing, passed);
+            spend(&mut self.spent, &without_counts(doing), passed);
         }
     }
 
@@ -414,6 +415,14 @@ impl RunRecord {
             thin(&mut self.samples);
         }
     }
+}
+
+/// A wait for 900 vectors and one for 800 are the same stage.
+fn without_counts(stage: &str) -> String {
+    let words = stage
+        .split(' ')
+        .filter(|it| !it.starts_with(|first: char| first.is_ascii_digit()));
+    Vec::from_iter(words).join(" ")
 }
 
 /// Adds milliseconds to a stage.
@@ -564,8 +573,8 @@ mod tests {
     fn the_times_of_any_number_of_stages_add_up() {
         let mut run = RunRecord::starting(0);
         for number in 0..500 {
-            run.stage(number * 100, "wait");
-            run.stage(number * 100 + 90, &format!("check {number}"));
+            run.stage(number * 100, &format!("wait {number}"));
+            run.stage(number * 100 + 90, &format!("check `C{number}`"));
         }
         run.advance(50_000);
         assert_eq!(

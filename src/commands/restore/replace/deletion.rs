@@ -13,6 +13,7 @@ use crate::commands::live::tenants::presence::unless_deleted;
 use crate::commands::receiver::{Target, apply_page};
 use crate::commands::restore::facts::Deleted;
 use crate::commands::restore::replace::surplus_path;
+use crate::commands::session::counter::Counter;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::{Bounds, Member};
@@ -38,8 +39,8 @@ pub(in crate::commands::restore) async fn delete_surplus(
     };
     let (mut all, mut some) = (surplus.between(None, None), BTreeMap::new());
     let mut next = all.next().await?;
+    let doing = "delete the objects that the archive lacks";
     if let Some((first, _)) = &next {
-        let doing = "delete the objects that the archive lacks";
         target.session.reporter.event(&Event::Stage { doing });
         target.guard.check().await?;
         let tenant = [first.tenant.clone()];
@@ -48,13 +49,15 @@ pub(in crate::commands::restore) async fn delete_surplus(
         target.inactive_tenants().await?;
         deletion.keep_identity(&surplus).await?;
     }
+    let mut counter = Counter::start(target.session, doing, surplus.count().await? as usize);
     while let Some((key, version)) = next {
         next = all.next().await?;
         let is_last = next.as_ref().is_none_or(|it| it.0.tenant != key.tenant);
         let tenant = [key.tenant.clone()];
         some.insert(key, version);
         if is_last || some.len() == IN_MEMORY {
-            let delete = Box::pin(deletion.delete_unchanged(std::mem::take(&mut some)));
+            let delete =
+                Box::pin(deletion.delete_unchanged(std::mem::take(&mut some), &mut counter));
             let outcome = target.with_active(&tenant, delete).await;
             unless_deleted(&deletion.live, &tenant[0], outcome).await?;
         }
@@ -103,7 +106,11 @@ impl Deletion<'_> {
     }
 
     /// Deletes those of these objects of one tenant that still have their versions.
-    async fn delete_unchanged(&mut self, mut open: BTreeMap<Key, Version>) -> Result<()> {
+    async fn delete_unchanged(
+        &mut self,
+        mut open: BTreeMap<Key, Version>,
+        counter: &mut Counter<'_>,
+    ) -> Result<()> {
         let Some(first) = open.keys().next().cloned() else {
             return Ok(());
         };
@@ -131,6 +138,7 @@ impl Deletion<'_> {
                     .map(|it| (it.key, Times::default())),
             );
             let (mut gone, mut last_update) = (Vec::new(), 0);
+            let before = open.len();
             page.keys.clear();
             while let Some(entry) = open.first_entry()
                 && (page.is_last || Some(entry.key()) <= listed.keys().next_back())
@@ -148,6 +156,7 @@ impl Deletion<'_> {
             gone.extend(self.delete(&page, last_update).await?);
             self.done.gone += gone.len() as u64;
             self.target.spread(gone, Effect::Deleted).await?;
+            counter.add(before - open.len());
             self.live.rate.wait(&page, &self.live.policy).await?;
         }
         Ok(())
