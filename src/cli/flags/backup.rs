@@ -240,6 +240,16 @@ impl BackupArgs {
         for list in [&mut self.names, &mut self.exclude, &mut self.archive.tags] {
             *list = values::expand_list(list)?;
         }
+        if self
+            .names
+            .iter()
+            .any(|it| it.contains('/') || it.starts_with('.'))
+        {
+            let message = "a path or an address is not the name of a collection";
+            return Err(Error::new(Kind::Usage, message).with_hint(
+                "pass the destination with -o, as in `elysiactl col backup Article -o ./backups`",
+            ));
+        }
         self.archive.keep_tags = values::expand_some(&self.archive.keep_tags, "tags")?;
         self.selection.expand(Some(self.names.len()))?;
         if self.archive.part_size > LARGEST_PART {

@@ -15,7 +15,7 @@ use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::none_at;
 use crate::commands::inventory::replacement::Replacement;
 use crate::commands::inventory::stock::Stock;
-use crate::commands::inventory::{describe, record};
+use crate::commands::inventory::{describe, minute, record};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::{Selector, is_meant};
@@ -78,6 +78,7 @@ pub(crate) fn choose_archives(
         replacements: Replacement::all(session, &wanted.replacements)?,
     };
     chooser.warn_of_idle_patterns();
+    chooser.warn_of_same_minute();
     let mut chosen = ChosenArchives::default();
     let paths = match &wanted.point {
         RestorePoint::Everything(_) => chooser.everything(&mut chosen)?,
@@ -121,6 +122,34 @@ impl Chooser<'_> {
                 let warning = format!("--exclude `{pattern}` matches no collection");
                 self.session.warn(&warning);
             }
+        }
+    }
+
+    /// Lists show the minute in which a backup has started. As the value of `--at`, that is a time before the backup.
+    fn warn_of_same_minute(&self) {
+        let Some(until) = self.until else { return };
+        let holdings = &self.stock.holdings;
+        let is_meant = |cluster: &str, started| {
+            self.server.is_none_or(|it| it == cluster) && minute(started) == minute(until)
+        };
+        let archives = holdings.archives.iter().filter(|it| {
+            is_meant(&it.entry.cluster, it.entry.timestamp)
+                && self.selector.selects(&it.entry.collection)
+        });
+        let runs = holdings.runs.iter().filter(|it| {
+            is_meant(&it.cluster, it.started)
+                && it
+                    .collections
+                    .iter()
+                    .flat_map(RunMember::names)
+                    .any(|name| self.selector.selects(name))
+        });
+        let ends = archives
+            .map(|it| it.finished)
+            .chain(runs.filter_map(|it| Some(it.end?.time)));
+        let last = ends.max().filter(|end| *end >= until);
+        if let Some(after) = last.and_then(|end| Timestamp::from_second(end.as_second() + 1).ok()) {
+            self.session.warn(&format!("the backup of {} is not used, because it had not ended at {until}; to use it, pass --at {after}", minute(until)));
         }
     }
 

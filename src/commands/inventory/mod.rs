@@ -130,9 +130,9 @@ pub(super) fn describe(run: &RunRecord) -> String {
     format!("run {} of {}", run.id, minute(run.started))
 }
 
-/// The time without seconds, such as 2026-02-01 10:30.
+/// The time without seconds, such as 2026-02-01 10:30 UTC.
 pub(crate) fn minute(time: Timestamp) -> String {
-    time.strftime("%Y-%m-%d %H:%M").to_string()
+    time.strftime("%Y-%m-%d %H:%M UTC").to_string()
 }
 
 fn folder_of(archive: &Path) -> &Path {
