@@ -89,4 +89,13 @@ mod tests {
             );
         }
     }
+
+    #[test]
+    fn only_a_late_failure_makes_uploads_smaller_and_a_quick_success_undoes_that() {
+        let mut pace = Pace::default();
+        assert!(!pace.failed(4 << 20, LATE / 2) && pace.failed(4 << 20, 5 * LATE));
+        assert_eq!(pace.most(), 1 << 20);
+        pace.carried(1 << 20, TIME / 8);
+        assert_eq!(pace.most(), 8 << 20);
+    }
 }

@@ -76,15 +76,16 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
     let server = &ends.servers().main;
     opened.leave_out_dependents(&session, server).await?;
-    opened.left_out.extend(left_out);
-    if !args.choice.is_by_collection() {
+    if is_continued {
+        opened.left_out.extend(left_out);
+    } else if !args.choice.is_by_collection() {
         opened.warn_of_losses(&session).await?;
     } else {
         if args.replace && args.choice.all {
             let excluded = expand_list(&args.choice.exclude)?;
             Box::pin(opened.compare_with_server(&session, server, &excluded)).await?;
         }
-        if asks && !is_continued {
+        if asks {
             opened
                 .spare_untouched(&session, server, &args.files)
                 .await?;

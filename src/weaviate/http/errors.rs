@@ -167,6 +167,15 @@ impl Client {
             let message = format!("cannot connect to {}: {why}", self.address());
             return Error::new(self.role().refused(), message).with_hint("check --url");
         }
+        if why.contains("invalid HTTP version") && !self.is_met.load(Ordering::Relaxed) {
+            let message = format!(
+                "{} does not answer in HTTP/1; it may be the gRPC port",
+                self.address()
+            );
+            return Error::new(self.role().refused(), message).with_hint(
+                "pass the REST port, usually 8080, to --url, and the gRPC port to --grpc-url",
+            );
+        }
         let what = if cause.is_connect() {
             "cannot reach Weaviate at"
         } else {

@@ -5,6 +5,7 @@ use serde::Deserialize;
 use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::Key;
+use crate::pipe::server_time;
 use crate::weaviate::http::text::clean;
 use crate::weaviate::wire::protobuf::{Fields, Wire, malformed};
 
@@ -234,7 +235,11 @@ fn rejected(reason: String) -> Result<Outcome> {
 pub(in crate::weaviate) fn of_grpc(reply: &[u8], count: usize) -> Result<Vec<Outcome>> {
     let mut outcomes = vec![Outcome::Accepted; count];
     for field in Fields::of(reply) {
-        if let (2, Wire::Bytes(failure)) = field? {
+        let field = field?;
+        if let (1, Wire::Fixed32(seconds)) = field {
+            server_time::add(f32::from_le_bytes(seconds));
+        }
+        if let (2, Wire::Bytes(failure)) = field {
             let (index, reason) = read_failure(failure)?;
             *outcomes
                 .get_mut(index)
@@ -336,5 +341,15 @@ mod tests {
             let error = of_grpc(&failures(&[(0, reason)]), 9).unwrap_err();
             assert!(error.is_transient(), "{reason}");
         }
+    }
+
+    #[tokio::test]
+    async fn the_time_in_a_reply_is_passed_on() {
+        let reply = [&[0x0d][..], &2f32.to_le_bytes()].concat();
+        let (outcomes, time) = server_time::measure(async { of_grpc(&reply, 1).unwrap() }).await;
+        assert_eq!(
+            (outcomes, time.unwrap().as_secs()),
+            (vec![Outcome::Accepted], 2)
+        );
     }
 }

@@ -176,10 +176,12 @@ impl CollectionSink {
                 batch.time_outs.clear();
                 continue;
             };
-            if error.is_time_out()
-                && self.pace.lock().lost(bytes, began.elapsed())
-                && range.len() > 1
-            {
+            let shrinks = if error.is_time_out() {
+                self.pace.lock().lost(bytes, began.elapsed())
+            } else {
+                error.is_transient() && self.pace.lock().failed(bytes, began.elapsed())
+            };
+            if shrinks && range.len() > 1 {
                 batch.displacements = DISPLACEMENTS;
             }
             if error.is_time_out() && batch.time_outs.count() {
