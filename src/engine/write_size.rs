@@ -4,6 +4,7 @@
 //! not depend on their size, so that smaller writes lower the throughput. That overhead is at most the time of the
 //! quickest write. If this leaves open whether it matters, a few writes of a single object measure it.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// A write should take this long.
@@ -25,6 +26,8 @@ const TRUSTED_FOR: u32 = 100;
 pub(super) struct WriteSize {
     most: usize,
     workers: usize,
+    /// The last write of each worker, roughly. A small one that waits behind large ones would mislead by itself.
+    latest: VecDeque<(usize, Duration)>,
     overhead: Duration,
     /// The number of single objects that are still to be written to measure the overhead.
     probes: usize,
@@ -44,6 +47,7 @@ impl WriteSize {
             },
             workers,
             overhead: Duration::MAX,
+            latest: VecDeque::new(),
             probes: 0,
             trusted_for: 0,
             largest: 0,
@@ -73,6 +77,10 @@ impl WriteSize {
             }
             return;
         }
+        // Lanes have read further single objects ahead during the measurement.
+        if objects == 1 && self.most > GROWTH && self.trusted_for > 0 {
+            return;
+        }
         self.largest = self.largest.max(objects);
         if took > AIM / 2 {
             self.trusted_for = self.trusted_for.saturating_sub(1);
@@ -93,7 +101,13 @@ impl WriteSize {
     }
 
     fn adapt(&mut self, objects: usize, took: Duration, aim: Duration) {
-        let timely = ((objects as f64 * aim.div_duration_f64(took)) as usize).max(1);
+        if self.latest.len() >= self.workers {
+            self.latest.pop_front();
+        }
+        self.latest.push_back((objects, took));
+        let all: usize = self.latest.iter().map(|it| it.0).sum();
+        let time = self.latest.iter().map(|it| it.1).sum();
+        let timely = ((all as f64 * aim.div_duration_f64(time)) as usize).max(1);
         self.most = if took > aim {
             self.most.min(timely)
         } else {
@@ -129,7 +143,7 @@ mod tests {
         for each in [0.05, 0.002, 0.3, 0.015] {
             let all = writes(&mut size, 50, 0.05, each);
             assert!(
-                all[8..].iter().all(|it| (2.0..4.0).contains(&it.1)),
+                all[12..].iter().all(|it| (2.0..4.0).contains(&it.1)),
                 "{each}: {all:?}"
             );
         }

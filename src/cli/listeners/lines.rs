@@ -169,15 +169,12 @@ impl Reporter for Lines {
 
 impl Listener for Lines {
     fn news(&self, news: &News) {
-        match news {
-            News::Done { .. } => self
-                .state
-                .lock()
-                .current_mut()
-                .run
-                .hear(news, self.clock.elapsed()),
-            _ => self.print_dated(self.detail.news(news)),
+        let mut slots = self.state.lock();
+        // The end of an outage may be noticed while another of several parallel jobs is the current one.
+        if slots.all().len() == 1 || matches!(news, News::Done { .. }) {
+            slots.current_mut().run.hear(news, self.clock.elapsed());
         }
+        self.print_dated(self.detail.news(news));
     }
 
     fn end(&self, ending: &Ending<'_>) -> Result<()> {

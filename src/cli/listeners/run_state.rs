@@ -14,6 +14,10 @@ pub const SHOWN_REJECTS: u64 = 10;
 /// The time that the speed is averaged over: long enough to be stable, short enough to follow a server that gets
 /// slower.
 const WINDOW: Duration = Duration::from_secs(30);
+/// At first the speed changes quickly, so the window is a third of the time so far, but at least this.
+const FIRST_WINDOW: Duration = Duration::from_secs(10);
+/// The most that the rest of a write is expected to be slower than its present.
+const MOST_SLOWDOWN: f64 = 1.4;
 /// No speed is shown before this time.
 const SHORTEST: Duration = Duration::from_millis(500);
 /// Samples with a smaller distance replace each other.
@@ -23,6 +27,7 @@ const SPACING: Duration = Duration::from_millis(250);
 #[derive(Clone, Debug, Default)]
 pub struct Speed {
     samples: VecDeque<(Duration, u64)>,
+    first: Option<(Duration, u64)>,
 }
 
 impl Speed {
@@ -38,11 +43,13 @@ impl Speed {
             self.samples.pop_back();
         }
         self.samples.push_back((now, value));
+        let (began, _) = *self.first.get_or_insert((now, value));
+        let window = (now.saturating_sub(began) / 3).clamp(FIRST_WINDOW, WINDOW);
         // Keeps one sample that is older than the window: the window starts there.
         while self
             .samples
             .get(1)
-            .is_some_and(|(then, _)| now.saturating_sub(*then) >= WINDOW)
+            .is_some_and(|(then, _)| now.saturating_sub(*then) >= window)
         {
             self.samples.pop_front();
         }
@@ -50,6 +57,23 @@ impl Speed {
 
     pub(super) fn last_time(&self) -> Option<Duration> {
         self.samples.back().map(|it| it.0)
+    }
+
+    /// How much slower than now the way to `total` will be on average.
+    ///
+    /// In a graph index, object number n costs a + b ln n. Then b is the present cost less the average cost so far, which
+    /// is zero at a steady speed.
+    fn slowdown(&self, total: u64) -> Option<f64> {
+        let ((began, first), (now, done)) = (self.first?, *self.samples.back()?);
+        let average = done.checked_sub(first)? as f64 / now.saturating_sub(began).as_secs_f64();
+        let (growth, share) = (
+            1.0 - self.per_second(now)? / average,
+            done as f64 / total as f64,
+        );
+        let slowdown = 1.0 + growth * (-share.ln() / (1.0 - share) - 1.0);
+        slowdown
+            .is_finite()
+            .then(|| slowdown.clamp(1.0, MOST_SLOWDOWN))
     }
 
     /// The growth per second up to `now`, which falls if nothing happens. `None` if there are too few samples.
@@ -201,7 +225,16 @@ impl RunState {
     pub(super) fn hear(&mut self, news: &News, now: Duration) {
         match news {
             News::Outage { .. } => self.waits_since = Some(now),
-            News::Recovery { .. } => self.waits_since = None,
+            News::Recovery { .. } => {
+                // The time of a long outage says nothing about the speed after it.
+                let is_long = self
+                    .waits_since
+                    .take()
+                    .is_some_and(|it| now.saturating_sub(it) > FIRST_WINDOW);
+                if is_long && self.doing.is_none() {
+                    self.restart_speed(now);
+                }
+            }
             News::Done { millis, remarks } => {
                 self.account = Some((
                     Duration::from_millis(millis.unsigned_abs()),
@@ -264,7 +297,7 @@ impl RunState {
         self.speed.per_second(now)
     }
 
-    /// The remaining time at the current speed. `None` if unknown or more than a year.
+    /// The remaining time. `None` if unknown or more than a year.
     pub fn left(&self, now: Duration) -> Option<Duration> {
         const A_YEAR: f64 = 365.0 * 86400.0;
         let rest = self
@@ -272,6 +305,13 @@ impl RunState {
             .checked_sub(self.done())
             .filter(|rest| *rest > 0)?;
         let seconds = rest as f64 / self.rate(now).filter(|rate| *rate > 0.0)?;
+        let is_indexed = matches!(self.kind, Some(JobKind::Restore | JobKind::Copy));
+        let seconds = seconds
+            * self
+                .speed
+                .slowdown(self.total?)
+                .filter(|_| is_indexed)
+                .unwrap_or(1.0);
         (seconds < A_YEAR).then(|| Duration::from_secs(seconds.ceil() as u64))
     }
 
@@ -384,7 +424,7 @@ mod tests {
         }
         assert_eq!(run.rate(Duration::from_secs(60)), Some(10_000.0));
         let stalled = run.rate(Duration::from_secs(90)).unwrap();
-        assert!((4_900.0..5_100.0).contains(&stalled), "{stalled}");
+        assert!((3_900.0..4_100.0).contains(&stalled), "{stalled}");
         for second in 91..=130 {
             commit_at(&mut run, second, 600_000 + (second - 90) * 100);
         }
@@ -412,5 +452,24 @@ mod tests {
         assert!(speed.samples.len() < 200, "{}", speed.samples.len());
         let rate = speed.per_second(Duration::from_secs(100)).unwrap();
         assert!((990.0..1010.0).contains(&rate), "{rate}");
+    }
+
+    #[test]
+    fn the_estimate_of_a_restore_expects_an_index_to_get_slower_only_if_it_has() {
+        for growth in [0.0, 1.0] {
+            let mut run = run(Some(100_000), 0);
+            run.kind = Some(JobKind::Restore);
+            let time = |batches: u64| {
+                (1..=batches)
+                    .map(|it| 1.0 + growth * (it as f64).ln())
+                    .sum::<f64>()
+            };
+            for batch in 1..=200 {
+                run.commit(tally(batch * 100), Duration::from_secs_f64(time(batch)));
+            }
+            let left = run.left(Duration::from_secs_f64(time(200))).unwrap();
+            let ratio = left.as_secs_f64() / (time(1_000) - time(200));
+            assert!((0.98..1.02).contains(&ratio), "{growth}: {ratio}");
+        }
     }
 }
