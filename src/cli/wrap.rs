@@ -112,13 +112,18 @@ fn words(text: &str, quote: char) -> Vec<&str> {
     text.split(is_gap).collect()
 }
 
-/// The column of the value in a line of a plan, and otherwise a little more than the line's own indentation.
+/// The column of the last value in the left half of a line with columns, and otherwise a little more than the line's own indentation.
 fn indent_of(line: &str, width: usize) -> usize {
     let text = line.trim_start_matches(' ');
-    let value = text.split_once("  ").map(|(_, value)| value.trim_start());
-    let column = value.map(|value| columns(line) - columns(value));
+    let values = text
+        .match_indices("  ")
+        .map(|(at, _)| text[at..].trim_start());
+    let starts = values.map(|value| columns(line) - columns(value));
     let plain = (line.len() - text.len() + 2).min(width / 2);
-    column.filter(|it| *it <= width / 2).unwrap_or(plain)
+    starts
+        .take_while(|it| *it <= width / 2)
+        .last()
+        .unwrap_or(plain)
 }
 
 /// The number of characters, without the codes of colours.

@@ -191,8 +191,9 @@ impl PageSize {
     /// Makes the next page so small that about `most` of its objects are selected.
     pub fn limit_writes(&mut self, most: usize) {
         let (selected, all) = self.selected;
+        // No selected object counts as half of one, so that pages grow until they find some.
         self.writable =
-            u32::try_from(most.saturating_mul(all) / selected.max(1)).unwrap_or(u32::MAX);
+            u32::try_from(most.saturating_mul(2 * all) / (2 * selected).max(1)).unwrap_or(u32::MAX);
         self.is_settled &= self.objects <= self.writable;
     }
 

@@ -128,7 +128,7 @@ pub struct RunState {
     /// When the current stage began.
     pub(super) stage_began: Duration,
     /// When the current outage began.
-    pub(super) waits_since: Option<Duration>,
+    waits_since: Option<Duration>,
     /// The running time of all attempts and the remarks about them, once the job is done.
     pub(super) account: Option<(Duration, Vec<String>)>,
     speed: Speed,
@@ -224,23 +224,27 @@ impl RunState {
     /// Updates the state with news from the history.
     pub(super) fn hear(&mut self, news: &News, now: Duration) {
         match news {
-            News::Outage { .. } => self.waits_since = Some(now),
-            News::Recovery { .. } => {
-                // The time of a long outage says nothing about the speed after it.
-                let is_long = self
-                    .waits_since
-                    .take()
-                    .is_some_and(|it| now.saturating_sub(it) > FIRST_WINDOW);
-                if is_long && self.doing.is_none() {
-                    self.restart_speed(now);
-                }
-            }
+            News::Outage { .. } => self.set_waiting(true, now),
+            News::Recovery { .. } => self.set_waiting(false, now),
             News::Done { millis, remarks } => {
                 self.account = Some((
                     Duration::from_millis(millis.unsigned_abs()),
                     remarks.clone(),
                 ))
             }
+        }
+    }
+
+    /// Records whether requests fail now.
+    pub(crate) fn set_waiting(&mut self, is_waiting: bool, now: Duration) {
+        if is_waiting {
+            self.waits_since.get_or_insert(now);
+        } else if let Some(since) = self.waits_since.take()
+            && now.saturating_sub(since) > FIRST_WINDOW
+            && self.doing.is_none()
+        {
+            // The time of a long outage says nothing about the speed after it.
+            self.restart_speed(now);
         }
     }
 

@@ -248,6 +248,7 @@ impl<'a> View<'a> {
     /// Takes the stage from the history, which also knows those before the job has started, and their counts.
     fn follow_stage(&mut self, attempt: &RunRecord) {
         let now = self.began.elapsed();
+        self.state.set_waiting(attempt.outage().is_some(), now);
         let doing = attempt.doing().filter(|it| *it != MOVING);
         if doing != self.state.doing.as_ref() {
             self.state
@@ -281,7 +282,7 @@ impl<'a> View<'a> {
         lines.extend(
             attempt
                 .and_then(RunRecord::outage)
-                .map(|it| format!("waiting since {}", account::time(it.from))),
+                .map(|it| format!("outage since {}", account::time(it.from))),
         );
         lines.extend(
             history

@@ -83,15 +83,18 @@ pub(in crate::commands::restore) struct Measure<'a> {
     pub state: &'a StateDir,
 }
 
-/// Checks the archive. Its checksums are verified when this returns. `stop` may end the check early.
+/// Checks the archive. Its checksums are verified when this returns. `stop` gets the number of checked objects, and may
+/// end the check early.
 pub(in crate::commands::restore) async fn read_contents(
     archive: &Archive,
     measure: &Measure<'_>,
-    stop: impl FnMut() -> Result<()>,
+    stop: impl FnMut(u64) -> Result<()>,
 ) -> Result<Contents> {
     match told(archive, measure)? {
         Some(contents) => {
-            archive.check_stored(measure.selection, stop).await?;
+            archive
+                .check_stored_counting(measure.selection, stop)
+                .await?;
             Ok(contents)
         }
         None => read(archive, measure, stop).await,
@@ -125,7 +128,7 @@ fn told(archive: &Archive, measure: &Measure<'_>) -> Result<Option<Contents>> {
 async fn read(
     archive: &Archive,
     measure: &Measure<'_>,
-    mut stop: impl FnMut() -> Result<()>,
+    mut stop: impl FnMut(u64) -> Result<()>,
 ) -> Result<Contents> {
     let source = archive.source().only(measure.selection.clone());
     let mut reader = Reader::new(measure, !archive.is_ours())?;
@@ -133,11 +136,13 @@ async fn read(
         .then(|| Repeats::of(archive.object_count(), measure.state))
         .transpose()?;
     let mut ids = measure.selection.ids.is_some().then(BTreeSet::new);
+    let mut passed = 0;
     for bounds in source.lanes() {
         let mut lane = Lane::alone(bounds);
         loop {
-            stop()?;
+            stop(passed)?;
             let page = source.fetch(&lane, &lane.cursor, PAGE).await?;
+            passed += page.objects_read() as u64;
             page.objects.walk(&mut reader)?;
             if let Some(repeats) = &mut repeats {
                 page.keys.iter().try_for_each(|key| repeats.see(key))?;
@@ -156,7 +161,7 @@ async fn read(
         }
     }
     if let Some(repeats) = repeats {
-        reader.found.repeated = repeats.all(stop)?;
+        reader.found.repeated = repeats.all(|| stop(passed))?;
     }
     reader.found.distinct_ids = ids.map(|ids| ids.len() as u64);
     Ok(reader.found)
@@ -419,7 +424,7 @@ mod tests {
                 state: &StateDir::look(folder.path()),
             };
             let told = told(&archive, &measure).unwrap().unwrap();
-            let read = read(&archive, &measure, || Ok(())).await.unwrap();
+            let read = read(&archive, &measure, |_| Ok(())).await.unwrap();
             assert_eq!(essence(&told), essence(&read), "{selection:?}");
         }
     }
@@ -443,7 +448,7 @@ mod tests {
                 with_types: false,
                 state: &StateDir::look(folder.path()),
             };
-            let found = read_contents(&archive, &measure, || Ok(())).await.unwrap();
+            let found = read_contents(&archive, &measure, |_| Ok(())).await.unwrap();
             let all = found
                 .strange_vectors
                 .keys()
@@ -475,7 +480,7 @@ mod tests {
             state: &StateDir::look(folder.path()),
         };
         assert!(told(&archive, &measure).unwrap().is_some());
-        let error = read_contents(&archive, &measure, || Ok(()))
+        let error = read_contents(&archive, &measure, |_| Ok(()))
             .await
             .unwrap_err();
         assert_eq!(error.kind(), Kind::Difference);

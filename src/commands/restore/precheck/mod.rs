@@ -21,7 +21,7 @@ use crate::commands::receiver::Expiry;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
+use crate::event::{Event, Notice};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, Collection};
 use contents::{Contents, Measure, read_contents};
@@ -113,8 +113,15 @@ impl Precheck<'_> {
                 with_types: !self.request.reshape.is_empty(),
                 state: &self.session.state,
             };
-            let mut found =
-                read_contents(self.archive, &measure, || self.session.stop.check()).await?;
+            let count = |done| {
+                if !self.session.is_dry_run {
+                    self.session
+                        .reporter
+                        .notice(Notice::Counted(done, Some(self.archive.object_count())));
+                }
+                self.session.stop.check()
+            };
+            let mut found = read_contents(self.archive, &measure, count).await?;
             found.expired = self
                 .count_expired(&found, there.unwrap_or(self.definition))
                 .await?;
