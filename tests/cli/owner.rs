@@ -70,7 +70,11 @@ fn progress_is_printed_as_plain_lines_in_a_pipe() {
     let world = World::with(25);
     let ended = world.run("col backup Article -o out -v").with(0);
     let lines: Vec<&str> = ended.stderr.lines().collect();
-    assert!(lines.contains(&"started: backup of `Article`, 25 objects"));
+    assert!(
+        lines
+            .iter()
+            .any(|it| it.ends_with("Z started: backup of `Article`, 25 objects"))
+    );
     assert!(
         lines[lines.len() - 1].starts_with("done: backup of `Article`: 25 objects, "),
         "{ended:#?}"

@@ -1,6 +1,7 @@
 //! Hints for mistyped commands, variables and addresses.
 
 use std::io::{Read as _, Write as _};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use support::program::{World, start};
@@ -111,7 +112,7 @@ fn a_first_guess_leads_on() {
             "col backup Article --keep-daily 3",
             "`elysiactl backups prune`",
         ),
-        ("col backup Article --keep-day 3", "col backup --help"),
+        ("col backup Article --keep 3", "--keep-last"),
         ("col backup Article ./out", "-o "),
         ("completion bash", "`elysiactl completions`"),
         ("snapshots", "`elysiactl backups ls`"),
@@ -154,18 +155,23 @@ fn the_commands_that_hints_about_archives_name_work() {
 fn the_grpc_port_in_the_url_is_recognised() {
     let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let world = World::with(0);
-    let running = world.start(&format!(
-        "col ls --url http://{}",
-        port.local_addr().unwrap()
-    ));
-    // A gRPC server answers anything with the settings of HTTP/2.
-    let (mut connection, _) = port.accept().unwrap();
-    connection.read_exact(&mut [0]).unwrap();
-    connection.write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0]).unwrap();
-    assert!(
-        running
-            .wait()
-            .stderr
-            .contains("the gRPC port to --grpc-url")
-    );
+    let (address, is_over) = (port.local_addr().unwrap(), AtomicBool::new(false));
+    let said = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            for mut connection in port
+                .incoming()
+                .flatten()
+                .take_while(|_| !is_over.load(Ordering::SeqCst))
+            {
+                // A gRPC server answers anything with the settings of HTTP/2.
+                let _ = connection.read(&mut [0; 4096]);
+                let _ = connection.write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0]);
+            }
+        });
+        let said = world.run(&format!("col ls --url http://{address}")).stderr;
+        is_over.store(true, Ordering::SeqCst);
+        std::net::TcpStream::connect(address).unwrap();
+        said
+    });
+    assert!(said.contains("the gRPC port to --grpc-url"), "{said}");
 }

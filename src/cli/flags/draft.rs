@@ -122,12 +122,12 @@ impl<'a> Draft<'a> {
     }
 
     /// The typed flags without `left_out`, as words for another command.
-    pub fn flags_without(&self, left_out: &str) -> Vec<OsString> {
+    pub fn flags_without(&self, left_out: &[&str]) -> Vec<OsString> {
         let mut words = Vec::new();
         for arg in self.command.get_arguments() {
             let Some(flag) = arg
                 .get_long()
-                .filter(|it| *it != left_out && self.is_typed(it))
+                .filter(|it| !left_out.contains(it) && self.is_typed(it))
             else {
                 continue;
             };

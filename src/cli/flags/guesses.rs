@@ -41,6 +41,12 @@ pub(super) fn about_flag(command: &str, typed: &str) -> Option<String> {
         "--overwrite" if command.ends_with(" backup") => {
             "leave it out; each backup makes a new archive"
         }
+        _ if typed.starts_with("--keep")
+            && has("--keep-last")
+            && !places(typed).iter().any(|it| it.ends_with(" prune")) =>
+        {
+            "--keep-last N deletes all but the last N archives; `elysiactl backups prune --help` has the rules by age"
+        }
         _ => {
             let places = places(typed);
             let is_clear = is_harmless(typed) && (1..=MOST_PLACES).contains(&places.len());

@@ -65,7 +65,9 @@ impl Run {
         let is_collection = |word: &String| {
             let is_archive =
                 word.contains("_full_") || word.contains("_diff_") || Path::new(word).exists();
-            !is_archive && CollectionName::parse(word).is_ok_and(|name| name.as_str() == word)
+            !is_archive
+                && !is_latest(word)
+                && CollectionName::parse(word).is_ok_and(|name| name.as_str() == word)
         };
         let hint = match &self.line.command {
             Command::Col(ColCommand::Restore(args)) if args.files == words => {

@@ -101,9 +101,11 @@ impl FromProfile {
             if is_complete_backup || draft.has("from") {
                 return Ok(());
             }
-            return Err(Error::new(Kind::Usage, why).with_hint(
-                "pass the --profile of that server, or name the collections and the destination",
-            ));
+            return Err(Error::new(Kind::Usage, why).with_hint(if path == STATUS {
+                "pass the --profile of that server, or --from with the destination of its archives"
+            } else {
+                "pass the --profile of that server, or name the collections and the destination"
+            }));
         }
         let given = draft.value(if path == BACKUP { "output" } else { "from" });
         let is_own =

@@ -39,9 +39,26 @@ pub(super) async fn run(run: &Run, command: &JobsCommand) -> Result<Done> {
     }
 }
 
+/// The jobs with the counts of their histories. The state of a job that runs or was killed may lack its last batches.
+pub(super) fn up_to_date(jobs: &StateDir, mut all: Vec<Listed>) -> Vec<Listed> {
+    for job in all
+        .iter_mut()
+        .flat_map(|it| &mut it.state)
+        .filter(|it| !it.is_done)
+    {
+        if let Some(last) = jobs.history(&job.job).runs.last().filter(|it| !it.is_part) {
+            job.tally.accepted = job
+                .tally
+                .accepted
+                .max(last.done.saturating_sub(job.tally.rejected));
+        }
+    }
+    all
+}
+
 fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
     let state = run.jobs_with_shares()?;
-    let (all, mut runs) = (commands::list_jobs(&state)?, RunState::all(&state)?);
+    let (all, mut runs) = (up_to_date(&state, state.jobs()?), RunState::all(&state)?);
     let is_shown = |status: &str| !args.unfinished || !matches!(status, "done" | "failed");
     let jobs = all.iter().filter(|job| is_shown(commands::status(job)));
     runs.retain(|it| !args.unfinished || it.status(&all) != RunStatus::Done);
@@ -177,7 +194,7 @@ pub(super) fn members(listed: &Listed) -> Value {
 
 fn show(run: &Run, args: &JobArgs) -> Result<Done> {
     let state = run.jobs_with_shares()?;
-    let all = commands::list_jobs(&state)?;
+    let all = up_to_date(&state, state.jobs()?);
     let id = match Entry::find(&state, args.id.as_deref().unwrap_or_default())? {
         Entry::Job(id) => id,
         Entry::Run(found) => {
@@ -286,7 +303,16 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
     replace_nodes(&mut request.limits.target_node_urls, &args.target_node_url)?;
     // The first command has not confirmed what a restart deletes.
     request.is_forced = args.force || request.is_forced && recorded.is_trusted && !args.restart;
-    run_again(run, &args.later, &session, &ends, recorded).await
+    let is_restore = matches!(request.work, Work::Restore(_));
+    let restart = format!("run `elysiactl jobs resume {} --restart`", recorded.main.id);
+    let mut done = run_again(run, &args.later, &session, &ends, recorded).await?;
+    if is_restore {
+        // The typed command may be `col restore --resume`, which does not take that flag.
+        done.error = done
+            .error
+            .map(|it| it.map_texts(|text| text.replace("pass --restart", &restart)));
+    }
+    Ok(done)
 }
 
 /// `jobs finish`, with the request and the connection that the tasks have recorded.

@@ -106,7 +106,9 @@ pub(super) fn request_of(
 ) -> Result<Request> {
     // The order in which the archives are named is no part of the job.
     commands::sort_by_path(&mut requests, |options| &options.archive)?;
-    requests.iter().for_each(|it| name_archive(run, it));
+    if args.choice.from.is_some() {
+        requests.iter().for_each(|it| name_archive(run, it));
+    }
     let mut request = Request::restore(requests).limits(run.limits(&args.job, Limits::default())?);
     (request.is_forced, request.left_out) = (args.force, left_out);
     request.access = args.access.options()?;
@@ -114,7 +116,7 @@ pub(super) fn request_of(
     Ok(request)
 }
 
-/// Says which state of a collection is restored. A file of another program does not tell.
+/// Says which archive of a destination is restored. A file of another program does not tell.
 fn name_archive(run: &Run, request: &RestoreOptions) {
     if let Some(archive) = request.opened.as_ref().filter(|it| it.is_ours()) {
         let (path, time) = (

@@ -9,7 +9,7 @@ use crate::cli::config::Purpose;
 use crate::cli::config::address::Address;
 use crate::cli::flags::draft::Draft;
 use crate::cli::flags::job_commands::JobsCommand;
-use crate::cli::flags::{Command, CommandLine, Environment};
+use crate::cli::flags::{self, Command, CommandLine, Environment};
 use crate::cli::numbers;
 use crate::cli::output::{Out, Paint};
 use crate::cli::render::clean;
@@ -21,7 +21,7 @@ use crate::count::{counted, counted_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
 use crate::job::JobKind;
-use crate::journal::{State, StateDir};
+use crate::journal::{State, StateDir, VERIFY};
 
 /// A job that has rested for longer may be forgotten, so only its id continues it.
 const RECENT: SignedDuration = SignedDuration::from_hours(7 * 24);
@@ -51,7 +51,7 @@ pub(super) fn complete(
         ];
         let words = [
             &start[..],
-            &Draft::of(words, environment)?.flags_without("resume"),
+            &Draft::of(words, environment)?.flags_without(implied(&job)),
         ]
         .concat();
         let resuming = CommandLine::parse(words.clone(), environment).ok()?;
@@ -67,6 +67,32 @@ pub(super) fn complete(
         Out::stderr(Paint::OFF).line(&clean(&format!("note: continuing {}", describe(&job))));
     }
     (words, resuming)
+}
+
+/// The flags of a restore that ask for what the job does anyway.
+fn implied(job: &State) -> &'static [&'static str] {
+    if VERIFY.is_in(job) {
+        &["resume", "verify"]
+    } else {
+        &["resume"]
+    }
+}
+
+/// A flag of this restore that `jobs resume` does not have.
+fn other_flag(line: &CommandLine, job: &State) -> Option<String> {
+    let program = flags::command();
+    let resume = program.find_subcommand("jobs")?.find_subcommand("resume")?;
+    let restore = program.find_subcommand("col")?.find_subcommand("restore")?;
+    let given = restore
+        .get_arguments()
+        .filter(|it| line.given(it.get_id().as_str()).is_some());
+    let is_other = |flag: &&str| {
+        !implied(job).contains(flag) && resume.get_arguments().all(|it| it.get_long() != Some(flag))
+    };
+    given
+        .filter_map(|it| it.get_long())
+        .find(is_other)
+        .map(str::to_owned)
 }
 
 /// The address that the flags, the environment and the profile name.
@@ -128,7 +154,7 @@ fn describe(job: &State) -> String {
     text.extend(
         job.updated
             .parse()
-            .map(|it| format!(", last active {}", numbers::time(it))),
+            .map(|it| format!(", last changed {}", numbers::time(it))),
     );
     text
 }
@@ -142,7 +168,7 @@ pub(super) fn list(run: &Run) -> Result<Done> {
     } else {
         "resume"
     };
-    let (all, mut lines) = (jobs.unsettled_jobs()?, Vec::new());
+    let (all, mut lines) = (jobs::up_to_date(&jobs, jobs.unsettled_jobs()?), Vec::new());
     for listed in &all {
         let verb = if listed.is_running && verb == "resume" {
             "watch"
@@ -205,7 +231,13 @@ fn why_not_continued(run: &Run, jobs: &StateDir) -> Result<String> {
         [] => format!("there is no unfinished restore for {server}"),
         [job] => match objection(jobs, job) {
             Some(why) => format!("job {} is not continued, because it {why}", job.job),
-            None => "without an archive, --resume takes only the flags of `jobs resume`".to_owned(),
+            None => match other_flag(&run.line, job) {
+                Some(flag) => format!(
+                    "job {} is not continued, because --{flag} needs the whole first command; `jobs resume` continues it without that flag",
+                    job.job
+                ),
+                None => format!("job {} can only be continued by its id", job.job),
+            },
         },
         several => format!(
             "there are {} unfinished restores for {server}",

@@ -133,7 +133,8 @@ impl Chooser<'_> {
             self.server.is_none_or(|it| it == cluster) && minute(started) == minute(until)
         };
         let archives = holdings.archives.iter().filter(|it| {
-            is_meant(&it.entry.cluster, it.entry.timestamp)
+            it.is_usable()
+                && is_meant(&it.entry.cluster, it.entry.timestamp)
                 && self.selector.selects(&it.entry.collection)
         });
         let runs = holdings.runs.iter().filter(|it| {
@@ -146,7 +147,7 @@ impl Chooser<'_> {
         });
         let ends = archives
             .map(|it| it.finished)
-            .chain(runs.filter_map(|it| Some(it.end?.time)));
+            .chain(runs.filter_map(|it| Some(it.end.filter(|end| end.exit_code == 0)?.time)));
         let last = ends.max().filter(|end| *end >= until);
         if let Some(after) = last.and_then(|end| Timestamp::from_second(end.as_second() + 1).ok()) {
             self.session.warn(&format!("the backup of {} is not used, because it had not ended at {until}; to use it, pass --at {after}", minute(until)));

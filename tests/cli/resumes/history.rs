@@ -26,7 +26,7 @@ fn all_views_have_the_attempts_the_outages_and_the_verification() {
     let retries = running.wait().with(4).stderr.matches("retry:").count() + 2;
     fail_writes(&world, 2);
     let said = world
-        .run("col restore --resume --report html")
+        .run("col restore --resume --verify --report html")
         .with(0)
         .stderr;
     assert_eq!(

@@ -159,7 +159,7 @@ fn wrong_flags_are_refused() {
     world.run("col backup --all -o out --format jsonl").with(0);
     let (new, of_b) = (new_machine(&world), newest(&world, "B"));
     for (flags, code) in [
-        ("--run latest", 2),
+        ("--run latest", 10),
         ("--from out --run latest --latest", 2),
         ("--from out --run latest --at 1h", 2),
         ("--from out --at tuesday", 2),
