@@ -100,7 +100,13 @@ impl Attempt {
         let (Some(jobs), Some(job)) = (jobs, &self.job) else {
             return;
         };
-        self.run.sample(now, self.run.ending.is_some(), used_memory);
+        self.run.advance(now);
+        // A sample between two batches would show a standstill and a burst in the place of their speed.
+        let is_moving =
+            self.run.doing().is_some_and(|it| it == MOVING) && self.run.outage().is_none();
+        if !is_moving || self.run.ending.is_some() {
+            self.run.sample(now, self.run.ending.is_some(), used_memory);
+        }
         let mut run = self.run.clone();
         if jobs.checkpoint().is_some() {
             run.thin_to(SAMPLES_AT_CHECKPOINT);

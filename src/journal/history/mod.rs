@@ -333,7 +333,7 @@ impl RunRecord {
     }
 
     /// The attempt is still alive at this time.
-    fn advance(&mut self, now: i64) {
+    pub fn advance(&mut self, now: i64) {
         let passed = (now - self.last).max(0);
         self.last += passed;
         if let Some((_, doing)) = self.stages.last() {

@@ -11,7 +11,7 @@ pub const RESTORE: &str = "col restore --latest Article --batch-size 10 --resume
 /// A world in which this restore was killed, and the id of its job.
 pub fn killed(words: &str) -> (World, String) {
     let world = World::with(50);
-    world.run("col backup Article").with(0);
+    world.run("col backup Art*").with(0);
     kill(&world, words);
     let job = world.unfinished().unwrap();
     (world, job)
@@ -88,7 +88,7 @@ fn the_same_selection_keeps_its_archive_and_another_one_never_continues_the_job(
         let with = |selection: &str| RESTORE.replace("--latest Article", selection);
         let (world, job) = killed(&with(selection));
         kill(&world, "col restore --resume");
-        let newer = world.run("col backup Article").with(0).path();
+        let newer = world.run("col backup Art*").with(0).path();
         for other in ["--at 2999-01-01", newer.to_str().unwrap()] {
             world.run(&with(other)).with(7);
         }
