@@ -65,10 +65,10 @@ pub(crate) struct BackupArgs {
     /// Back up the vectors (the default)
     #[arg(long, conflicts_with = "skip_vectors")]
     pub include_vectors: bool,
-    /// Back up the definition and all objects (the default)
+    /// Back up the schema and all objects (the default)
     #[arg(long, conflicts_with = "schema_only")]
     pub include_data: bool,
-    /// Back up the definition only
+    /// Back up the schema only
     #[arg(long, conflicts_with_all = ["filter", "ids"])]
     pub schema_only: bool,
     /// Back up every collection

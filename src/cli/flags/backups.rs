@@ -117,7 +117,7 @@ pub(crate) struct BackupsCheckArgs {
 /// Delete old archives, after confirmation
 ///
 /// An archive is kept if any --keep flag keeps it; without one, the last 5 are kept. Archives of the same collection and
-/// cluster are judged together, and apart from those that hold only some tenants, no vectors, or only the definition. The
+/// cluster are judged together, and apart from those that hold only some tenants, no vectors, or only the schema. The
 /// last complete and the last verified archive are always kept, and so is an archive that is being restored or compared.
 #[derive(Args, Clone, Debug)]
 #[command(
@@ -206,7 +206,7 @@ pub(crate) struct DrillArgs {
     /// Leave out the cross-references, and drill each collection alone
     #[arg(long)]
     pub skip_references: bool,
-    /// Continue although the definition of a scratch collection differs from the archived one
+    /// Continue although the schema of a scratch collection differs from the archived one
     #[arg(long)]
     pub force_schema: bool,
     /// Print the plan and change nothing

@@ -24,7 +24,7 @@ pub enum ClearMethod {
 
 /// Delete all objects of collections, after confirmation
 ///
-/// Afterwards the collection exists, is empty and has the same definition. With --delete-schema the collection itself
+/// Afterwards the collection exists, is empty and has the same schema. With --delete-schema the collection itself
 /// is deleted, too.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example:\n  elysiactl col clear Article --dry-run")]
@@ -46,7 +46,7 @@ pub(crate) struct ClearArgs {
     /// Back up the collection into this folder first
     #[arg(long, value_name = "DEST", help_heading = "Deletion")]
     pub backup_to: Option<String>,
-    /// Keep the definition, tenants and their states (the default)
+    /// Keep the schema, tenants and their states (the default)
     #[arg(long, conflicts_with = "delete_schema", help_heading = "Deletion")]
     pub keep_schema: bool,
     /// Delete the collection itself, too

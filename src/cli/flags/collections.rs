@@ -24,7 +24,7 @@ pub(crate) enum ColCommand {
         after_help = "Example:\n  elysiactl col ls --url http://localhost:8080"
     )]
     Ls(LsArgs),
-    /// Print the definition of collections as JSON, and a summary on standard error
+    /// Print the schema of collections as JSON, and a summary on standard error
     #[command(
         aliases = ["get", "describe"],
         after_help = "Example:\n  elysiactl col show Article"

@@ -16,7 +16,7 @@ pub(crate) const MOST_SHOWN: i64 = 10_000;
 
 /// Compare collections or archives with each other
 ///
-/// The definition, aliases, tenants with their states, and every object with its properties and vectors are compared. The
+/// The schema, aliases, tenants with their states, and every object with its properties and vectors are compared. The
 /// exit code is 0 if everything is identical, 13 if something differs, and 3 if something could not be compared. Nothing
 /// is changed, and inactive tenants stay inactive.
 #[derive(Args, Clone, Debug)]

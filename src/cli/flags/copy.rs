@@ -15,7 +15,7 @@ use crate::error::{Error, Kind, Result};
 
 /// Copy collections to other names or another server
 ///
-/// Copies the definition, tenants with their states, objects with their vectors, references and, if the name stays the
+/// Copies the schema, tenants with their states, objects with their vectors, references and, if the name stays the
 /// same, aliases. Nothing is stored in between. Objects that applications write to the source in the meantime are counted,
 /// and the exit code is 3.
 ///
@@ -64,7 +64,7 @@ pub(crate) struct CopyArgs {
     #[arg(long, value_name = "TENANT", conflicts_with = "shards")]
     pub tenant_for_all: Option<String>,
     /// Add the missing time or zone to dates: 2024-01-01 becomes 2024-01-01T00:00:00Z
-    #[arg(long, requires = "schema_patch", help_heading = "Definition")]
+    #[arg(long, requires = "schema_patch", help_heading = "Schema")]
     pub coerce_dates: bool,
     #[command(flatten)]
     pub definition: DefinitionFlags,

@@ -48,11 +48,11 @@ pub(crate) struct WriteFlags {
     pub no_wait_for_index: bool,
 }
 
-/// How the definition may differ from the original.
+/// How the schema may differ from the original.
 #[derive(Args, Clone, Debug)]
-#[command(next_help_heading = "Definition")]
+#[command(next_help_heading = "Schema")]
 pub(crate) struct DefinitionFlags {
-    /// Apply this JSON merge patch (RFC 7396) to the definition; `properties` may be an object by name
+    /// Apply this JSON merge patch (RFC 7396) to the schema; `properties` may be an object by name
     #[arg(long, value_name = "FILE")]
     pub schema_patch: Option<PathBuf>,
     /// Replication factor of the new collection [default: as in the original]
@@ -67,7 +67,7 @@ pub(crate) struct DefinitionFlags {
     /// Let the target's vectorizer compute missing vectors; this may cost money
     #[arg(long)]
     pub revectorize: bool,
-    /// Continue although the definition of the collection differs from the original
+    /// Continue although the schema of the collection differs from the original, and add the properties that it lacks
     #[arg(long)]
     pub force_schema: bool,
 }

@@ -56,7 +56,7 @@ pub(crate) struct RestoreArgs {
     pub choice: ChoiceFlags,
     #[command(flatten)]
     pub selection: SelectionFlags,
-    /// Restore the definition only
+    /// Restore the schema only
     #[arg(long, conflicts_with_all = ["filter", "ids"])]
     pub skip_data: bool,
     /// Leave out the cross-references and the properties that hold them
@@ -90,7 +90,7 @@ pub(crate) struct RestoreArgs {
     pub retry_rejects: Option<String>,
     #[command(flatten)]
     pub definition: DefinitionFlags,
-    /// Create the collection from this definition instead of the archived one, or because the file has none
+    /// Create the collection from this schema instead of the archived one, or because the file has none
     #[arg(long, value_name = "FILE")]
     pub schema: Option<PathBuf>,
     #[command(flatten)]

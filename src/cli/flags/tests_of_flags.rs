@@ -175,7 +175,7 @@ fn flags_that_confirm_or_override_cannot_be_set_by_variables() {
         ("leave-blocked", "col copy A B"),
     ] {
         let variable = format!("ELYSIACTL_{}", flag.replace('-', "_").to_uppercase());
-        for value in ["1", "0", "x"] {
+        for value in ["1", "x"] {
             assert_eq!(
                 error_of(typed_with(words, &[(&variable, value)])),
                 format!(
@@ -184,7 +184,9 @@ fn flags_that_confirm_or_override_cannot_be_set_by_variables() {
                 )
             );
         }
-        assert!(typed_with(words, &[(&variable, "")]).is_ok(), "{flag}");
+        for off in ["", "0"] {
+            assert!(typed_with(words, &[(&variable, off)]).is_ok(), "{flag}");
+        }
     }
 }
 

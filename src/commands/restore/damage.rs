@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 
 use crate::catalog::Entry;
 use crate::commands::driver::Driver;
-use crate::commands::inventory::{SAME_COMMAND, minute, next_older, reading, record};
-use crate::commands::inventory::{replace_archives, use_archive};
+use crate::commands::inventory::{
+    SAME_COMMAND, minute, next_older, reading, record, replace_archives, use_archive,
+};
 use crate::commands::request::{Request, Work};
 use crate::commands::restore::RestoreOperation;
 use crate::commands::restore::facts::DAMAGED;
 use crate::commands::restore::group::Group;
-use crate::commands::restore::rollback::complete_hint;
 use crate::commands::session::{Session, Unfinished};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -135,12 +135,8 @@ impl RestoreOperation<'_> {
     }
 
     /// Marks the archives that the restore has found damaged. If that is the `error`, adds the command that finishes the
-    /// restore from older ones. The hint of any other error is fitted to the options of the restore.
+    /// restore from older ones.
     pub(super) fn explain_damage(&self, driver: &Driver<'_>, error: Error) -> Error {
-        let error = self
-            .requests
-            .iter()
-            .fold(error, |error, request| complete_hint(request, error));
         let (session, identity) = (self.session, &self.group.identity);
         let jobs = session.state.unsettled_jobs().into_iter().flatten();
         let mut jobs = jobs.filter_map(|job| job.state.ok());

@@ -330,7 +330,12 @@ pub(super) fn restore<'a>(
             operation.check_no_other_archive()?;
         }
         let outcome = driver.drive(&mut operation).await;
-        let outcome = outcome.map_err(|error| operation.explain_damage(driver, error));
+        let outcome = outcome.map_err(|error| {
+            let error = operation.requests.iter().fold(error, |error, request| {
+                rollback::complete_hint(request, error)
+            });
+            operation.explain_damage(driver, error)
+        });
         if let Some(in_use) = &mut operation.in_use {
             // An unfinished job needs its archives again.
             let may_be_unfinished = outcome.is_err() || driver.request.partition.is_some();

@@ -267,14 +267,14 @@ fn a_resume_does_not_take_the_backup_of_the_half_restored_state() {
         world.run_killed(restore, 1, WRITE, Moment::Before);
         if is_marked {
             world.run("col backup Article -o out").with(3);
-            assert_says(&world.run(restore).with(0), "still filling");
+            assert_says(&world.run(restore).with(0), "resumed:");
         } else {
             world
                 .run("col backup Article -o out --state-dir other")
                 .with(0);
             let resume = format!("jobs resume {}", world.unfinished().unwrap());
-            assert_says(&world.run(restore).with(8), &resume);
-            world.run(&resume).with(0);
+            assert_says(&world.run(&format!("{restore} Article")).with(8), &resume);
+            assert_says(&world.run(restore).with(0), "the newer");
         }
         assert!(!has_title(world.store(), 0, "spoilt"));
     }

@@ -313,17 +313,14 @@ async fn a_job_without_state_is_reported_and_not_resumed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unreadable_state_is_not_considered_missing() {
+async fn a_job_with_an_unreadable_state_is_kept_and_stops_no_other() {
     let (scene, sandbox) = killed_backup(document()).await;
     let state = scene.job_folder().join("state.json");
     std::fs::remove_file(&state).unwrap();
     // Reading a folder as a file fails for every user.
     std::fs::create_dir(&state).unwrap();
-    assert_eq!(
-        kind_of(scene.run_silently(&sandbox.connection()).await),
-        Kind::Failed
-    );
-    assert_eq!((scene.jobs().len(), scene.archives().len()), (1, 0));
+    is_whole(&scene.run_silently(&sandbox.connection()).await.unwrap());
+    assert_eq!((scene.jobs().len(), scene.archives().len()), (2, 1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
