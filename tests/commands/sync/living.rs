@@ -70,9 +70,7 @@ fn a_sync_survives_the_loss_of_one_tenant_after_the_other() {
                 _ => source.set_activity("Article", tenant, Activity::Cold),
             });
     }
-    for _ in 0..2 {
-        sites.sync(&format!("{SLOWLY} --max-deletes 100%")).with(0);
-    }
+    sites.sync(&format!("{SLOWLY} --max-deletes 100%")).with(0);
     sites.assert_equal("Article", "");
 }
 

@@ -486,6 +486,11 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
+    /// True if the standby still has a tenant that the source deleted during this pass.
+    pub fn has_stale_tenant(&self) -> bool {
+        self.standby.has_stale_tenant
+    }
+
     /// A tenant is active in the standby if it is active in the source.
     async fn follow_states(&self) -> Result<()> {
         let is_active = |status: Option<TenantStatus>| status == Some(TenantStatus::Hot);

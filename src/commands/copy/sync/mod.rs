@@ -179,9 +179,9 @@ pub(super) async fn sync(group: &mut [Participant<'_>]) -> Result<()> {
     for restarts in 0..=MAX_RESTARTS {
         let before = renewals();
         match Box::pin(sync_once(&members, &mut results)).await {
-            Ok(()) if renewals() == before => break,
-            // The next scan tells an import from a source that was restored.
-            Ok(()) => {}
+            Ok(Pass::Settled) if renewals() == before => break,
+            // The next scan tells an import from a source that was restored, and finds the deleted tenants.
+            Ok(_) => {}
             Err(error) if error.kind() == Kind::SourceRefused && restarts < MAX_RESTARTS => {}
             Err(error) => return Err(with_kept(error)),
         }
@@ -218,7 +218,14 @@ pub(super) async fn sync_referenced(group: &[Member<'_>]) -> Result<()> {
     Ok(())
 }
 
-async fn sync_once(members: &[&Member<'_>], results: &mut [Synced]) -> Result<()> {
+/// How one scan and its writes have left the standbys.
+enum Pass {
+    Settled,
+    /// A standby still has a tenant that its source has deleted meanwhile.
+    WithStaleTenants,
+}
+
+async fn sync_once(members: &[&Member<'_>], results: &mut [Synced]) -> Result<Pass> {
     let mut scanned = Vec::new();
     for member in members {
         let mut standby = Standby::of_member(member).await?;
@@ -231,10 +238,15 @@ async fn sync_once(members: &[&Member<'_>], results: &mut [Synced]) -> Result<()
         followers.push(Follower::begin(member, standby, scan, done).await?);
     }
     apply::follow_objects(&mut followers).await?;
+    let is_stale = followers.iter().any(Follower::has_stale_tenant);
     for follower in followers {
         follower.finish().await?;
     }
-    Ok(())
+    Ok(if is_stale {
+        Pass::WithStaleTenants
+    } else {
+        Pass::Settled
+    })
 }
 
 fn with_kept(error: Error) -> Error {

@@ -48,6 +48,8 @@ pub(super) struct Standby<'a> {
     pub is_source_new: bool,
     /// True if objects have changed in the source without a new update time.
     pub has_silent_changes: bool,
+    /// True if the source has deleted a tenant that was being followed. The standby has it as the last sync left it.
+    pub has_stale_tenant: bool,
     /// The names of the shards of source and standby.
     shards: [Vec<String>; 2],
 }
@@ -115,6 +117,7 @@ impl<'a> Standby<'a> {
         let mut standby = Standby {
             opposite: Record::opposite(session, request, [source, target])?,
             has_silent_changes: false,
+            has_stale_tenant: false,
             selection: Expiry::alive(selection, &one.definition, source_time)?,
             tenants: tenants::pair(request, [one.tenants, two.tenants], folder.is_some()),
             is_source_new: are_different(&record.about.source_shards, &one.shards),
@@ -165,7 +168,7 @@ impl<'a> Standby<'a> {
     }
 
     /// After an error: takes note of the followed tenants that were deleted or deactivated in the source. True if there
-    /// are any. The next sync deletes them.
+    /// are any.
     pub async fn notice_lost_tenants(&mut self, error: &Error) -> Result<bool> {
         if error.kind() != Kind::SourceRefused || !self.now.source.has_tenants()? {
             return Ok(false);
@@ -189,6 +192,7 @@ impl<'a> Standby<'a> {
                     self.folder.is_some(),
                 ),
             };
+            self.has_stale_tenant |= pair.treatment == Treatment::Ignore;
             self.tenants.insert(tenant, pair);
             has_lost = true;
         }
