@@ -32,6 +32,7 @@ mod removal;
 mod retention;
 mod runs;
 mod sources;
+mod tenant_copies;
 mod tenants;
 mod timeline;
 mod verification;

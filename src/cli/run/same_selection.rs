@@ -4,45 +4,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::cli::flags::backups::destination;
-use crate::cli::flags::collections::ColCommand;
-use crate::cli::flags::restore::{RestoreArgs, is_latest};
-use crate::cli::flags::{Command, CommandLine};
-use crate::cli::run::surroundings::Surroundings;
+use crate::cli::flags::restore::RestoreArgs;
+use crate::cli::run::surroundings::{Surroundings, selection_of};
 use crate::cli::run::{Run, unfinished};
 use crate::commands::request::{LeftOut, Work};
 use crate::commands::{self, ChosenArchives, EarlierRestore, Recorded, apart};
 use crate::error::Result;
 use crate::event::{Event, Reporter as _, Silent};
-
-/// A hash of the words that choose the archives and the targets of a restore; `None` if they name fixed archives.
-pub(super) fn selection_of(line: &CommandLine) -> Option<String> {
-    let Command::Col(ColCommand::Restore(args)) = &line.command else {
-        return None;
-    };
-    let choice = &args.choice;
-    if !choice.is_by_collection() && !args.files.iter().any(|it| is_latest(it)) {
-        return None;
-    }
-    let place = commands::absolute(&destination(choice.from.as_ref()?).ok()?).ok()?;
-    let mut lists = [
-        &args.files,
-        &args.names,
-        &choice.exclude,
-        &choice.use_archive,
-    ]
-    .map(Vec::clone);
-    lists.iter_mut().for_each(|it| it.sort());
-    // The time counts as it was typed, because an age means another one in each attempt.
-    let point = (choice.all, choice.latest, &choice.run, line.given("at"));
-    let all = serde_json::json!([
-        place.trim_end_matches('/'),
-        lists,
-        point,
-        choice.cluster_label,
-        args.name_suffix
-    ]);
-    Some(blake3::hash(all.to_string().as_bytes()).to_string())
-}
 
 /// The archives of the unfinished job that has the selection and the server of this command, and what it has left out.
 pub(super) fn archives_of_job(

@@ -12,12 +12,14 @@ use clap::Args as _;
 use serde::{Deserialize, Serialize};
 
 use crate::cli::config::places;
+use crate::cli::flags::backups::destination;
+use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::job::TuningArgs;
 use crate::cli::flags::job_commands::JobsCommand;
+use crate::cli::flags::restore::is_latest;
 use crate::cli::flags::{Command, CommandLine, Environment, Refusal, env_file};
 use crate::cli::run::checkpoint::JobPlace;
-use crate::cli::run::same_selection::selection_of;
-use crate::commands::{Entry, Recorded};
+use crate::commands::{Entry, Recorded, absolute};
 use crate::error::Result;
 use crate::journal::StateDir;
 
@@ -264,4 +266,34 @@ fn named_job(
         }
         _ => Ok(None),
     }
+}
+
+/// A hash of the words that choose the archives and the targets of a restore; `None` if they name fixed archives.
+pub(super) fn selection_of(line: &CommandLine) -> Option<String> {
+    let Command::Col(ColCommand::Restore(args)) = &line.command else {
+        return None;
+    };
+    let choice = &args.choice;
+    if !choice.is_by_collection() && !args.files.iter().any(|it| is_latest(it)) {
+        return None;
+    }
+    let place = absolute(&destination(choice.from.as_ref()?).ok()?).ok()?;
+    let mut lists = [
+        &args.files,
+        &args.names,
+        &choice.exclude,
+        &choice.use_archive,
+    ]
+    .map(Vec::clone);
+    lists.iter_mut().for_each(|it| it.sort());
+    // The time counts as it was typed, because an age means another one in each attempt.
+    let point = (choice.all, choice.latest, &choice.run, line.given("at"));
+    let all = serde_json::json!([
+        place.trim_end_matches('/'),
+        lists,
+        point,
+        choice.cluster_label,
+        args.name_suffix
+    ]);
+    Some(blake3::hash(all.to_string().as_bytes()).to_string())
 }

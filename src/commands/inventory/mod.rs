@@ -26,6 +26,7 @@ mod remarks;
 mod replacement;
 pub(super) mod runs;
 mod stock;
+mod tenant_merges;
 mod tenants;
 
 use std::path::Path;
@@ -58,8 +59,9 @@ pub(crate) use replacement::replace_archives;
 pub(crate) use runs::{ListedRun, Remains, list_runs};
 pub(super) use stock::Stock;
 pub use stock::{find_archives, find_exactly, show_archive};
-pub(crate) use tenants::TenantMerge;
-pub(super) use tenants::{TenantGaps, note_of_left_out};
+pub(super) use tenant_merges::TenantGaps;
+pub(crate) use tenant_merges::TenantMerge;
+pub(super) use tenants::note_of_left_out;
 
 /// Stands in a hint for the command as it was typed. The command line fills it in.
 pub(crate) const SAME_COMMAND: &str = "elysiactl …";

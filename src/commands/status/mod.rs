@@ -4,6 +4,7 @@
 
 mod archives;
 mod finding;
+mod forecast;
 mod gaps;
 mod jobs;
 mod losses;
