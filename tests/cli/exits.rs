@@ -47,7 +47,7 @@ const ROWS: [Row; 19] = [
         code: 3,
         how: "an object that the source cannot give",
         reach: unreadable_object,
-        says: "incomplete: backup of `Article`: 229 objects, 1 rejected, * kB, *\n  \
+        says: "incomplete: backup of `Article`: 229 objects, 1 rejected, * kB, *, 1 outage, * retries\n  \
                note: 1 object could not be read; see rejects.jsonl\n\
                rejected objects: out/.Article_full_*.json.rejects.jsonl\n",
     },

@@ -58,7 +58,12 @@ fn the_archive_from_before_a_loss_stays_until_the_loss_is_accepted() {
     assert_says(&world.run(CHECK).with(0), "`A` has shrunk");
     accept(&world);
     assert_eq!(kept(&world), [2, 10, 12]);
-    assert_eq!(world.run(CHECK).with(0).stderr, "");
+    let said = world.run(CHECK).with(0).stderr;
+    assert!(
+        said.lines()
+            .all(|it| it.starts_with("note: this check has read no objects")),
+        "{said}"
+    );
     world.run(PRUNE).with(0);
     assert_eq!((kept(&world), world.hidden("out")), (vec![12], vec![]));
 }

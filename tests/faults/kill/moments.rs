@@ -255,11 +255,12 @@ fn a_job_that_is_killed_repeatedly_finishes_in_the_end() {
     let mut clear = Case::clear("--method by-id --workers 2");
     clear.words = clear.words.replace("--batch-size 40", "--batch-size 10");
     // A run that is killed at this request has committed something, unless nothing was left to do. A clear first asks for
-    // the update times of the objects of its last batches, one by one. The last stage of a restore must run in one piece.
+    // the update times of the objects of its last batches, one by one, and confirms each absence.
+    // The last stage of a restore must run in one piece.
     for (case, request, kind) in [
         (Case::backup("--workers 2"), 20, ANY),
         (Case::restore(&archive, 2), 9, ("POST", "/v1/batch/objects")),
-        (clear, 60, ANY),
+        (clear, 100, ANY),
     ] {
         let world = World::like(&snapshot);
         let words = format!("{} --resume", case.words);

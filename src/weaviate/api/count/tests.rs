@@ -261,9 +261,9 @@ async fn states_come_from_grpc_and_missing_ones_from_rest() {
     let over_grpc = confirmed.states_of(&name("Kind"), &asked).await.unwrap();
     assert_eq!(over_grpc, over_rest);
     assert_eq!(over_grpc.len(), 2);
-    // For the tenant that gRPC does not return.
+    // REST is asked for the tenant that gRPC does not return, and once more to confirm its absence.
     let singly = sandbox.count("GET", "/v1/schema/Kind/tenants/") - before;
-    assert_eq!((singly, sandbox.count_calls("TenantsGet")), (1, 1));
+    assert_eq!((singly, sandbox.count_calls("TenantsGet")), (2, 1));
     assert_eq!(confirmed.states_of(&name("Kind"), &[]).await.unwrap(), []);
     assert_eq!(sandbox.count_calls("TenantsGet"), 1);
 }

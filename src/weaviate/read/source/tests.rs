@@ -204,7 +204,7 @@ async fn a_page_whose_objects_were_all_deleted_is_skipped() {
     faults.add(Rule::new(
         "GET",
         "/v1/objects/Article/",
-        When::Nth(1..=10),
+        When::Nth(1..=20),
         gone,
     ));
     let mut read = 0;
