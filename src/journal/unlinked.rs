@@ -68,7 +68,7 @@ impl Unlinked {
 
     /// Records that the job has left no object without its references. A file that stays only makes merges more careful.
     pub fn forget(&self, job: &JobId) {
-        let _ = std::fs::remove_file(&self.0.join(job.as_str()));
+        let _ = std::fs::remove_file(self.0.join(job.as_str()));
     }
 
     /// The periods of all jobs at this server, except for one.

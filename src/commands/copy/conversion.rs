@@ -125,7 +125,7 @@ impl CollectionPlan {
             ),
             _ => incompatible(
                 format!("the new definition lacks vector `{name}`"),
-                &format!(r#"to drop it, use the patch {{"vectorConfig":{{"{name}":null}}}}"#),
+                format!(r#"to drop it, use the patch {{"vectorConfig":{{"{name}":null}}}}"#),
             ),
         })
     }

@@ -69,7 +69,9 @@ impl TargetPlan {
         }
         for (vector, of) in lacking.iter().filter(|it| !computed.contains(&it.0)) {
             let vectors = vectors::words(vector);
-            lost.push(format!("{vectors}, because {origin} has none for {of}"));
+            lost.push(format!(
+                "{vectors}, if they have any, because {origin} has none for {of}"
+            ));
         }
         if !lost.is_empty() && self.has_data(session).await? {
             let name = &self.name;

@@ -104,7 +104,7 @@ impl Vectorizer {
         let mut settings = both.into_iter().flatten().flatten();
         settings.find_map(|(name, _)| {
             let (old, new) = (&self.settings[name], &new.settings[name]);
-            let differs = !is_same_setting(old, new) && !(has_defaults && old.is_null());
+            let differs = !(is_same_setting(old, new) || has_defaults && old.is_null());
             let shapes = shapes_vectors(name)
                 || name == "vectorizeClassName" && !old.is_null() && !new.is_null();
             (differs && shapes).then(|| format!("`{name}` from {old} to {new}"))

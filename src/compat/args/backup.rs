@@ -65,7 +65,7 @@ pub struct BackupArgs {
     #[arg(long)]
     pub skip_vectors: bool,
     /// Activate inactive tenants, eight at a time, and deactivate them afterwards
-    #[arg(long, conflicts_with = "skip_inactive")]
+    #[arg(long)]
     pub activate_tenants: bool,
     /// Leave out inactive tenants; the archive names them
     #[arg(long)]
