@@ -14,18 +14,28 @@ fn words(line: &str) -> impl Iterator<Item = OsString> {
         .map(OsString::from)
 }
 
+/// True if the line leaves out something that `74c35ea` required and that has a default today.
+fn omits_what_was_required(line: &str) -> bool {
+    let has = |word: &str| line.split([' ', '=']).any(|it| it == word);
+    let lacks_place = has("--latest") && !has("--from");
+    line.starts_with("col restore") && (lacks_place || has("--resume") && !has("A"))
+}
+
 /// The structs have the flags of `74c35ea`. Pairs show which flags need or exclude each other.
 #[test]
 #[ignore = "thorough"]
 fn both_parsers_agree_on_every_flag_and_every_pair_of_flags() {
     let mut parsers = [Cli::command(), args::command()];
+    let mut differing = Vec::new();
     let mut accept = |line: &str| {
         let [released, live] = parsers.each_mut().map(|parser| {
             let matches = parser.try_get_matches_from_mut(words(line)).ok()?;
-            Some(format!("{:?}", Cli::from_arg_matches(&matches).unwrap()))
+            Some(format!("{:?}", Cli::from_arg_matches(&matches).ok()?))
         });
-        assert_eq!(live, released, "{line}");
-        live.is_some()
+        if live != released && !(released.is_none() && omits_what_was_required(line)) {
+            differing.push(line.to_owned());
+        }
+        released.is_some()
     };
     let mut accepted = 0;
     for command in sections("74c35ea/commands.txt") {
@@ -52,6 +62,7 @@ fn both_parsers_agree_on_every_flag_and_every_pair_of_flags() {
     assert!(accept(
         "col copy A B --block-writes --switch-alias C --drain 1s"
     ));
+    assert_eq!(differing, [""; 0]);
 }
 
 #[test]
