@@ -21,6 +21,7 @@ mod connection;
 mod exchange;
 mod network;
 mod pending;
+mod refusal;
 mod status;
 mod tunnel;
 

@@ -1,0 +1,188 @@
+//! Converts a gRPC status to an error.
+
+use tonic::{Code, Status};
+
+use crate::error::{Error, Kind, Reaction};
+use crate::weaviate::grpc::Grpc;
+use crate::weaviate::grpc::status::{is_too_large, is_unauthorised};
+use crate::weaviate::http::client::Client;
+use crate::weaviate::http::reply::parse_retry_after;
+use crate::weaviate::http::text::{clean, is_read_only};
+use crate::weaviate::http::tls::TlsProblem;
+
+impl Client {
+    /// Converts a status by its code. If the server uses the same code for everything, the text decides.
+    pub(in crate::weaviate) fn refusal(&self, grpc: &Grpc, status: &Status) -> Error {
+        let said = clean(status.message());
+        let address = &grpc.address;
+        let refused =
+            |what: &str| Error::new(self.role().refused(), format!("{address} {what}: {said}"));
+        let transient = |what: &str| {
+            let way = grpc.way();
+            Error::transient(format!("{address} {what}{way}: {said}"))
+        };
+        let asked = status.metadata().get("retry-after");
+        let after = asked.and_then(|asked| parse_retry_after(asked.to_str().ok()?, None));
+        if is_unauthorised(status) {
+            return Error::new(
+                Kind::Unauthorised,
+                format!("{address} does not accept the credentials: {said}"),
+            )
+            .with_hint("pass a valid key with --api-key-file or WEAVIATE_API_KEY");
+        }
+        if is_too_large(status) {
+            return refused("rejects the message as too large").with_reaction(Reaction::TooLarge);
+        }
+        if let Some(name) = missing_class(&said) {
+            let message = format!("collection `{name}` no longer exists");
+            return Error::new(self.role().refused(), message)
+                .with_hint("it was deleted while it was read");
+        }
+        match status.code() {
+            Code::PermissionDenied => Error::new(
+                Kind::Unauthorised,
+                format!("{address} does not allow this: {said}"),
+            )
+            .with_reaction(Reaction::Forbidden)
+            .with_hint("grant the key the permissions listed in docs/reference/permissions.md"),
+            Code::ResourceExhausted if !status.details().is_empty() => {
+                refused("has reached a usage limit")
+                    .of_object_limit(String::from_utf8_lossy(status.details()).contains("objects"))
+                    .with_hint("raise the usage limit of the server; retrying does not help")
+            }
+            Code::DeadlineExceeded => {
+                transient("is not available").with_reaction(Reaction::TimedOut { after })
+            }
+            Code::Unavailable => transient("is not available")
+                .with_reaction(Reaction::Transient { after })
+                .with_hint("start the server or check --grpc-url, then resume"),
+            Code::Cancelled | Code::Aborted | Code::ResourceExhausted => {
+                transient("is not available").with_reaction(Reaction::Transient { after })
+            }
+            Code::Unknown | Code::Internal | Code::DataLoss if is_final(&said) => {
+                self.about_tenant(refused("refused"), &said)
+            }
+            Code::Unknown | Code::Internal | Code::DataLoss if is_read_only(&said) => {
+                transient("is read-only")
+            }
+            Code::Unknown | Code::Internal | Code::DataLoss => {
+                transient("failed").with_reaction(Reaction::Suspect)
+            }
+            Code::FailedPrecondition => match TlsProblem::of(&said) {
+                Some(trouble) => refused("cannot be used").with_hint(trouble.hint),
+                None => refused("refused"),
+            },
+            _ => refused("refused"),
+        }
+    }
+}
+
+/// The collection that a search did not find.
+fn missing_class(said: &str) -> Option<&str> {
+    said.strip_prefix("could not find class ")?
+        .strip_suffix(" in schema")
+}
+
+/// True for texts after which a retry does not help.
+fn is_final(said: &str) -> bool {
+    const WORDS: [&str; 7] = [
+        "could not find class",
+        "class not found",
+        "tenant not found",
+        "tenant not active",
+        "has multi-tenancy enabled",
+        "has multi-tenancy disabled",
+        "params:",
+    ];
+    WORDS.iter().any(|words| said.contains(words))
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::weaviate::Role;
+    use crate::weaviate::http::connection::Connection;
+
+    fn meaning(status: Status) -> Error {
+        let connection = Connection::to("http://localhost:1");
+        let client = Client::new(&connection, Role::Source).unwrap();
+        let grpc = Grpc::new(&connection, "http://localhost:2", None).unwrap();
+        client.refusal(&grpc, &status)
+    }
+
+    #[test]
+    fn each_status_becomes_the_right_error() {
+        let transient = Reaction::Transient { after: None };
+        for (status, kind, reaction) in [
+            (Status::unavailable("x"), Kind::Exhausted, transient),
+            (
+                Status::deadline_exceeded("x"),
+                Kind::Exhausted,
+                Reaction::TimedOut { after: None },
+            ),
+            (
+                Status::unknown("put objects: store is read-only due to: disk"),
+                Kind::Exhausted,
+                transient,
+            ),
+            (
+                Status::unknown("extract auth: unauthorized: invalid api key"),
+                Kind::Unauthorised,
+                Reaction::Permanent,
+            ),
+            (
+                Status::permission_denied("x"),
+                Kind::Unauthorised,
+                Reaction::Forbidden,
+            ),
+            (
+                Status::resource_exhausted(
+                    "grpc: trying to send message larger than max (2 vs. 1)",
+                ),
+                Kind::SourceRefused,
+                Reaction::TooLarge,
+            ),
+            (
+                Status::resource_exhausted("busy"),
+                Kind::Exhausted,
+                transient,
+            ),
+            (
+                Status::unknown("could not find class A in schema"),
+                Kind::SourceRefused,
+                Reaction::Permanent,
+            ),
+            (
+                Status::unknown("panic occurred: runtime error"),
+                Kind::Exhausted,
+                Reaction::Suspect,
+            ),
+            (
+                Status::failed_precondition("invalid peer certificate: Expired"),
+                Kind::SourceRefused,
+                Reaction::Permanent,
+            ),
+            (
+                Status::unimplemented("unknown method"),
+                Kind::SourceRefused,
+                Reaction::Permanent,
+            ),
+        ] {
+            let error = meaning(status.clone());
+            assert_eq!(
+                (error.kind(), error.reaction()),
+                (kind, reaction),
+                "{status}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_usage_limit_is_not_retried() {
+        let status =
+            Status::with_details(Code::ResourceExhausted, "limit", Bytes::from_static(b"x"));
+        assert_eq!(meaning(status).reaction(), Reaction::Permanent);
+    }
+}
