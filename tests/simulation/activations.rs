@@ -190,3 +190,36 @@ fn a_clear_that_skips_all_tenants_has_nothing_to_save_or_to_undo() {
     assert!(!cleared.with(0).stderr.contains("to undo"));
     assert_eq!(world.store().count(NAME), 6);
 }
+
+#[test]
+#[ignore = "thorough"]
+fn a_clear_that_is_killed_before_it_creates_the_tenants_again_can_be_restarted() {
+    let (world, clear) = (world_with([Hot, Hot]), "col clear Article --force");
+    let killed = world.run_killed(clear, 1, ("POST", CHANGE_OF_STATE.1), Moment::Before);
+    assert_eq!((killed.code, states(&world, NAME)), (None, vec![]));
+    world.run(&format!("{clear} --restart")).with(0);
+    assert_eq!(
+        (world.store().count(NAME), states(&world, NAME)),
+        (0, vec![Hot, Hot])
+    );
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_copy_of_some_objects_is_resumed_inside_an_activated_tenant() {
+    let world = world_with([Cold, Cold]);
+    world.store().fill(NAME, 40, 2, 1);
+    let all = world.store().dump(NAME);
+    let ids = Vec::from_iter(all.iter().step_by(2).map(|it| it.id.to_string()));
+    let copy = format!(
+        "col copy Article Next --ids {} --activate-tenants --batch-size 2 --workers 1 --resume",
+        ids.join(",")
+    );
+    let killed = world.run_killed(&copy, 5, ("POST", "/v1/batch/objects"), Moment::After);
+    assert_eq!(killed.code, None);
+    world.run(&copy).with(0);
+    assert_eq!(
+        (world.store().count("Next"), states(&world, NAME)),
+        (ids.len(), vec![Cold, Cold])
+    );
+}

@@ -101,7 +101,7 @@ impl Verb for Backup<'_> {
         };
         let source = self.source(tenants, self.seen.fields, &self.seen.counts);
         let source = source.counting_unselected(self.unselected.clone());
-        source.count_read(&job.receipts_in_order());
+        let source = source.continuing(&job.receipts_in_order(), &self.selection);
         let source = self.watching_block(source);
         let unfinished = self.unfinished_archive(facts)?;
         let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;

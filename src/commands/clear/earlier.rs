@@ -31,7 +31,7 @@ pub(super) async fn undo(
     request: &ClearOptions,
     client: &Arc<Client>,
     earlier: &Earlier,
-) -> Result<()> {
+) -> Result<Undone> {
     let (folder, state, name) = (&earlier.folder, &earlier.state, &request.collection);
     let undone = undo_deletion(session, (folder, state), client).await?;
     if !folder.obligations()?.is_empty() {
@@ -42,7 +42,7 @@ pub(super) async fn undo(
     if undone == Undone::Replaced {
         close(session, folder)?;
     }
-    Ok(())
+    Ok(undone)
 }
 
 /// Deactivates the tenants that an interrupted run has activated to count them, so that the plan sees them as the user has
@@ -76,7 +76,9 @@ pub(super) async fn plan_again(
     shown: &ClearPlan,
 ) -> Result<ClearPlan> {
     let now = plan_clear(session, &shown.client, request, None).await?;
-    if !shown.found.is_there {
+    // The plan may have seen the new collection before it had its tenants and its references.
+    let is_completed = shown.undone == Some(Undone::Deletion) && now.objects() <= shown.objects();
+    if !shown.found.is_there || is_completed {
         return Ok(now);
     }
     let name = &request.collection;

@@ -228,8 +228,8 @@ impl Operation for ClearOperation<'_> {
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Obligation>> {
         if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
-            earlier::undo(self.session, self.request, &self.client, earlier).await?;
-            plan.is_outdated = true;
+            plan.undone =
+                Some(earlier::undo(self.session, self.request, &self.client, earlier).await?);
         }
         Ok(Vec::new())
     }
@@ -247,7 +247,7 @@ impl Operation for ClearOperation<'_> {
     }
 
     async fn begin(&self, plan: &mut ClearPlan, new: NewJob<'_>) -> Result<Claimed> {
-        if plan.is_outdated {
+        if plan.undone.is_some() {
             *plan = earlier::plan_again(self.session, self.request, plan).await?;
         }
         match self.back_up_and_create(plan, new).await {

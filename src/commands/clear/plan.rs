@@ -6,21 +6,19 @@ use std::sync::Arc;
 use crate::commands::clear::agreement::ask_for;
 use crate::commands::clear::archived_copy::ArchivedCopy;
 use crate::commands::clear::method::{choose_method, usage};
-use crate::commands::clear::recreate;
+use crate::commands::clear::recreate::{self, Undone};
 use crate::commands::clear::selected::{Selected, total};
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
 use crate::commands::earlier::Earlier;
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::{Marks, Same, first_witnesses, is_vouched_at_home};
-use crate::commands::live::lookup::LiveCollection;
-use crate::commands::live::obligations::definition;
-use crate::commands::live::obligations::definition::Kept;
+use crate::commands::live::lookup::{self, LiveCollection};
+use crate::commands::live::obligations::definition::{self, Kept};
 use crate::commands::live::permissions::{self, Step};
+use crate::commands::live::source;
 use crate::commands::live::tenants::WINDOW;
-use crate::commands::live::{lookup, source};
 use crate::commands::session::Session;
-use crate::commands::session::estimate;
-use crate::commands::session::estimate::Cost;
+use crate::commands::session::estimate::{self, Cost};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
@@ -37,8 +35,8 @@ pub struct ClearPlan {
     pub plan: Plan,
     /// True if this run continues an unfinished job that the user has already confirmed.
     pub is_resumed: bool,
-    /// True if an unfinished job was undone since the plan was made.
-    pub(super) is_outdated: bool,
+    /// Set if an unfinished job was undone since the plan was made.
+    pub(super) undone: Option<Undone>,
     /// The archive of `--backup-to`, once it is made.
     pub(super) archived: Option<ArchivedCopy>,
     pub(super) found: LiveCollection,
@@ -178,7 +176,7 @@ pub(in crate::commands) async fn plan_clear(
     let mut plan = ClearPlan {
         plan,
         is_resumed: false,
-        is_outdated: false,
+        undone: None,
         archived: None,
         found,
         method,

@@ -293,7 +293,7 @@ impl Member<'_> {
         let is_own = |lane: &Lane| lane.member == self.number;
         let mut receipts = job.receipts_in_order();
         receipts.retain(|receipt| job.lane(receipt.lane).is_some_and(is_own));
-        source.count_read(&receipts);
+        let source = source.continuing(&receipts, &self.selection);
         let versions = self.recorder()?;
         let sink = self.first_pass(job, facts, versions.file.clone())?;
         let now = Definitions {

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::Guard;
 use crate::commands::live::tenants::WINDOW;
@@ -17,12 +18,14 @@ use crate::error::Result;
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId, Receipt};
 use crate::journal::{Flag, JobFolder, Note};
 use crate::model::{Key, ObjectId, Tenant};
-use crate::pipe::{Budget, Page, Source};
+use crate::pipe::{Budget, Page, Selection, Source};
 use crate::sync::Mutex;
 use crate::weaviate::CollectionSource;
 
 /// A list of this number of tenants costs the server less than a page.
 const LISTED_PER_PAGE: u64 = 500;
+/// A page of a tenant that is listed a second time.
+const LISTING: Budget = Budget::of(1_000, 4 << 20);
 
 /// In the job's state: the number of activated tenants whose count differs from the number of objects read.
 pub(crate) const UNCOUNTED: Note<u64> = Note::named("uncounted tenants");
@@ -88,6 +91,8 @@ pub(crate) struct ActivatingSource<S = CollectionSource> {
     /// False if it reads only some objects of its tenants, so that they are not counted.
     is_counting: bool,
     numbers: Mutex<Numbers>,
+    /// Set if only some objects are selected. The journal does not count the others that an earlier attempt has read.
+    selection: Option<Selection>,
     /// The number of objects in active tenants that were read and are not selected.
     unselected: Arc<AtomicU64>,
 }
@@ -99,6 +104,8 @@ struct Numbers {
     total: u64,
     /// The count of each activated tenant after it was read.
     counted: BTreeMap<Tenant, u64>,
+    /// The objects in each tenant that this attempt has read and not selected.
+    passed_over: HashMap<Tenant, u64>,
 }
 
 /// The part of a lane that can be read now.
@@ -134,6 +141,7 @@ impl<S: OfCollection> ActivatingSource<S> {
             guard: None,
             is_counting: true,
             numbers: Mutex::default(),
+            selection: None,
             unselected: Arc::default(),
         }
     }
@@ -173,11 +181,13 @@ impl<S: OfCollection> ActivatingSource<S> {
         }
     }
 
-    /// Adds the objects that earlier runs have read.
-    pub fn count_read(&self, receipts: &[&Receipt]) {
+    /// Adds the objects that earlier attempts have read with this selection.
+    pub fn continuing(mut self, receipts: &[&Receipt], selection: &Selection) -> Self {
         for tally in receipts.iter().flat_map(|receipt| &receipt.tenants) {
             self.add(&tally.tenant, tally.count);
         }
+        self.selection = selection.selects_objects().then(|| selection.clone());
+        self
     }
 
     /// The number of objects that were read in a tenant, selected or not.
@@ -198,6 +208,10 @@ impl<S: OfCollection> ActivatingSource<S> {
 
     fn count_page(&self, page: &Page) {
         sizes(page).for_each(|(tenant, count)| self.add(tenant, count));
+        for (tenant, count) in runs(&page.unselected) {
+            let tenant = self.source.stored_tenant(tenant).clone();
+            *self.numbers.lock().passed_over.entry(tenant).or_default() += count;
+        }
         let unselected = runs(&page.unselected).filter(|it| self.presence.is_active(it.0));
         self.unselected
             .fetch_add(unselected.map(|it| it.1).sum(), Ordering::Relaxed);
@@ -364,11 +378,15 @@ impl<S: OfCollection> ActivatingSource<S> {
                 .map(|it| it.1)
                 .sum();
             self.numbers.lock().counted.insert(tenant.clone(), count);
-            uncounted += u64::from(
-                !self
-                    .has_read_all(tenant, self.read_of(tenant) + in_last, count)
-                    .await?,
-            );
+            let read = self.read_of(tenant) + in_last;
+            let is_whole = self.has_read_all(tenant, read, count).await?
+                || Box::pin(self.has_read_selected(
+                    tenant,
+                    read - self.passed_over(tenant, last),
+                    count,
+                ))
+                .await?;
+            uncounted += u64::from(!is_whole);
         }
         if uncounted > 0 {
             let why = "an activated tenant has another count than the objects that it lists";
@@ -391,6 +409,37 @@ impl<S: OfCollection> ActivatingSource<S> {
         let keys = self.live.source(Fields::ListedKeys, [tenant.clone()]);
         let listed = Box::pin(keys.count_by_listing(tenant)).await?;
         Ok(listed == Some(read) && !client.evidence(name).misses_a_node(read, count))
+    }
+
+    /// The number of objects in a tenant that this attempt has not selected, including those of the `last` page.
+    fn passed_over(&self, tenant: &Tenant, last: Option<&Page>) -> u64 {
+        let keys = last.into_iter().flat_map(|it| &it.unselected);
+        let in_last = keys.filter(|it| self.source.stored_tenant(&it.tenant) == tenant);
+        in_last.count() as u64 + self.numbers.lock().passed_over.get(tenant).unwrap_or(&0)
+    }
+
+    /// Lists a tenant again. True if the listing agrees with its count, and has as many selected objects as were read.
+    async fn has_read_selected(&self, tenant: &Tenant, read: u64, count: u64) -> Result<bool> {
+        let Some(selection) = self.selection.clone() else {
+            return Ok(false);
+        };
+        let source = self
+            .live
+            .source(Fields::ListedKeys, [tenant.clone()])
+            .only(selection);
+        let mut pages = Pages::of(
+            &self.live.policy,
+            "list ids",
+            &source,
+            source.lanes(),
+            LISTING,
+        );
+        let (mut selected, mut others) = (0, 0);
+        while let Some(page) = pages.next().await? {
+            selected += (page.keys.len() + page.unreadable.len()) as u64;
+            others += page.unselected.len() as u64;
+        }
+        Ok(selected == read && self.has_read_all(tenant, selected + others, count).await?)
     }
 
     /// Reads from the same collection as before. After a failure, its identity and the window are checked again.
