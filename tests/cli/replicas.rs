@@ -835,3 +835,23 @@ fn a_node_in_maintenance_is_found_before_a_listing_waits_for_it() {
     let ended = cluster.world.run("col backup Article --allow-degraded");
     assert_says(&ended.with(3), "in maintenance mode");
 }
+
+#[test]
+fn a_replica_that_misses_the_deletions_of_a_replace_does_not_bring_the_objects_back() {
+    let cluster = Cluster::new(USUAL);
+    let (world, store) = (&cluster.nodes[0], cluster.store().clone());
+    let archive = world.run("col backup Article -o out").with(0).path();
+    store.fill("Article", 80, 4, 1);
+    world.at_request(1, ("DELETE", "/v1/batch/objects"), move || {
+        store.set_deaf(STALE, true)
+    });
+    world
+        .run(&format!(
+            "col restore {} --replace --force",
+            archive.display()
+        ))
+        .with(0);
+    for node in 1..=3 {
+        assert_eq!(cluster.store().replica(node).count("Article"), 60);
+    }
+}

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs elysiactl against three real nodes, and judges it by a ledger of acknowledged writes and by listing each replica.
 
-    tests/scripts/replicas.py --server ./weaviate --program target/release/elysiactl stale restore writers moves
+    tests/scripts/replicas.py --server ./weaviate --program target/release/elysiactl stale restore deletions writers moves
 
 Each line of the output is one run. The exit code is 1 if a run ended with 0 and wrong data that it did not mark as
 unproven, or if it failed although the server or --node-url could have healed the replica.
@@ -319,6 +319,15 @@ class Trial:
             collection.drop()
             copy.drop()
 
+    def deletions(self):
+        """A replace deletes most objects. The last replica gets each deletion a moment after the reply."""
+        for collection in self.collections():
+            archive, wanted = next(self.backup(1, collection, "all")[1].glob("C*.json")), dict(collection.ledger)
+            collection.write([collection.new_key() for _ in range(2000)], 1, "ALL")
+            result = self.finish(self.run(1, "restore", archive, "--replace", "--force"))
+            self.judge("deletions", collection, result, self.wrong_replica(collection, wanted))
+            collection.drop()
+
     def writers(self):
         """A backup through a stale node while applications write. What they do not touch must be right."""
         for collection in self.collections():
@@ -358,7 +367,7 @@ class Trial:
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("scenarios", nargs="+", choices=("stale", "repairs", "restore", "writers", "moves"))
+    parser.add_argument("scenarios", nargs="+", choices=("stale", "repairs", "restore", "deletions", "writers", "moves"))
     parser.add_argument("--server", required=True, help="the binary of Weaviate")
     parser.add_argument("--program", required=True, help="the binary of elysiactl")
     parser.add_argument("--first-port", type=int, default=22000, help="the first of 50 free ports")

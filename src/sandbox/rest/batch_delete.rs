@@ -51,6 +51,15 @@ pub(in crate::sandbox) fn delete(call: &Call<'_>) -> Answer {
     let time = body
         .get("deletionTimeUnixMilli")
         .map_or(json!(NO_TIME), Json::to_value);
+    if !dry_run
+        && deletion.refused.is_none()
+        && let Some(class) = data.classes.get_mut(&capitalised(&name))
+        && let Some(partition) = class.partitions.get_mut(call.tenant())
+    {
+        partition
+            .lags
+            .date_deletions(&deletion.chosen, time.as_i64().unwrap_or(NO_TIME));
+    }
     Ok(Reply::ok(&json!({
         "deletionTimeUnixMilli": time, "dryRun": dry_run, "output": if verbose { "verbose" } else { "minimal" },
         "match": {"class": name, "where": echo(&condition)}, "results": results,

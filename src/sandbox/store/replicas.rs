@@ -74,6 +74,8 @@ pub(in crate::sandbox) struct Lags {
     of: BTreeMap<Uuid, BTreeMap<usize, Lag>>,
     /// The objects that were deleted last.
     deleted: BTreeSet<Uuid>,
+    /// The times that clients have given to deletions. Any other deletion is later than its object.
+    deletion_times: BTreeMap<Uuid, i64>,
 }
 
 /// The result of a read that compares replicas.
@@ -113,6 +115,7 @@ impl Lags {
         missing: &BTreeSet<usize>,
     ) {
         let was_deleted = self.deleted.remove(&id);
+        self.deletion_times.remove(&id);
         let before = match object {
             Some(object) => objects.insert(id, object),
             None => {
@@ -140,6 +143,12 @@ impl Lags {
         if !lags.is_empty() {
             self.of.insert(id, lags);
         }
+    }
+
+    /// Records the time of deletions that some node has missed.
+    pub fn date_deletions(&mut self, ids: &[Uuid], time: i64) {
+        let missed = ids.iter().filter(|id| self.of.contains_key(id));
+        self.deletion_times.extend(missed.map(|id| (*id, time)));
     }
 
     /// Turns the newest objects into those of one node.
@@ -215,9 +224,17 @@ impl Lags {
             let is_deletion = is_deleted || destroys;
             return Repair::Refused { is_deletion };
         }
+        let deleted_at = self
+            .deletion_times
+            .get(&id)
+            .filter(|_| rules.strategy == "TimeBasedResolution");
+        let survivor = asked.iter().find_map(|node| match lags.get(node)? {
+            Lag::Older(object) if object.updated >= *deleted_at? => Some(object.clone()),
+            _ => None,
+        });
         lags.retain(|node, _| !asked.contains(node));
-        if destroys {
-            self.write(objects, id, None, &BTreeSet::new());
+        if destroys || survivor.is_some() {
+            self.write(objects, id, survivor, &BTreeSet::new());
         } else if lags.is_empty() {
             self.of.remove(&id);
         }

@@ -147,8 +147,18 @@ impl CollectionEraser {
             let left = batch.keys[batch.done..].iter().take(most);
             let count = left.take_while(|key| key.tenant == first.tenant).count();
             let keys = &batch.keys[batch.done..batch.done + count];
+            let dated = Box::pin(
+                self.client
+                    .date_deletion(&self.name, keys, self.updated_until),
+            )
+            .await?;
+            if !dated.too_new.is_empty() {
+                batch.keys.retain(|key| !dated.too_new.contains(key));
+                batch.spared.extend(dated.too_new);
+                continue;
+            }
             let began = Instant::now();
-            match self.delete(&first.tenant, keys).await {
+            match self.delete(&first.tenant, keys, dated.time).await {
                 Ok(false) if self.is_thorough => batch.singly_until = batch.done + count,
                 Ok(_) => {
                     self.portion().went_well(count, began.elapsed());
@@ -180,13 +190,16 @@ impl CollectionEraser {
     }
 
     /// False if the filter has not matched all of them.
-    async fn delete(&self, tenant: &Tenant, keys: &[Key]) -> Result<bool> {
+    async fn delete(&self, tenant: &Tenant, keys: &[Key], time: Option<i64>) -> Result<bool> {
         let ids: Vec<String> = keys.iter().map(|key| key.id.to_string()).collect();
-        let body = json!({
+        let mut body = json!({
             "match": {"class": self.name.as_str(), "where": {"path": ["id"], "operator": "ContainsAny", "valueTextArray": ids}},
             "output": "minimal",
             "dryRun": false,
         });
+        if let Some(time) = time {
+            body["deletionTimeUnixMilli"] = time.into();
+        }
         let path = match tenant.name() {
             Some(tenant) => format!("batch/objects?tenant={tenant}"),
             None => "batch/objects".to_owned(),
