@@ -12,6 +12,7 @@ use support::sample;
 
 const NAME: &str = "Article";
 const CHANGE_OF_STATE: (&str, &str) = ("PUT", "/v1/schema/Article/tenants");
+const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 const CLEAR_OF_B: &str = "col clear Article --tenant b --activate-tenants --force";
 
 /// Creates the tenants `a` and `b` in these states, with three objects each.
@@ -103,7 +104,7 @@ fn a_later_sync_that_is_killed_among_inactive_tenants_is_resumed_or_cancelled() 
         let world = world_with([Cold, Cold]);
         world.run(sync).with(0);
         world.store().fill(NAME, 2, 2, 2);
-        world.run_killed(sync, 1, ("POST", "/v1/batch/objects"), Moment::Before);
+        world.run_killed(sync, 1, BATCH, Moment::Before);
         assert_eq!(
             [NAME, "Standby"].map(|it| states(&world, it)),
             [[Hot, Hot]; 2]
@@ -215,11 +216,41 @@ fn a_copy_of_some_objects_is_resumed_inside_an_activated_tenant() {
         "col copy Article Next --ids {} --activate-tenants --batch-size 2 --workers 1 --resume",
         ids.join(",")
     );
-    let killed = world.run_killed(&copy, 5, ("POST", "/v1/batch/objects"), Moment::After);
+    let killed = world.run_killed(&copy, 5, BATCH, Moment::After);
     assert_eq!(killed.code, None);
     world.run(&copy).with(0);
     assert_eq!(
         (world.store().count("Next"), states(&world, NAME)),
         (ids.len(), vec![Cold, Cold])
     );
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_conflict_in_an_inactive_tenant_of_the_source_stops_a_copy_before_it_writes() {
+    let (world, copy) = (
+        world_with([Hot, Cold]),
+        "col copy Article Next --activate-tenants",
+    );
+    world.run(&format!("{copy} --tenant b")).with(0);
+    world.store().fill(NAME, 6, 0, 1);
+    let before = world.store().dump("Next");
+    world
+        .run(&format!("{copy} --merge --on-conflict fail --force --batch-size 2 --workers 1"))
+        .with(7);
+    assert!(world.store().dump("Next") == before);
+    assert_eq!(states(&world, NAME), [Hot, Cold]);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_job_that_is_killed_in_its_first_batch_restarts_unless_others_have_written() {
+    for (objects_of_others, code) in [(0, 0), (8, 8)] {
+        let (world, copy) = (world_with([Hot, Hot]), "col copy Article Next --force");
+        world.run_killed(copy, 1, BATCH, Moment::After);
+        world.store().fill("Next", objects_of_others, 2, 2);
+        let before = world.store().count("Next");
+        world.run(&format!("{copy} --restart")).with(code);
+        assert_eq!(world.store().count("Next"), before.max(6));
+    }
 }

@@ -17,6 +17,7 @@ use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::inactive::divide;
+use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::{FoundConflicts, TargetFacts, refuse_conflicts};
 use crate::commands::session::notes::CATCH_UP;
 use crate::error::{Error, Kind, Result};
@@ -49,10 +50,7 @@ impl Member<'_> {
             self.copied(facts)?,
         );
         let existing = &made.active | &made.inactive;
-        tenants.retain(|it| {
-            !self.seen.to_activate.contains(it)
-                && existing.contains(&self.request.tenant_in_target(it))
-        });
+        tenants.retain(|it| existing.contains(&self.request.tenant_in_target(it)));
         let comparison = |tenants: &[Tenant]| {
             let mut comparison = self.comparison(&now, tenants)?;
             comparison.hidden.extend(self.target.unwritten(made)?);
@@ -60,7 +58,20 @@ impl Member<'_> {
             comparison.began = 0;
             Ok(comparison)
         };
-        match self.count_in_windows(&tenants, &comparison).await?.changed {
+        let (live, mut changed) = (&self.seen.live, 0);
+        let scope = TenantScope::new(&live.policy, &self.target.folder, &live.client, &live.name);
+        let is_inactive = |it: &Tenant| self.seen.to_activate.contains(it);
+        for window in divide(tenants.iter(), is_inactive) {
+            let inactive = Vec::from_iter(
+                window
+                    .iter()
+                    .filter(|it| is_inactive(it))
+                    .map(Tenant::to_string),
+            );
+            let count = Box::pin(self.count_in_windows(&window, &comparison));
+            changed += scope.with_active(&inactive, count).await?.changed;
+        }
+        match changed {
             0 => Ok(()),
             count => {
                 let (name, words) = (&self.target.name, self.target.rules.words);

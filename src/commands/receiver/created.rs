@@ -1,13 +1,20 @@
 //! Finds the collection that an earlier run created, and removes it only if its identity is proven.
 
-use crate::commands::live::identity::{Doubt, Marks, Same, ask, ask_activating, refused};
+use std::sync::Arc;
+
+use crate::commands::live::handle::Handle;
+use crate::commands::live::identity::{
+    Doubt, Marks, Same, ask, ask_activating, holds_only_intended, refused,
+};
 use crate::commands::live::obligations::definition::active;
 use crate::commands::session::Session;
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, Collection, TenantStatus};
+
+const MAY_HOLD_OTHERS: &str = "it may hold objects that do not belong to the job";
 
 /// A collection that a job created or was about to create, according to its obligations.
 pub(in crate::commands) struct Created {
@@ -22,6 +29,9 @@ pub(in crate::commands) enum Ownership {
     Ours(Definition),
     /// It is empty and nothing identifies it yet: it can be used, but nobody can prove who created it.
     Bare,
+    /// Nothing identifies it yet, and it holds only objects of the batches that the job was writing. A restart may delete
+    /// it, because it writes these objects again.
+    FirstBatches(Definition),
     /// It cannot be identified as the job's collection, for this reason.
     NotIdentified(String),
 }
@@ -59,7 +69,7 @@ impl Created {
     pub async fn find(
         &self,
         session: &Session,
-        client: &Client,
+        client: &Arc<Client>,
         folder: &JobFolder,
     ) -> Result<Ownership> {
         let policy = session.context().policy;
@@ -81,9 +91,39 @@ impl Created {
         match policy.run("count objects", is_empty).await? {
             true if session.is_moved => Ok(Ownership::Ours(found)),
             true => Ok(Ownership::Bare),
-            false => Ok(Ownership::NotIdentified(
-                "it may hold objects that do not belong to the job".into(),
-            )),
+            false
+                if Box::pin(self.holds_first_batches(session, client, folder, &found)).await? =>
+            {
+                Ok(Ownership::FirstBatches(found))
+            }
+            false => Ok(Ownership::NotIdentified(MAY_HOLD_OTHERS.into())),
+        }
+    }
+
+    async fn holds_first_batches(
+        &self,
+        session: &Session,
+        client: &Arc<Client>,
+        folder: &JobFolder,
+        found: &Definition,
+    ) -> Result<bool> {
+        let (identity, live) = (
+            folder.state()?.spec.identity,
+            Handle::new(session, client, &self.name, found),
+        );
+        let Some((member, _)) = (0..)
+            .zip(identity.targets())
+            .find(|it| it.1 == self.name.as_str())
+        else {
+            return Ok(false);
+        };
+        let is_readable = || has_only_active_tenants(client, &self.name, found);
+        if !live.policy.run("list tenants", is_readable).await? {
+            return Ok(false);
+        }
+        match holds_only_intended(&live, folder, member).await {
+            Err(error) if error.kind() == Kind::JournalDamaged => Ok(false),
+            found => found,
         }
     }
 
@@ -122,21 +162,25 @@ pub(super) fn cancel_hint(state: &State) -> String {
     )
 }
 
-/// Removes the collections only if the job is proven to have created each of them. With `may_keep`, those stay that are empty
+/// Removes the collections only if the job is proven to have created each of them. In a restart, those stay that are empty
 /// and cannot be proven to be its own; the result says whether there are any.
 pub(super) async fn remove_all(
     session: &Session,
-    client: &Client,
+    client: &Arc<Client>,
     all: &[Created],
     (folder, state): (&JobFolder, &State),
-    may_keep: bool,
+    is_restart: bool,
 ) -> Result<bool> {
     let (mut found, mut has_bare) = (Vec::new(), false);
     for created in all {
         match created.find(session, client, folder).await? {
             Ownership::Missing => {}
             Ownership::Ours(_) => found.push(&created.name),
-            Ownership::Bare if may_keep => has_bare = true,
+            Ownership::FirstBatches(_) if is_restart => found.push(&created.name),
+            Ownership::FirstBatches(_) => {
+                return Err(created.not_identified(state, MAY_HOLD_OTHERS));
+            }
+            Ownership::Bare if is_restart => has_bare = true,
             Ownership::Bare => {
                 let why = "the job has not written to it yet";
                 return Err(created.not_identified(state, why));

@@ -56,7 +56,7 @@ pub(in crate::commands) async fn check_earlier(
 /// The questions before a restart, one for each collection with data that it deletes.
 pub(in crate::commands) async fn restart_questions(
     session: &Session,
-    client: &Client,
+    client: &Arc<Client>,
     earlier: &Earlier,
 ) -> Result<Vec<Question>> {
     let ((folder, state), version) = (earlier.job(), lookup::version(session, client).await?);
@@ -66,7 +66,7 @@ pub(in crate::commands) async fn restart_questions(
         let definition = match created.find(session, client, folder).await? {
             Ownership::Missing | Ownership::Bare => continue,
             Ownership::NotIdentified(why) => return Err(created.not_identified(state, &why)),
-            Ownership::Ours(definition) => definition,
+            Ownership::Ours(definition) | Ownership::FirstBatches(definition) => definition,
         };
         let name = created.name;
         let mut plan = Plan::new(format!(
@@ -88,7 +88,7 @@ pub(in crate::commands) async fn restart_questions(
 /// cannot be proven to be the job's is kept: the new job takes over the returned obligations, and uses it.
 pub(in crate::commands) async fn make_room(
     session: &Session,
-    client: &Client,
+    client: &Arc<Client>,
     mut targets: Vec<&mut TargetPlan>,
     earlier: Option<&Earlier>,
 ) -> Result<Vec<Obligation>> {

@@ -208,6 +208,8 @@ impl Resolver {
             Some(own) => own.intend(&written)?,
             None => self.tenants.intend(&written)?,
         }
+        // The sink indexes these again, which gives them new update times.
+        self.tenants.intend(&doubted)?;
         let updated = stored.into_iter().map(|(key, it)| (key, it.times.updated));
         Ok(Decisions {
             resolver: self.clone(),
