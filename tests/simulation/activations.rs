@@ -236,7 +236,9 @@ fn a_conflict_in_an_inactive_tenant_of_the_source_stops_a_copy_before_it_writes(
     world.store().fill(NAME, 6, 0, 1);
     let before = world.store().dump("Next");
     world
-        .run(&format!("{copy} --merge --on-conflict fail --force --batch-size 2 --workers 1"))
+        .run(&format!(
+            "{copy} --merge --on-conflict fail --force --batch-size 2 --workers 1"
+        ))
         .with(7);
     assert!(world.store().dump("Next") == before);
     assert_eq!(states(&world, NAME), [Hot, Cold]);

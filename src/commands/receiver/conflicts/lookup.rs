@@ -20,6 +20,19 @@ const PAGE: Budget = Budget::of(2_000, 16 << 20);
 /// If the target has more objects than this in the range of a batch, compared to the batch, the objects are requested by
 /// their ids.
 const MAX_DENSITY: usize = 4;
+/// A page asks for this many objects more than its range is expected to have, so that it shows the end of the range.
+const MARGIN: usize = 64;
+
+/// The next page of a range of which `read` objects were read. The server knows no end of a range and fills every page.
+fn page_for(expected: usize, read: usize) -> Budget {
+    let wanted = expected
+        .checked_sub(read)
+        .map_or(usize::MAX, |rest| rest + MARGIN);
+    Budget {
+        objects: wanted.min(PAGE.objects as usize) as u32,
+        ..PAGE
+    }
+}
 
 /// How existing objects are found and compared.
 pub(in crate::commands) struct ExistingObjects {
@@ -149,7 +162,7 @@ impl ExistingObjects {
                 .source(Fields::Keys, [of_tenant[0].tenant.clone()]);
             let most = (of_tenant.len() * MAX_DENSITY).max(PAGE.objects as usize);
             let read = async {
-                let Some(mut pages) = self.pages_of(&ids, of_tenant, most).await? else {
+                let Some(mut pages) = self.pages_of(&ids, of_tenant, most, most).await? else {
                     return Ok(vec![self.note(of_tenant, ids.these(of_tenant).await?)?]);
                 };
                 pages.extend(self.unlisted(&ids, of_tenant, &pages).await?);
@@ -171,7 +184,10 @@ impl ExistingObjects {
         let objects = self.live.source(self.fields, [first.tenant.clone()]);
         let most = keys.len() * MAX_DENSITY + 100;
         let ids = self.live.source(Fields::Keys, [first.tenant.clone()]);
-        let Some(listed) = self.pages_of(&ids, keys, most).await? else {
+        let Some(listed) = self
+            .pages_of(&ids, keys, keys.len() + keys.len() / 16, most)
+            .await?
+        else {
             return Ok(vec![self.note(keys, objects.these(keys).await?)?]);
         };
         let there: HashSet<&Key> = listed.iter().flat_map(|page| &page.keys).collect();
@@ -184,7 +200,7 @@ impl ExistingObjects {
             0 => Vec::new(),
             // A range is one request; single objects may be one request each.
             count if there.len() <= 2 * count => self
-                .pages_of(&objects, keys, usize::MAX)
+                .pages_of(&objects, keys, there.len(), usize::MAX)
                 .await?
                 .unwrap_or_default(),
             _ => vec![objects.these(&both).await?],
@@ -219,6 +235,7 @@ impl ExistingObjects {
         &self,
         source: &CollectionSource,
         keys: &[Key],
+        expected: usize,
         most: usize,
     ) -> Result<Option<Vec<Page>>> {
         let before = |key: &Key| {
@@ -234,7 +251,12 @@ impl ExistingObjects {
         });
         let (mut pages, mut count) = (Vec::new(), 0);
         loop {
-            let page = self.note(keys, source.fetch(&lane, &lane.cursor, PAGE).await?)?;
+            let page = self.note(
+                keys,
+                source
+                    .fetch(&lane, &lane.cursor, page_for(expected, count))
+                    .await?,
+            )?;
             count += page.keys.len();
             let is_last = page.is_last;
             if let Cursor::After(_) = &page.end {
@@ -246,6 +268,23 @@ impl ExistingObjects {
                 (true, _) => return Ok(Some(pages)),
                 _ => {}
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::page_for;
+
+    #[test]
+    fn a_page_reaches_little_beyond_the_expected_end_of_its_range() {
+        for (expected, read, objects) in [
+            (100, 0, 164),
+            (2_010, 0, 2_000),
+            (2_010, 2_000, 74),
+            (100, 164, 2_000),
+        ] {
+            assert_eq!(page_for(expected, read).objects, objects);
         }
     }
 }
