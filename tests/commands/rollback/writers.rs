@@ -260,12 +260,12 @@ fn an_object_that_is_deleted_from_the_target_of_a_merging_copy_stays_deleted() {
 fn an_object_that_a_failed_look_has_shown_stays_deleted() {
     let (world, restore) = behind_its_archive(10);
     let id = sample_id("Article", 1, 0);
-    // A look lists the ids, and then reads the objects with their vectors. Both pages have room for 64 further objects.
+    // A look lists the ids, and then reads the eight objects with their vectors, in a page with room for 64 more.
     let (store, faults) = (world.store().clone(), world.sandbox.faults().clone());
     let listings = AtomicUsize::new(0);
     world.sandbox.on_request(move |request| {
-        let is_page = request.status.is_none() && request.path.contains("limit=74");
-        if is_page && listings.fetch_add(1, Relaxed) == 1 {
+        let is_page = request.status.is_none() && request.path.contains("limit=72");
+        if is_page && listings.fetch_add(1, Relaxed) == 0 {
             store.put("Article", "", id, None);
             faults.add(Rule::new(
                 "GET",
