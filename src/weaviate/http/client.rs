@@ -27,6 +27,7 @@ use crate::weaviate::http::transfer::Transfer;
 use crate::weaviate::replicas::options::Replicas;
 use crate::weaviate::replicas::state::ReplicatedCollections;
 
+mod absence;
 mod far;
 pub(in crate::weaviate) mod learnt;
 mod repeats;
@@ -432,7 +433,10 @@ impl Client {
             {
                 self.expect_ready().await?;
                 if reply.is_unconfirmed_absence() {
-                    answer = erased(send()).await;
+                    match absence::written_object(path, patience) {
+                        Some(object) => erased(self.expect_absent(&object)).await?,
+                        None => answer = erased(send()).await,
+                    }
                 }
             }
             match answer {

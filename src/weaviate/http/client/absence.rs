@@ -1,0 +1,86 @@
+//! Confirms the 404 of a write to one object by a read.
+//!
+//! Any other request is simply sent again. This one is not, because it would undo the write of an application that has
+//! created the object in between.
+
+use reqwest::{Method, StatusCode};
+
+use crate::error::{Error, Result};
+use crate::weaviate::http::client::Client;
+use crate::weaviate::http::connection::Patience;
+
+/// The path of the single object that a request writes to, if it does.
+pub(super) fn written_object(path: &str, patience: Patience) -> Option<String> {
+    let (route, query) = path.split_at(path.find('?').unwrap_or(path.len()));
+    let mut parts = route.strip_prefix("objects/")?.split('/');
+    let (collection, id) = (parts.next()?, parts.next()?);
+    (patience == Patience::Write).then(|| format!("objects/{collection}/{id}{query}"))
+}
+
+impl Client {
+    /// Fails with a transient error if the object exists, so that the caller looks at it before it writes again.
+    pub(super) async fn expect_absent(&self, object: &str) -> Result<()> {
+        let reply = self
+            .send_at_once(Method::HEAD, object, None, Patience::Read)
+            .await?;
+        if reply.status != StatusCode::NO_CONTENT {
+            return Ok(());
+        }
+        Err(Error::transient(format!(
+            "{} returned 404 Not Found for an object that exists",
+            self.address()
+        )))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sandbox::{Fault, Rule, Sandbox, Settings, When, sample_id};
+    use crate::weaviate::Role;
+
+    #[test]
+    fn only_a_write_to_one_object_has_an_object_to_read() {
+        for (path, patience, object) in [
+            ("objects/A/1", Patience::Write, Some("objects/A/1")),
+            (
+                "objects/A/1/references/next?tenant=t",
+                Patience::Write,
+                Some("objects/A/1?tenant=t"),
+            ),
+            ("objects/A/1", Patience::Read, None),
+            ("batch/objects", Patience::Write, None),
+        ] {
+            assert_eq!(written_object(path, patience).as_deref(), object);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_write_that_has_not_found_its_object_is_not_sent_again() {
+        let sandbox = Sandbox::start(Settings::default()).await.unwrap();
+        sandbox.store().fill("Article", 1, 2, 1);
+        let missing = Fault::Status {
+            status: 404,
+            retry_after: None,
+            body: String::new(),
+        };
+        sandbox.faults().add(Rule::new(
+            "DELETE",
+            "/v1/objects/",
+            When::Nth(1..=2),
+            missing,
+        ));
+        let client = Client::new(&sandbox.connection(), Role::Target).unwrap();
+        let [existing, absent] =
+            [0, 1].map(|at| format!("objects/Article/{}", sample_id("Article", 1, at)));
+        assert!(
+            client
+                .delete_at(&existing)
+                .await
+                .unwrap_err()
+                .is_transient()
+        );
+        client.delete_at(&absent).await.unwrap();
+        assert_eq!(sandbox.count("DELETE", "/v1/objects/"), 2);
+    }
+}
