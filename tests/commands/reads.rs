@@ -61,6 +61,14 @@ fn a_catch_up_keeps_the_rate() {
 #[ignore = "thorough"]
 fn a_move_that_cannot_follow_at_the_rate_warns_and_ends() {
     let (world, round) = (World::with(2), Arc::new(AtomicUsize::new(0)));
+    // After the object with this id, the first pass cannot meet the new ones.
+    let first = world
+        .store()
+        .object("Article", "", world.store().dump("Article")[0].id);
+    let last_id = uuid::Uuid::from_u128(u128::MAX - 1);
+    world
+        .store()
+        .put("Article", "", last_id, first.as_deref().cloned());
     let grow = || {
         let (store, round) = (world.store().clone(), round.clone());
         move || {
