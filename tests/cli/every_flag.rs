@@ -633,6 +633,7 @@ impl<'a> Stage<'a> {
         ));
         command
             .env_clear()
+            .envs(std::env::vars_os().filter(|(name, _)| name == "LLVM_PROFILE_FILE"))
             .env("HOME", self.world.at("elsewhere"))
             .current_dir(self.world.at("elsewhere"));
         let ended = start(command).wait();
