@@ -192,3 +192,14 @@ fn a_damaged_record_is_ignored_with_a_warning() {
     let restored = new_machine(&world).run("col restore --from out --latest");
     assert_says(&restored.with(0), &format!("{end}` is ignored"));
 }
+
+#[test]
+fn the_table_of_runs_names_the_collection_that_a_run_lacks() {
+    let world = World::with(3);
+    world.run("col backup Article Missing -o out").with(10);
+    let table = world.run("backups ls --runs --from out").with(0).stdout;
+    let row = table.lines().last().unwrap();
+    let cells = Vec::from_iter(row.split_whitespace()).join(" ");
+    assert!(cells.contains(" 1/2 3 incomplete "), "{table}");
+    assert!(cells.ends_with("Missing (exit code 10)"), "{table}");
+}
