@@ -1,13 +1,9 @@
-//! The size of pages, adapted to the size of the objects seen so far, and the rate limits.
+//! The size of pages, adapted to the size of the objects seen so far.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::error::{Error, Kind, Result};
 use crate::job::Tuning;
 use crate::pipe::{Budget, Page, Portion};
-use crate::retry::Policy;
-use crate::sync::Mutex;
 
 /// Maximum bytes of all pages in memory together, with the default of --max-memory.
 const BYTES_IN_FLIGHT: usize = 48 << 20;
@@ -314,74 +310,6 @@ pub fn usual_page(tuning: &Tuning, max_objects: u32, total: u64, bytes_per_objec
     u64::from(size.objects.max(1))
 }
 
-/// Keeps a run below its rate limits; shared by all lanes.
-pub(crate) struct RateLimiter {
-    objects_per_second: Option<f64>,
-    bytes_per_second: Option<f64>,
-    free_at: Mutex<Instant>,
-    is_lifted: AtomicBool,
-    waited: Mutex<Duration>,
-}
-
-impl RateLimiter {
-    pub fn new(tuning: &Tuning) -> Self {
-        RateLimiter {
-            objects_per_second: tuning.objects_per_second,
-            bytes_per_second: tuning.bytes_per_second,
-            free_at: Mutex::new(Instant::now()),
-            is_lifted: AtomicBool::new(false),
-            waited: Mutex::default(),
-        }
-    }
-
-    /// True if there is no rate limit.
-    pub fn is_off(&self) -> bool {
-        self.objects_per_second.or(self.bytes_per_second).is_none()
-            || self.is_lifted.load(Ordering::Relaxed)
-    }
-
-    /// Ends the limits.
-    pub fn lift(&self) {
-        self.is_lifted.store(true, Ordering::Relaxed);
-    }
-
-    /// The time of all waits since the last call.
-    pub fn take_waited(&self) -> Duration {
-        std::mem::take(&mut *self.waited.lock())
-    }
-
-    /// Waits after a page, unless the run must stop.
-    pub async fn wait(&self, page: &Page, policy: &Policy) -> Result<()> {
-        if self.is_off() {
-            return Ok(());
-        }
-        let time = self.after(page);
-        *self.waited.lock() += time;
-        let waited = policy
-            .stop
-            .run_until_cancelled(tokio::time::sleep(time))
-            .await;
-        waited.ok_or_else(|| Error::new(Kind::Interrupted, "interrupted"))
-    }
-
-    /// How long to wait after a page so that the average stays below the limits.
-    pub fn after(&self, page: &Page) -> Duration {
-        let seconds = [
-            self.objects_per_second
-                .map(|rate| page.objects_read() as f64 / rate),
-            self.bytes_per_second.map(|rate| page.bytes as f64 / rate),
-        ]
-        .into_iter()
-        .flatten()
-        .fold(0.0, f64::max);
-        let cost = Duration::try_from_secs_f64(seconds).unwrap_or_default();
-        let now = Instant::now();
-        let mut free_at = self.free_at.lock();
-        *free_at = (*free_at).max(now) + cost;
-        free_at.duration_since(now)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -525,19 +453,6 @@ mod tests {
             size.went_well(&page(objects, 5_000), cut / 300);
         }
         assert!(size.budget().objects >= 1_000 && !size.budget().is_bounded);
-    }
-
-    #[test]
-    fn a_rate_is_kept_on_average() {
-        let rate_limiter = RateLimiter::new(&Tuning {
-            objects_per_second: Some(100.0),
-            ..Tuning::default()
-        });
-        let waits: Vec<Duration> = (0..3).map(|_| rate_limiter.after(&page(50, 1))).collect();
-        assert!(
-            waits[2] > Duration::from_millis(1_400) && waits[2] <= Duration::from_millis(1_500),
-            "{waits:?}"
-        );
     }
 
     #[test]

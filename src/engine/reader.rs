@@ -73,8 +73,7 @@ async fn read_all<S: Source, K: Sink>(
         }
         size.limit_writes(shared.most_written());
         // The following page may be requested ahead if there is a place for it.
-        let prefetch_next =
-            sender.capacity() > 0 && size.is_settled && shared.rate_limiter.is_off();
+        let prefetch_next = sender.capacity() > 0 && size.is_settled;
         let read = read_and_split(shared, &mut lane, &cursor, (&mut size, prefetch_next)).await;
         let is_end = read.as_ref().map_or(true, |page| page.is_last);
         if let Ok(page) = &read {
@@ -110,16 +109,20 @@ async fn read<S: Source, K: Sink>(
 ) -> Result<Page> {
     let mut tries = shared.context.policy.tries("read a page");
     let (mut suspicion, mut time_outs) = (Suspicion::default(), TimeOuts::default());
-    let page = loop {
-        let budget = Budget {
+    let (page, permit) = loop {
+        let budget = shared.read_rate.portion(Budget {
             prefetch_next,
             ..size.budget()
-        };
+        });
+        let permit = shared
+            .read_rate
+            .before_read(budget.objects as usize, &shared.halt)
+            .await?;
         let began = Instant::now();
         let error = match shared.source.fetch(lane, cursor, budget).await {
             Ok(page) => {
                 size.went_well(&page, began.elapsed());
-                break page;
+                break (page, permit);
             }
             Err(error) => error,
         };
@@ -136,7 +139,7 @@ async fn read<S: Source, K: Sink>(
                 .skip_unreadable(lane, cursor, error.message())
                 .await
             {
-                Ok(Some(page)) => break page,
+                Ok(Some(page)) => break (page, permit),
                 Ok(None) => {}
                 // The search takes many requests, so a failed one is retried.
                 Err(searching) => {
@@ -163,7 +166,7 @@ async fn read<S: Source, K: Sink>(
     }
     size.saw(&page);
     shared.learn(size);
-    tokio::time::sleep(shared.rate_limiter.after(&page)).await;
+    permit.pay(&page, &shared.halt).await?;
     Ok(page)
 }
 

@@ -13,7 +13,8 @@ use crate::engine::Context;
 use crate::engine::committer::Committer;
 use crate::engine::memory::Memory;
 use crate::engine::page_size;
-use crate::engine::page_size::{FarSource, PageSize, RateLimiter};
+use crate::engine::page_size::{FarSource, PageSize};
+use crate::engine::rate::RateLimiter;
 use crate::engine::write_size::WriteSize;
 use crate::event::{Event, Load, Notice};
 use crate::job::{Lane, Tuning};
@@ -43,7 +44,9 @@ pub(super) struct Shared<S: Source, K: Sink> {
     pub context: Context,
     pub committer: Committer,
     pub ids: Arc<KeptIds>,
-    pub rate_limiter: RateLimiter,
+    /// Each end has its own limiter, because pages that were read during an outage of the sink wait to be written.
+    pub read_rate: RateLimiter,
+    pub write_rate: RateLimiter,
     /// The page size after the last page of any lane. A new lane starts with it.
     size: Mutex<PageSize>,
     /// `None` if the sink is no server, or if the user has chosen a batch size.
@@ -118,7 +121,8 @@ impl<S: Source, K: Sink> Shared<S, K> {
             sink,
             committer: committer.clone(),
             ids: ids.clone(),
-            rate_limiter: RateLimiter::new(&context.tuning),
+            read_rate: RateLimiter::new(&context.tuning),
+            write_rate: RateLimiter::new(&context.tuning),
             size: Mutex::new(size),
             write_size: is_timed.then(|| Mutex::new(WriteSize::new(workers, total))),
             linked: work.linked.into(),
@@ -187,7 +191,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
         drop(reported);
         self.context.reporter.event(&Event::Load(Load {
             workers: self.lane_queue().active as u64,
-            batch_size: size.budget().objects.into(),
+            batch_size: self.read_rate.portion(size.budget()).objects.into(),
             memory_bytes: Memory::now().map(|memory| memory.resident),
         }));
     }

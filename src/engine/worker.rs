@@ -12,6 +12,7 @@ use std::time::Instant;
 use futures_util::future::BoxFuture;
 
 use super::committer::Submitted;
+use super::rate::Amount;
 use super::reader::Reader;
 use super::shared::Shared;
 use super::stop;
@@ -177,9 +178,11 @@ fn is_batch(read: &[Key], intent: &Intent, recorded: &[Key]) -> bool {
         || hash_of(recorded) == intent.hash && read.len() == recorded.len() && is_same_set()
 }
 
-/// If the user chose a batch size, a batch is never larger than one page, because two pages could exceed it.
+/// If the user chose a batch size, or a rate for writes to a server, a batch is never larger than one page, because two
+/// pages could exceed it.
 fn is_large_enough<S: Source, K: Sink>(shared: &Shared<S, K>, gathered: &Gathered) -> bool {
-    shared.context.tuning.batch_size.is_some() && !gathered.keys.is_empty()
+    let is_paced = K::NEEDS_INTENT && !shared.write_rate.is_off();
+    (shared.context.tuning.batch_size.is_some() || is_paced) && !gathered.keys.is_empty()
         || gathered.keys.len() >= shared.most_written()
 }
 
@@ -221,8 +224,19 @@ async fn apply<S: Source, K: Sink>(
         if is_divisible && let Some(first) = shared.sink.piece(batch)? {
             return apply_pieces(shared, lane, batch, first, gathered.end).await;
         }
+        let amount = Amount {
+            objects: gathered.keys.len(),
+            bytes: gathered.bytes,
+        };
+        // An archive is written in large pieces, so only the reads of a backup keep the rate.
+        let permit = if K::NEEDS_INTENT {
+            Some(shared.write_rate.before_write(amount, &shared.halt).await?)
+        } else {
+            None
+        };
         let (began, retries) = (Instant::now(), policy.progress.retries());
         let (outcome, stated) = server_time::measure(Box::pin(shared.sink.apply(batch))).await;
+        drop(permit);
         // Without the server's own figure, only a time without any wait for a retry says something about its speed.
         let took = stated.or((policy.progress.retries() == retries).then(|| began.elapsed()));
         if let (Ok(_), Some(size), Some(took), false) =

@@ -314,7 +314,8 @@ impl Comparison {
 
     /// The number of differences that are handled together.
     pub fn group(&self) -> usize {
-        self.source.objects.ids_at_once().min(GROUP)
+        let most = self.source.live.rate.most_objects().min(GROUP);
+        self.source.objects.ids_at_once().min(most)
     }
 
     /// With a filter, an older object may match only since it was changed.

@@ -97,10 +97,23 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
         let Some(mut lane) = self.lane.take().or_else(next) else {
             return Ok(None);
         };
-        let page = self.read(&lane).await?;
-        if let Some(rate) = &self.rate {
-            rate.wait(&page, &self.policy).await?;
-        }
+        let wanted = Budget {
+            objects: self.objects,
+            prefetch_next: self.reads_ahead && self.is_settled,
+            ..self.most
+        };
+        let page = match self.rate.clone() {
+            None => self.read(&lane, wanted).await?,
+            Some(rate) => {
+                let budget = rate.portion(wanted);
+                let permit = rate
+                    .before_read(budget.objects as usize, &self.policy.stop)
+                    .await?;
+                let page = self.read(&lane, budget).await?;
+                permit.pay(&page, &self.policy.stop).await?;
+                page
+            }
+        };
         self.policy.progress.touch();
         self.adapt(&page);
         if !page.is_last {
@@ -110,18 +123,15 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
         Ok(Some(page))
     }
 
-    async fn read(&mut self, lane: &Lane) -> Result<Page> {
+    async fn read(&mut self, lane: &Lane, wanted: Budget) -> Result<Page> {
         let mut tries = self.policy.tries(self.doing);
         let mut time_outs = TimeOuts::default();
-        let mut budget = Budget {
-            objects: self.objects,
-            ..self.most
-        };
+        let mut budget = wanted;
         loop {
             let most = u32::try_from(self.portion.most()).unwrap_or(u32::MAX);
             budget.objects = budget.objects.min(most);
             budget.is_bounded = self.portion.is_below(self.most.objects as usize);
-            budget.prefetch_next = self.reads_ahead && self.is_settled && !budget.is_bounded;
+            budget.prefetch_next = wanted.prefetch_next && !budget.is_bounded;
             let began = Instant::now();
             let error = match self.source.fetch(lane, &lane.cursor, budget).await {
                 Ok(page) => {

@@ -315,7 +315,8 @@ impl StoredObjects<'_> {
             self.allowance = self.allowance.saturating_sub(page.objects_read());
             return self.take(&page).map(Some);
         }
-        let mut keys: Vec<Key> = self.wanted.iter().take(self.by_id).cloned().collect();
+        let most = self.by_id.min(self.check.live.rate.most_objects());
+        let mut keys: Vec<Key> = self.wanted.iter().take(most).cloned().collect();
         let mut tries = self.check.live.policy.tries("read objects");
         let mut suspicion = Suspicion::default();
         let page = loop {
@@ -333,6 +334,11 @@ impl StoredObjects<'_> {
                 tries.pause(error).await?;
             }
         };
+        self.check
+            .live
+            .rate
+            .wait(&page, &self.check.live.policy)
+            .await?;
         let objects = self.take(&page)?;
         self.absent
             .extend(keys.iter().filter_map(|key| self.wanted.take(key)));

@@ -24,6 +24,7 @@ use crate::commands::live::handle::Handle;
 use crate::commands::session::Session;
 use crate::commands::session::counter::Counter;
 use crate::count::counted;
+use crate::engine::Permit;
 use crate::error::{Error, Result};
 use crate::event::{Event, Notice};
 use crate::model::{Definition, Key, ObjectId, Tenant};
@@ -349,8 +350,9 @@ impl<'a> IndexCheck<'a> {
             self.say(&doing);
         }
         let mut counter = self.count(&doing, keys.len());
-        for some in keys.chunks(Mender::AT_ONCE) {
+        for some in keys.chunks(self.mended_at_once()) {
             self.session.stop.check()?;
+            let _permit = self.before_mending(some).await?;
             let stuck = self
                 .live
                 .policy
@@ -364,8 +366,9 @@ impl<'a> IndexCheck<'a> {
     /// Finishes what interrupted writes have left of these objects.
     pub async fn resolve(&self, mender: &Mender, keys: &[Key]) -> Result<()> {
         let mut counter = self.count("repair interrupted writes", keys.len());
-        for some in keys.chunks(Mender::AT_ONCE) {
+        for some in keys.chunks(self.mended_at_once()) {
             self.session.stop.check()?;
+            let _permit = self.before_mending(some).await?;
             self.live
                 .policy
                 .run("index objects again", || mender.resolve(some))
@@ -373,6 +376,17 @@ impl<'a> IndexCheck<'a> {
             counter.add(some.len());
         }
         Ok(())
+    }
+
+    fn mended_at_once(&self) -> usize {
+        Mender::AT_ONCE.min(self.live.rate.most_objects())
+    }
+
+    /// Waits until the rate allows to write these objects again.
+    async fn before_mending(&self, keys: &[Key]) -> Result<Permit<'_>> {
+        let rate = &self.live.rate;
+        rate.before_write(rate.estimate(keys.len()), &self.live.policy.stop)
+            .await
     }
 
     /// Makes the next search wait until it shows the lasting effect of the writes so far.

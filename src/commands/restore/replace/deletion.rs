@@ -14,6 +14,7 @@ use crate::commands::receiver::{Target, apply_page};
 use crate::commands::restore::facts::Deleted;
 use crate::commands::restore::replace::surplus_path;
 use crate::commands::session::counter::Counter;
+use crate::engine::Amount;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::{Bounds, Member};
@@ -126,7 +127,7 @@ impl Deletion<'_> {
             "list objects",
             &source,
             vec![range],
-            PAGE,
+            self.live.rate.portion(PAGE),
         );
         let mut pages = pages.without_reading_ahead();
         while let Some(mut page) = pages.next().await? {
@@ -153,11 +154,15 @@ impl Deletion<'_> {
                     Some(_) => self.done.changed += 1,
                 }
             }
+            let rate = self.live.rate.clone();
+            let permit = rate
+                .before_write(Amount::from(&page), &self.live.policy.stop)
+                .await?;
             gone.extend(self.delete(&page, last_update).await?);
+            drop(permit);
             self.done.gone += gone.len() as u64;
             self.target.spread(gone, Effect::Deleted).await?;
             counter.add(before - open.len());
-            self.live.rate.wait(&page, &self.live.policy).await?;
         }
         Ok(())
     }

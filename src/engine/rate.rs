@@ -1,0 +1,315 @@
+//! Keeps reads and writes below `--rate`, in every window of ten seconds and not only on average.
+//!
+//! Each request has a cost: the time that its objects and bytes are worth at the rate. Three rules work together.
+//! A request asks for at most half a second's worth. Requests follow each other at the distance of their costs.
+//! And a request starts only if it fits into the window, together with those that are still running and those that have
+//! ended within it. The last rule holds when the pace cannot: after an outage, a stall, or the start of many workers.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use tokio_util::sync::CancellationToken;
+
+use crate::engine::stop;
+use crate::error::Result;
+use crate::job::Tuning;
+use crate::pipe::{Budget, Page};
+use crate::retry::Policy;
+use crate::sync::Mutex;
+
+/// The rate holds in every period of this length.
+const WINDOW: Duration = Duration::from_secs(10);
+/// The highest cost of one request. Up to this much of each window stays unused.
+const MOST_COST: Duration = Duration::from_millis(500);
+/// The time between two looks of a request that waits for room in the window.
+const LOOK_AGAIN: Duration = Duration::from_millis(20);
+
+/// What a request moves.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Amount {
+    pub objects: usize,
+    pub bytes: usize,
+}
+
+impl From<&Page> for Amount {
+    fn from(page: &Page) -> Self {
+        Amount {
+            objects: page.objects_read(),
+            bytes: page.bytes,
+        }
+    }
+}
+
+/// Keeps the requests of all lanes to one end below the rate limits.
+pub(crate) struct RateLimiter {
+    objects_per_second: Option<f64>,
+    bytes_per_second: Option<f64>,
+    is_lifted: AtomicBool,
+    ledger: Mutex<Ledger>,
+}
+
+/// The costs of the requests so far.
+#[derive(Default)]
+struct Ledger {
+    /// When the requests so far are paid for.
+    paid_at: Option<Instant>,
+    /// The requests that have ended within the window, oldest first, each with its end and its cost.
+    ended: VecDeque<(Instant, Duration)>,
+    /// The sum of their costs and of those of the running requests.
+    used: Duration,
+    /// The size of the objects in the last page.
+    bytes_per_object: Option<usize>,
+    waited: Duration,
+}
+
+impl Ledger {
+    /// Counts a request as running if the window has room. One that is larger than the window gets it alone.
+    fn admit(&mut self, now: Instant, cost: Duration) -> bool {
+        let is_old = |it: &(Instant, Duration)| now.saturating_duration_since(it.0) > WINDOW;
+        while self.ended.front().is_some_and(is_old)
+            && let Some((_, old)) = self.ended.pop_front()
+        {
+            self.used = self.used.saturating_sub(old);
+        }
+        let fits = self.used.is_zero() || self.used.saturating_add(cost) <= WINDOW;
+        if fits {
+            self.used = self.used.saturating_add(cost);
+        }
+        fits
+    }
+
+    /// Ends a running request. It counts from its end, because the server may have done all its work then.
+    fn end(&mut self, now: Instant, expected: Duration, actual: Duration) {
+        self.used = self.used.saturating_sub(expected).saturating_add(actual);
+        self.ended.push_back((now, actual));
+    }
+
+    /// Queues a cost behind the earlier ones, and returns when its turn begins. Idle time before `since` is not saved up.
+    fn queue(&mut self, since: Instant, cost: Duration) -> Instant {
+        let turn = self.paid_at.map_or(since, |it| it.max(since));
+        self.paid_at = turn.checked_add(cost);
+        turn
+    }
+}
+
+impl RateLimiter {
+    pub fn new(tuning: &Tuning) -> Self {
+        RateLimiter {
+            objects_per_second: tuning.objects_per_second,
+            bytes_per_second: tuning.bytes_per_second,
+            is_lifted: AtomicBool::new(false),
+            ledger: Mutex::default(),
+        }
+    }
+
+    /// True if there is no rate limit.
+    pub fn is_off(&self) -> bool {
+        self.objects_per_second.or(self.bytes_per_second).is_none()
+            || self.is_lifted.load(Ordering::Relaxed)
+    }
+
+    /// Ends the limits.
+    pub fn lift(&self) {
+        self.is_lifted.store(true, Ordering::Relaxed);
+    }
+
+    /// The time of all waits since the last call.
+    pub fn take_waited(&self) -> Duration {
+        std::mem::take(&mut self.ledger.lock().waited)
+    }
+
+    /// The most objects that one request may ask for. With a limit in bytes, a single object shows their size first.
+    pub fn most_objects(&self) -> usize {
+        if self.is_off() {
+            return usize::MAX;
+        }
+        let share = |rate: f64| (rate * MOST_COST.as_secs_f64()) as usize;
+        let size = self.ledger.lock().bytes_per_object;
+        let by_bytes = |rate| size.map_or(1, |size| share(rate) / size.max(1));
+        let limits = [
+            self.objects_per_second.map(share),
+            self.bytes_per_second.map(by_bytes),
+        ];
+        limits.into_iter().flatten().min().unwrap_or(1).max(1)
+    }
+
+    /// The part of a page that one request may ask for. Nothing is requested ahead, because that would not be counted.
+    pub fn portion(&self, budget: Budget) -> Budget {
+        if self.is_off() {
+            return budget;
+        }
+        let most = u32::try_from(self.most_objects()).unwrap_or(u32::MAX);
+        Budget {
+            objects: budget.objects.min(most),
+            prefetch_next: false,
+            ..budget
+        }
+    }
+
+    /// Waits until a read of at most this many objects may start. [`Permit::pay`] waits after it, when its size is known.
+    pub async fn before_read(
+        &self,
+        objects: usize,
+        stop: &CancellationToken,
+    ) -> Result<Permit<'_>> {
+        self.admit(self.cost(self.estimate(objects)), stop).await
+    }
+
+    /// The amount of this many objects, if they are as large as those that were read last.
+    pub fn estimate(&self, objects: usize) -> Amount {
+        let size = self.ledger.lock().bytes_per_object.unwrap_or(0);
+        let bytes = objects.saturating_mul(size);
+        Amount { objects, bytes }
+    }
+
+    /// Waits until a write may start. Each try needs its own permit, because one that has failed may have been carried out.
+    pub async fn before_write(
+        &self,
+        amount: Amount,
+        stop: &CancellationToken,
+    ) -> Result<Permit<'_>> {
+        let cost = self.cost(amount);
+        if !cost.is_zero() {
+            let turn = self.ledger.lock().queue(Instant::now(), cost);
+            self.sleep_until(turn, stop).await?;
+        }
+        self.admit(cost, stop).await
+    }
+
+    /// Counts a page that was read without a permit, and waits until it fits into the window and is paid for.
+    pub async fn wait(&self, page: &Page, policy: &Policy) -> Result<()> {
+        let permit = self.admit(self.cost(page.into()), &policy.stop).await?;
+        permit.pay(page, &policy.stop).await
+    }
+
+    fn cost(&self, amount: Amount) -> Duration {
+        if self.is_off() {
+            return Duration::ZERO;
+        }
+        let seconds = [
+            self.objects_per_second
+                .map(|rate| amount.objects as f64 / rate),
+            self.bytes_per_second.map(|rate| amount.bytes as f64 / rate),
+        ];
+        Duration::try_from_secs_f64(seconds.into_iter().flatten().fold(0.0, f64::max))
+            .unwrap_or_default()
+    }
+
+    async fn admit(&self, cost: Duration, stop: &CancellationToken) -> Result<Permit<'_>> {
+        loop {
+            let began = Instant::now();
+            if self.is_off() || self.ledger.lock().admit(began, cost) {
+                return Ok(Permit {
+                    limiter: self,
+                    began,
+                    expected: cost,
+                    actual: cost,
+                });
+            }
+            self.sleep_until(began + LOOK_AGAIN, stop).await?;
+        }
+    }
+
+    async fn sleep_until(&self, time: Instant, stop: &CancellationToken) -> Result<()> {
+        let left = time.saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            return Ok(());
+        }
+        self.ledger.lock().waited += left;
+        let slept = stop.run_until_cancelled(tokio::time::sleep(left)).await;
+        slept.ok_or_else(stop::interrupted)
+    }
+}
+
+/// The place of a running request in the window. The request has ended when this is dropped.
+pub(crate) struct Permit<'a> {
+    limiter: &'a RateLimiter,
+    began: Instant,
+    expected: Duration,
+    actual: Duration,
+}
+
+impl Permit<'_> {
+    /// Ends a read that has returned this page, and waits until the page is paid for.
+    pub async fn pay(mut self, page: &Page, stop: &CancellationToken) -> Result<()> {
+        let limiter = self.limiter;
+        if limiter.is_off() {
+            return Ok(());
+        }
+        let amount = Amount::from(page);
+        self.actual = limiter.cost(amount);
+        let paid_at = {
+            let mut ledger = limiter.ledger.lock();
+            let size = amount.bytes.checked_div(amount.objects);
+            ledger.bytes_per_object = size.or(ledger.bytes_per_object);
+            ledger.queue(self.began, self.actual);
+            ledger.paid_at.unwrap_or(self.began)
+        };
+        drop(self);
+        limiter.sleep_until(paid_at, stop).await
+    }
+}
+
+impl Drop for Permit<'_> {
+    fn drop(&mut self) {
+        if !self.limiter.is_off() {
+            let mut ledger = self.limiter.ledger.lock();
+            ledger.end(Instant::now(), self.expected, self.actual);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn limiter(objects_per_second: Option<f64>, bytes_per_second: Option<f64>) -> RateLimiter {
+        RateLimiter::new(&Tuning {
+            objects_per_second,
+            bytes_per_second,
+            ..Tuning::default()
+        })
+    }
+
+    #[test]
+    fn a_request_asks_for_half_a_second_and_at_least_one_object() {
+        assert_eq!(limiter(Some(100.0), None).most_objects(), 50);
+        assert_eq!(limiter(Some(0.1), None).most_objects(), 1);
+        assert_eq!(limiter(None, None).most_objects(), usize::MAX);
+        let both = limiter(Some(100.0), Some(20_000.0));
+        assert_eq!(both.most_objects(), 1);
+        both.ledger.lock().bytes_per_object = Some(1_000);
+        assert_eq!(both.most_objects(), 10);
+    }
+
+    #[test]
+    fn an_outage_saves_up_no_time_for_a_burst() {
+        let (mut ledger, start) = (Ledger::default(), Instant::now());
+        ledger.queue(start, SECOND);
+        let back = start + 60 * SECOND;
+        let turns = [(); 3].map(|()| ledger.queue(back, SECOND) - back);
+        assert_eq!(turns, [Duration::ZERO, SECOND, 2 * SECOND]);
+    }
+
+    #[test]
+    fn requests_that_a_server_has_held_count_from_their_end() {
+        let (mut ledger, start) = (Ledger::default(), Instant::now());
+        assert!((0..10).all(|_| ledger.admit(start, SECOND)));
+        let back = start + 60 * SECOND;
+        assert!(!ledger.admit(back, SECOND));
+        (0..10).for_each(|_| ledger.end(back, SECOND, SECOND));
+        assert!(!ledger.admit(back + WINDOW, SECOND));
+        assert!(ledger.admit(back + WINDOW + SECOND, SECOND));
+    }
+
+    #[test]
+    fn a_short_page_leaves_its_room_to_others_and_a_huge_one_is_not_stuck() {
+        let (mut ledger, now) = (Ledger::default(), Instant::now());
+        assert!(ledger.admit(now, 3 * WINDOW) && !ledger.admit(now, SECOND));
+        ledger.end(now, 3 * WINDOW, SECOND);
+        assert!(ledger.admit(now, 9 * SECOND));
+    }
+}
