@@ -105,6 +105,14 @@ impl Out {
         }
     }
 
+    /// For a writer that adds the time to each line itself, and has no limit for its length.
+    pub(super) fn undated(writer: Arc<Mutex<dyn Write + Send>>) -> Self {
+        Out {
+            width: Some(usize::MAX),
+            ..Out::new(writer, Paint::OFF)
+        }
+    }
+
     /// The process's standard output.
     pub fn stdout(paint: Paint) -> Self {
         Out::of_process(std::io::stdout(), paint)

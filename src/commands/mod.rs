@@ -84,7 +84,7 @@ pub(crate) use run::jobs::{
     Entry, cancel, cancel_run, describe_run, options_for_rejects, run_id_of, run_of, status_of_run,
 };
 pub use run::jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
-pub(crate) use run::recorded::{Endpoint, Recorded};
+pub(crate) use run::recorded::{Endpoint, Recorded, check_resumable};
 pub(crate) use run::released_runs::has_unlabelled_backup;
 pub use session::pipes;
 pub(crate) use session::server::{Server, Servers};

@@ -169,8 +169,14 @@ impl Identity {
         self.setting(Identity::REPAIR).is_some()
     }
 
+    /// The name of the setting of a clear that deletes the schema, too, and of a restore or a copy that changes it.
+    pub(crate) const SCHEMA: &str = "definition";
+
     /// What people call the job.
     pub(crate) fn noun(&self) -> String {
+        if self.kind == JobKind::Clear && self.setting(Identity::SCHEMA).is_some() {
+            return "deletion".to_owned();
+        }
         let mut nouns = [Identity::DRILL, Identity::REPAIR].into_iter();
         let own = nouns.find(|noun| self.setting(noun).is_some());
         own.map_or_else(|| self.kind.to_string(), str::to_owned)

@@ -45,6 +45,7 @@ pub(crate) use http::client::Gate;
 pub(crate) use http::client::learnt::SharedFacts;
 pub use http::client::{Client, Role};
 pub use http::connection::{Connection, Transport};
+pub(crate) use http::secret::KEY_HINT;
 pub use http::secret::{usable_header_value, usable_key};
 pub(crate) use index::doubts::Doubts;
 pub(crate) use index::kinds::{Index, Indexes, VectorIndex};

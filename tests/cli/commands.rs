@@ -193,7 +193,7 @@ fn jobs_are_listed_shown_cancelled_and_pruned() {
             .with(0)
             .stdout,
     );
-    for line in ["status            unfinished\n", "server            URL\n"] {
+    for line in ["\nstatus       unfinished\n", "\nserver       URL\n"] {
         assert!(shown.contains(line), "{shown}");
     }
     // Unfinished jobs are never pruned.

@@ -1,5 +1,7 @@
 //! `--json`, `-q` and `--log-file`: the output that scripts rely on.
 
+mod one_story;
+
 use elysiactl::sandbox::{Fault, Rule, When};
 use serde_json::Value;
 use support::program::schema::{check_line, schema, types};

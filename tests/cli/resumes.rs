@@ -401,7 +401,7 @@ fn a_run_waits_for_a_lost_server_only_once() {
 
 #[test]
 #[ignore = "thorough"]
-fn a_run_with_a_refused_collection_says_what_is_finished_and_is_listed_as_unfinished() {
+fn a_run_with_a_refused_collection_says_what_is_finished_and_is_listed_as_failed() {
     let world = three_collections();
     let words = "col backup NightB -o out --batch-size 10 --workers 1";
     interrupted(&world, "NightB", world.command(words));
@@ -413,7 +413,7 @@ fn a_run_with_a_refused_collection_says_what_is_finished_and_is_listed_as_unfini
     ] {
         assert!(ended.stderr.contains(words), "{words}: {ended:#?}");
     }
-    let listed = world.run("jobs ls --unfinished --json").with(0).json();
+    let listed = world.run("jobs ls --json").with(0).json();
     let run = listed.iter().find(|line| line["type"] == "run").unwrap();
     assert_eq!(run["status"], "failed");
 }

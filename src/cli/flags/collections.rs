@@ -10,7 +10,7 @@ use super::clear::ClearArgs;
 use super::compare::{DiffArgs, VerifyArgs};
 use super::copy::CopyArgs;
 use super::keys::DecryptFlags;
-use super::restore::RestoreArgs;
+use super::restore::{RestoreArgs, default_to_usual_folder};
 use super::values;
 use crate::error::{Error, Kind, Result};
 use crate::storage::Destination;
@@ -69,7 +69,7 @@ pub struct ShowArgs {
 /// `col create`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CreateArgs {
-    /// A schema file or an archive; with --from also the id of an archive, `latest` or `latest:COLLECTION`
+    /// A schema file, or an archive: its path, its id, `latest` or `latest:COLLECTION`
     // Empty without a file.
     #[arg(
         value_name = "FILE",
@@ -139,7 +139,10 @@ impl ColCommand {
             }
             ColCommand::Copy(args) => args.expand(),
             ColCommand::Create(args) if args.file.is_empty() => Ok(()),
-            ColCommand::Create(args) => Destination::parse(&args.file).map(|_| ()),
+            ColCommand::Create(args) => {
+                default_to_usual_folder(&mut args.from, std::slice::from_ref(&args.file));
+                Destination::parse(&args.file).map(|_| ())
+            }
             ColCommand::Verify(args) => args.expand(),
             ColCommand::Ls(args) => {
                 args.names = values::expand_list(&args.names)?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::keys::DecryptFlags;
-use super::restore::expand_archives;
+use super::restore::{default_to_usual_folder, expand_archives};
 use super::servers::{ReplicaFlags, TargetArgs};
 use super::values;
 use crate::error::{Error, Kind, Result};
@@ -68,10 +68,10 @@ pub(crate) struct DiffArgs {
     after_help = "Example:\n  elysiactl col verify ./backups/Article_full_20260201_103000.json --live"
 )]
 pub(crate) struct VerifyArgs {
-    /// Archives: paths, a glob, or @FILE; with --from also ids, `latest` or `latest:COLLECTION`; `-` is standard input
+    /// Archives: paths, a glob, @FILE, ids, `latest` or `latest:COLLECTION`; `-` is standard input
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<String>,
-    /// Find the archives in this folder, or at an address such as s3://BUCKET/FOLDER
+    /// Find the archives in this folder, or at an address such as s3://BUCKET/FOLDER [default for ids and `latest`: ./backups]
     #[arg(long, value_name = "DEST")]
     pub from: Option<String>,
     /// Also compare the archive with this collection [default: the one of the archived name]
@@ -108,6 +108,7 @@ impl VerifyArgs {
                 .with_hint("write standard input to a file first")),
             };
         }
+        default_to_usual_folder(&mut self.from, &self.files);
         self.files = expand_archives(&self.files, self.from.as_deref())?;
         let names_one = self.live.as_ref().is_some_and(Option::is_some);
         if names_one && self.files.len() > 1 {

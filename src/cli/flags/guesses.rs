@@ -5,23 +5,34 @@ use clap::Command;
 use super::suggestions::is_harmless;
 
 /// Commands of other programs, and what does the same here.
-const COMMANDS: [(&str, &str); 5] = [
+const COMMANDS: [(&str, &str); 7] = [
     ("completion", "completions"),
     ("snapshots snapshot archives", "backups ls"),
     ("version", "--version"),
     ("logs log history events", "jobs show <ID>"),
     ("ps", "jobs ls"),
+    ("count", "col ls"),
+    ("forget", "backups prune --dry-run"),
 ];
 
 /// A flag that more commands have is too general to tell which one was meant.
 const MOST_PLACES: usize = 3;
 
-/// The command that does what `typed` does elsewhere.
-pub(super) fn command_for(typed: &str) -> Option<String> {
-    let found = COMMANDS
-        .iter()
-        .find(|it| it.0.split(' ').any(|word| word == typed));
-    found.map(|it| format!("elysiactl {}", it.1))
+/// The hint for a word that is no command of `group`, such as `elysiactl col`.
+pub(super) fn about_command(group: &str, typed: &str) -> Option<String> {
+    let meant = match typed {
+        "rename" | "mv" => {
+            let advice = "Weaviate cannot rename a collection; `elysiactl col copy <OLD> <NEW> --verify` copies it under a new name";
+            return Some(advice.to_owned());
+        }
+        // As in `kubectl get pods`. `col get` would need a name.
+        "get" if group == "elysiactl" => "col ls",
+        _ => {
+            let is_typed = |words: &str| words.split(' ').any(|word| word == typed);
+            COMMANDS.iter().find(|it| is_typed(it.0))?.1
+        }
+    };
+    Some(format!("did you mean `elysiactl {meant}`?"))
 }
 
 /// The hint for a flag that `command`, such as `elysiactl col backup`, does not have.
@@ -40,6 +51,26 @@ pub(super) fn about_flag(command: &str, typed: &str) -> Option<String> {
         }
         "--overwrite" if command.ends_with(" backup") => {
             "leave it out; each backup makes a new archive"
+        }
+        "-o" | "--output" => "for output as JSON, pass --json",
+        "--host" | "--port" => "pass the whole address, such as --url http://localhost:8080",
+        "--target" if command.ends_with(" restore") => {
+            "--name sets the collection to restore into, and --url its server"
+        }
+        "--target" if command.ends_with(" backup") => {
+            "--output sets the folder or the bucket for the archives"
+        }
+        "--target" if has("--target-url") => {
+            "name the second collection after the first; --target-url sets its server"
+        }
+        "--incremental" if has("--differential") => {
+            "--differential stores only what has changed since the last full backup"
+        }
+        "--read-data" if command.ends_with(" verify") => {
+            "leave it out; this command always reads the whole archive"
+        }
+        "--read-data" => {
+            "`elysiactl col verify latest` reads a whole archive, and `elysiactl backups drill` also restores it"
         }
         _ if typed.starts_with("--keep")
             && has("--keep-last")

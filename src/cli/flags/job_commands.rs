@@ -15,7 +15,7 @@ pub(crate) enum JobsCommand {
     /// List jobs
     #[command(alias = "list", after_help = "Example:\n  elysiactl jobs ls")]
     Ls(JobsLsArgs),
-    /// Show the settings and progress of a job, and its attempts, outages, stages and verification
+    /// Show the result of a job, its attempts, outages and stages, and its settings
     #[command(
         aliases = ["get", "describe"],
         after_help = "Example:\n  elysiactl jobs show 7f3c9a1b"
@@ -65,7 +65,7 @@ pub(crate) struct JobsWatchArgs {
 /// A job.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct JobArgs {
-    /// Id of the job, as `jobs ls` shows it; without it, the unfinished jobs are listed
+    /// Id of the job, as `jobs ls` shows it; at a terminal, the default is the only unfinished job, or the last job if none is unfinished
     #[arg(value_name = "ID")]
     pub id: Option<String>,
     #[command(flatten)]
@@ -75,7 +75,7 @@ pub(crate) struct JobArgs {
 /// `jobs resume`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct JobsResumeArgs {
-    /// Id of the job, as `jobs ls` shows it; without it, the unfinished jobs are listed
+    /// Id of the job, as `jobs ls` shows it; at a terminal, the default is the only unfinished job for the server, unless it is a clear
     #[arg(value_name = "ID")]
     pub id: Option<String>,
     /// Discard the unfinished job and start over with the same request

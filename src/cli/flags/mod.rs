@@ -235,9 +235,8 @@ fn unknown_command(error: &clap::Error) -> (String, Option<String>) {
         (None, meant) if meant.is_empty() || !suggestions::is_harmless(meant) => None,
         (None, meant) => Some(format!("{} {meant}", asked_command(error))),
     };
-    let hint = guesses::command_for(&typed)
-        .or(hint)
-        .map(|meant| format!("did you mean `{meant}`?"));
+    let hint = hint.map(|meant| format!("did you mean `{meant}`?"));
+    let hint = guesses::about_command(&asked_command(error), &typed).or(hint);
     (format!("unknown command `{typed}`"), hint)
 }
 

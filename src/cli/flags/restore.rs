@@ -187,11 +187,12 @@ impl RestoreArgs {
         if self.retry_rejects.is_some() || self.names_nothing() {
             return Ok(());
         }
-        if self.choice.is_by_collection() || self.files.iter().all(|it| needs_folder(it)) {
+        if self.choice.is_by_collection() {
             self.choice
                 .from
                 .get_or_insert_with(|| USUAL_FOLDER.to_owned());
         }
+        default_to_usual_folder(&mut self.choice.from, &self.files);
         self.files = match self.choice.is_by_collection() {
             true => values::expand_some(&self.files, "collections")?,
             // Standard input.
@@ -316,6 +317,13 @@ pub(super) fn expand_archives(typed: &[String], from: Option<&str>) -> Result<Ve
 /// True for `latest` and `latest:COLLECTION`.
 pub(crate) fn is_latest(word: &str) -> bool {
     word.split(':').next() == Some("latest")
+}
+
+/// Sets a missing `--from` if the words can only name archives at a destination.
+pub(super) fn default_to_usual_folder(from: &mut Option<String>, words: &[String]) {
+    if words.iter().all(|it| needs_folder(it)) {
+        from.get_or_insert_with(|| USUAL_FOLDER.to_owned());
+    }
 }
 
 /// True for a word that is no file, and may name an archive in the usual folder.

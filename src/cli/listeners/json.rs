@@ -10,16 +10,16 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::cli::exit::ExitCode;
 use crate::cli::listeners::shapes::{
     Difference, ErrorBody, Field, JobReport, Line, PlanBody, RejectBody, RetryBody, SummaryBody,
-    seconds, status,
+    collection, seconds, status,
 };
 use crate::cli::listeners::{Ending, Listener, RunState, SHOWN_REJECTS, Slots};
 use crate::cli::output::{Clock, Out};
-use crate::cli::render::causes;
+use crate::commands::run::CollectionResult;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Notice, Plan, Reporter};
+use crate::job::JobId;
 use crate::sync::Mutex;
 use ReleasedValue::{Minus, Same};
 
@@ -140,6 +140,8 @@ pub struct JsonLines {
 struct Progress {
     runs: Slots<RunState>,
     last_status: Option<Duration>,
+    run: Option<JobId>,
+    collections: Vec<Value>,
     jobs: Vec<JobReport>,
     rejects: u64,
     warnings: Vec<String>,
@@ -317,17 +319,18 @@ impl Reporter for JsonLines {
 }
 
 impl Listener for JsonLines {
+    fn results(&self, run: Option<&JobId>, results: &[CollectionResult]) {
+        let mut progress = self.progress();
+        progress.run = run.cloned().or(progress.run.take());
+        progress.collections.extend(results.iter().map(collection));
+    }
+
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
         let mut progress = self.progress();
         progress.close_jobs();
-        let error = ending.error.map(|error| ErrorBody {
-            exit_code: ExitCode::from(error).0,
-            message: error.message(),
-            kept: error.kept(),
-            hint: error.hint(),
-            causes: causes(error),
-            differences: &progress.differences,
-        });
+        let error = ending
+            .error
+            .map(|error| ErrorBody::of(error, &progress.differences));
         if let Some(body) = &error {
             self.write("error", progress.runs.current(), body)?;
         }
@@ -339,6 +342,8 @@ impl Listener for JsonLines {
             archives: ending.archives,
             rejects_files: ending.rejects,
             report_files: ending.reports,
+            run: progress.run.as_ref().map(JobId::as_str),
+            collections: &progress.collections,
             jobs: &progress.jobs,
             objects_rejected: progress.rejects,
             warnings: &progress.warnings,
@@ -353,6 +358,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::cli::exit::ExitCode;
     use crate::cli::listeners::testing::*;
     use crate::cli::output::testing::{Captured, Hands, failing};
 
@@ -487,7 +493,7 @@ mod tests {
                    "meaning": "server unreachable or retries exhausted, can be resumed", "can_be_resumed": true,
                    "error": {"exit_code": 5, "message": "cannot reach Weaviate", "kept": null, "hint": "start it",
                              "causes": ["connection refused"]},
-                   "archives": [], "rejects_files": [], "report_files": [],
+                   "archives": [], "rejects_files": [], "report_files": [], "run": null, "collections": [],
                    "jobs": [], "objects_rejected": 0, "rejects": 0, "warnings": [], "seconds": 0.0})
         );
     }

@@ -1,5 +1,6 @@
 //! The log file: events as structured lines, together with the traces of other modules.
 //!
+//! It also has the lines that standard error would get in a pipe, so that it tells the same story.
 //! Events are written as `tracing` events of this crate. Traces of other crates are ignored, because they may contain
 //! headers. The file is appended to and is readable only by its owner.
 
@@ -16,11 +17,12 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 use tracing_subscriber::layer::SubscriberExt;
 
-use crate::cli::listeners::{Ending, Listener, RunState, SHOWN_REJECTS, Slots};
-use crate::cli::output::Clock;
+use crate::cli::listeners::{Ending, Lines, Listener, RunState, SHOWN_REJECTS, Slots};
+use crate::cli::output::{Clock, Out};
 use crate::cli::render::{causes, clean};
+use crate::cli::report::News;
 use crate::error::{IoContext, Kind, Result};
-use crate::event::{Event, Reporter};
+use crate::event::{Event, Notice, Reporter};
 use crate::sync::Mutex;
 
 /// The format of a log line.
@@ -38,6 +40,8 @@ pub struct Log {
     dispatch: Dispatch,
     clock: Clock,
     run: Mutex<Slots<RunState>>,
+    /// Words progress, outages and results as standard error does.
+    story: Lines,
 }
 
 impl Log {
@@ -81,8 +85,11 @@ impl Log {
         };
         let ours = Targets::new().with_target(env!("CARGO_CRATE_NAME"), level);
         let subscriber = tracing_subscriber::registry().with(layer.with_filter(ours));
+        let dispatch = Dispatch::new(subscriber);
+        let story = Out::undated(Arc::new(Mutex::new(Story(dispatch.clone()))));
         Log {
-            dispatch: Dispatch::new(subscriber),
+            story: Lines::new(story, clock.clone(), 0, true),
+            dispatch,
             clock,
             run: Mutex::default(),
         }
@@ -113,6 +120,24 @@ impl<W: Write> Write for Shared<W> {
     }
 }
 
+/// Turns text for people into entries of the log. Each write consists of whole lines.
+struct Story(Dispatch);
+
+impl Write for Story {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        tracing::dispatcher::with_default(&self.0, || {
+            for line in String::from_utf8_lossy(bytes).lines() {
+                info!("{}", clean(line));
+            }
+        });
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
 struct Time(Clock);
 
 impl FormatTime for Time {
@@ -132,6 +157,17 @@ impl Reporter for Log {
             write_trouble(event, run, job);
             write_batch(event, job);
         });
+        // These have an entry with the same words already.
+        if !matches!(
+            event,
+            Event::Note(_) | Event::Warning(_) | Event::Reject { .. }
+        ) {
+            self.story.event(event);
+        }
+    }
+
+    fn notice(&self, notice: Notice<'_>) {
+        self.story.notice(notice);
     }
 }
 
@@ -228,7 +264,15 @@ fn write_batch(event: &Event<'_>, job: &str) {
 }
 
 impl Listener for Log {
+    fn news(&self, news: &News) {
+        self.story.news(news);
+    }
+
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
+        self.story.end(&Ending {
+            error: None,
+            ..*ending
+        })?;
         self.within(|| {
             if let Some(error) = ending.error {
                 let (kept, hint) = (error.kept().unwrap_or(""), error.hint().unwrap_or(""));

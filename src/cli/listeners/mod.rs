@@ -32,8 +32,10 @@ pub use words::{Detail, load_of, progress_of};
 
 use crate::cli::exit::ExitCode;
 use crate::cli::report::News;
+use crate::commands::run::CollectionResult;
 use crate::error::{Error, Result};
 use crate::event::Reporter;
+use crate::job::JobId;
 
 /// The result of a run.
 #[derive(Clone, Copy, Debug)]
@@ -82,6 +84,10 @@ pub trait Listener: Reporter {
     /// Hears what the history of the job has to say.
     #[doc(hidden)]
     fn news(&self, _: &News) {}
+
+    /// Hears what has become of the collections of the command, and the id of its run.
+    #[doc(hidden)]
+    fn results(&self, _: Option<&JobId>, _: &[CollectionResult]) {}
 
     /// Called at the end of the run, after the last event. Fails only if data could not be written.
     fn end(&self, ending: &Ending<'_>) -> Result<()>;

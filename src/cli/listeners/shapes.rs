@@ -3,8 +3,13 @@
 use std::time::Duration;
 
 use serde::Serialize;
+use serde_json::{Value, json};
 
+use crate::cli::exit::ExitCode;
 use crate::cli::listeners::RunState;
+use crate::cli::render::causes;
+use crate::commands::run::CollectionResult;
+use crate::error::Error;
 
 #[derive(Serialize)]
 pub(super) struct Line<'a, Body> {
@@ -80,6 +85,31 @@ pub(super) struct ErrorBody<'a> {
     pub(super) differences: &'a [Difference],
 }
 
+impl<'a> ErrorBody<'a> {
+    pub(super) fn of(error: &'a Error, differences: &'a [Difference]) -> Self {
+        ErrorBody {
+            exit_code: ExitCode::from(error).0,
+            message: error.message(),
+            kept: error.kept(),
+            hint: error.hint(),
+            causes: causes(error),
+            differences,
+        }
+    }
+}
+
+/// One collection of the command, in the summary.
+pub(super) fn collection(result: &CollectionResult) -> Value {
+    json!({
+        "collection": result.collection,
+        "exit_code": result.exit_code,
+        "error": result.error.as_ref().map(|it| ErrorBody::of(it, &[])),
+        "archive": result.archive,
+        "is_verified": result.is_verified,
+        "job": result.job,
+    })
+}
+
 /// A setting of the first run that differs from this run's.
 #[derive(Serialize)]
 pub(super) struct Difference {
@@ -107,6 +137,8 @@ pub(super) struct SummaryBody<'a> {
     pub(super) archives: &'a [String],
     pub(super) rejects_files: &'a [String],
     pub(super) report_files: &'a [String],
+    pub(super) run: Option<&'a str>,
+    pub(super) collections: &'a [Value],
     pub(super) jobs: &'a [JobReport],
     pub(super) objects_rejected: u64,
     pub(super) warnings: &'a [String],

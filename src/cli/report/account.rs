@@ -73,13 +73,10 @@ pub fn remarks(history: &History) -> Vec<String> {
     all.into_iter().flatten().collect()
 }
 
-/// Adds the history to the description of its job.
+/// Adds the attempts, outages and stages to the description of their job.
 pub fn describe(plan: &mut Plan, history: &History, is_running: bool) {
     for (name, value) in history.members(is_running) {
         plan.member(name, value);
-    }
-    for (_, value) in plan.fields.iter_mut().filter(|it| it.0 == "retries") {
-        *value = grouped(history.retries());
     }
     let mut number = history.dropped_runs;
     for (at, run) in (1..).zip(&history.runs) {
@@ -118,5 +115,4 @@ pub fn describe(plan: &mut Plan, history: &History, is_running: bool) {
     for [name, took] in stages(history) {
         plan.words("stage", format!("{name}: {took}"));
     }
-    plan.words("verification", verification(history));
 }

@@ -5,6 +5,7 @@
 //! all text is escaped.
 
 pub(super) mod account;
+pub(super) mod overview;
 mod page;
 mod plot;
 mod recorder;

@@ -15,6 +15,9 @@ use crate::journal::history::{CLOSE, Ended, History, MOVING, RunRecord, Shown};
 /// Each record of a checkpoint carries the history, so an attempt has only this many samples there.
 const SAMPLES_AT_CHECKPOINT: usize = 60;
 
+/// A first retry within this time is not announced: one lost connection is routine, and the result counts it.
+const BRIEF: Duration = Duration::from_secs(1);
+
 /// What the history has to say while the process runs. Times are in milliseconds.
 #[derive(Debug, PartialEq, Eq)]
 pub enum News {
@@ -204,15 +207,16 @@ impl Recorder {
             Event::Retry {
                 doing,
                 error,
+                tries,
                 delay,
-                ..
             } => {
                 let attempt = slot.attempt(now);
                 attempt
                     .run
                     .retry(now, millis(*delay), doing, error.message());
                 attempt.save(jobs, now);
-                if !std::mem::replace(&mut attempt.is_outage_told, true) {
+                let is_lasting = *tries > 1 || *delay >= BRIEF;
+                if is_lasting && !std::mem::replace(&mut attempt.is_outage_told, true) {
                     // Before a job has started, the cause is often a wrong address.
                     let hint = error.hint().filter(|_| self.started.is_empty());
                     self.news.push(News::Outage {

@@ -12,7 +12,7 @@ use crate::cli::flags::backup::{
 use crate::cli::run::access::refuse_piped_access;
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::{Choice, ChosenCollections, choose};
-use crate::cli::run::{Done, Run, pipes};
+use crate::cli::run::{Done, Run, pipes, unfinished};
 use crate::commands::request::{AccessOptions, KeptPeriods};
 use crate::commands::{self, BlockedUntil, Inactive, Labels};
 use crate::error::{Error, Kind, Result};
@@ -65,6 +65,13 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     } else {
         archive.folder()?
     };
+    if ["json", "yaml"]
+        .iter()
+        .any(|it| destination.as_os_str() == *it)
+    {
+        let note = "--output names the folder for the archives; for output as JSON, pass --json";
+        run.screen.event(&Event::Note(note));
+    }
     let keep_periods = run.from_profile.periods;
     if archive.keep_last.is_none() && keep_periods == KeptPeriods::default() {
         archive.keep_tags.clear();
@@ -74,7 +81,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     if run.from_profile.table.is_some()
         && !commands::has_unlabelled_backup(&session.state, &address)?
     {
-        archive.cluster_label.get_or_insert(address);
+        archive.cluster_label.get_or_insert(address.clone());
     }
     let options = |name| BackupOptions {
         format: format(&archive),
@@ -121,6 +128,12 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     request.access = args.with_access.then_some(access);
     let began = Instant::now();
     let mut done = run.carry_out(&session, &ends, request).await?;
+    if args.resume.resume && !args.dry_run && !done.is_step {
+        let place = commands::absolute(&destination).ok();
+        let failed_at = place.as_deref().filter(|_| done.error.is_some());
+        // Jobs that cannot be read do not change the result of this one; `status` reports them.
+        let _ = unfinished::name_other_backups(run, &address, failed_at);
+    }
     if archive.is_piped() {
         run.release(destination).await?;
         done.archives.clear();

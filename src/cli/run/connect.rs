@@ -4,13 +4,15 @@ use std::path::PathBuf;
 
 use super::super::config::profile::ProfileSettings;
 use super::super::config::secrets::Credential;
-use super::super::config::{self, OfJob, Origin, Purpose, Request, Settings, Sourced, places};
+use super::super::config::{
+    self, KeyScope, OfJob, Origin, Purpose, Request, Settings, Sourced, places,
+};
 use crate::cli::flags::globals::HeaderArg;
 use crate::cli::flags::servers::TargetArgs;
 use crate::cli::flags::{Environment, Globals};
 use crate::error::{Error, Kind, Result};
 use crate::journal::{Reached, StoreKind};
-use crate::weaviate::Connection;
+use crate::weaviate::{Connection, KEY_HINT};
 
 /// A connection with the origin of its address.
 pub(super) struct Connected {
@@ -25,6 +27,8 @@ pub(super) struct Connected {
     pub protect: Vec<String>,
     /// Warnings for the user, one sentence fragment each.
     pub warnings: Vec<String>,
+    /// What to do if the server refuses the credentials.
+    pub key_hint: String,
 }
 
 /// The connection for a command with this purpose, which the profile may forbid. `job` is the resumed job, if any.
@@ -34,7 +38,7 @@ pub(super) fn connect(
     purpose: Purpose,
     job: Option<&OfJob>,
 ) -> Result<Connected> {
-    connected(settings(globals, environment, purpose, job)?)
+    connected(settings(globals, environment, purpose, job)?, environment)
 }
 
 /// The connection for a command that only reads, if it needs no question and no message. A key that comes from a command
@@ -45,11 +49,35 @@ pub(super) fn connect_quietly(globals: &Globals, environment: &Environment) -> O
     if matches!(key, Some(Credential::Command(_))) {
         return None;
     }
-    connected(settings).ok().map(|found| found.connection)
+    connected(settings, environment)
+        .ok()
+        .map(|found| found.connection)
 }
 
-fn connected(settings: Settings) -> Result<Connected> {
+/// Names the place from which these settings take a key. A key in any other place would be ignored.
+fn key_hint(settings: &Settings, environment: &Environment) -> String {
+    let reads_variable =
+        || KeyScope::at(environment, &settings.url.value).is_ok_and(|it| it.environment);
+    match (
+        settings.credential.as_ref().map(|it| &it.origin),
+        &settings.url.origin,
+    ) {
+        (Some(Origin::Profile(name)), _) => format!("correct the key of profile `{name}`"),
+        (Some(Origin::Environment(name)), _) => format!("correct the key that `{name}` gives"),
+        (Some(Origin::Flag(flag)), _) => format!("correct the key in the file of --{flag}"),
+        (None, Origin::Profile(name)) => {
+            format!("set `api_key_file` in profile `{name}` to a file with a valid key")
+        }
+        (None, Origin::Flag(_) | Origin::Environment(_) | Origin::Default) if reads_variable() => {
+            KEY_HINT.to_owned()
+        }
+        _ => "pass a valid key with --api-key-file".to_owned(),
+    }
+}
+
+fn connected(settings: Settings, environment: &Environment) -> Result<Connected> {
     Ok(Connected {
+        key_hint: key_hint(&settings, environment),
         reached: settings.reached(),
         connection: settings.connect()?,
         origin: settings.url.origin.to_string(),
@@ -107,7 +135,10 @@ impl Named<'_> {
             args.client_cert.clone_from(&target.target_client_cert);
             args.client_key.clone_from(&target.target_client_key);
         }
-        let connected = connect(&globals, &environment, self.purpose, None)?;
+        let mut connected = connect(&globals, &environment, self.purpose, None)?;
+        if target.target_url.is_some() {
+            "pass a valid key with --target-api-key-file".clone_into(&mut connected.key_hint);
+        }
         match (self.profile, connected.is_default) {
             (Some(profile), true) => Err(Error::new(
                 Kind::Usage,
@@ -193,6 +224,13 @@ fn places(globals: &Globals, environment: &Environment) -> Result<Sourced<PathBu
 /// The state directory.
 pub(super) fn state_dir(globals: &Globals, environment: &Environment) -> Result<PathBuf> {
     places(globals, environment).map(|found| found.value)
+}
+
+/// The state directory, if a flag or a variable has chosen it. Another shell finds the default by itself.
+pub(super) fn chosen_state_dir(globals: &Globals, environment: &Environment) -> Option<PathBuf> {
+    let found = places(globals, environment).ok()?;
+    (found.origin != Origin::Default)
+        .then(|| std::path::absolute(&found.value).unwrap_or(found.value))
 }
 
 /// `ELYSIACTL_JOURNAL_STORE=file` selects another journal format, in case sled fails.

@@ -79,7 +79,9 @@ impl FromProfile {
         let is_concerned = match path.as_str() {
             BACKUP => draft.value("output").as_deref() != Some("-"),
             STATUS | "jobs prune" => true,
-            "col restore" | "col verify" => is_by_collection(draft) || names_ids(draft),
+            "col restore" | "col verify" | "col create" => {
+                is_by_collection(draft) || names_ids(draft)
+            }
             path => path.starts_with("backups "),
         };
         if !is_concerned {

@@ -15,8 +15,8 @@ use crate::cli::flags::job_commands::{
     LaterRunFlags,
 };
 use crate::cli::flags::restore::RestoreArgs;
-use crate::cli::numbers::minute;
-use crate::cli::report::account;
+use crate::cli::numbers::{duration, minute};
+use crate::cli::report::{account, overview};
 use crate::cli::run::replicas::replace_nodes;
 use crate::commands::request::{Task, Work};
 use crate::commands::run::{RunState, RunStatus};
@@ -61,7 +61,7 @@ fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
     let (all, mut runs) = (up_to_date(&state, state.jobs()?), RunState::all(&state)?);
     let is_shown = |status: &str| !args.unfinished || !matches!(status, "done" | "failed");
     let jobs = all.iter().filter(|job| is_shown(commands::status(job)));
-    runs.retain(|it| !args.unfinished || it.status(&all) != RunStatus::Done);
+    runs.retain(|it| !args.unfinished || it.status(&all) == RunStatus::Unfinished);
     if run.line.output.json {
         for job in jobs {
             run.screen.data_of("job", String::new, members(job))?;
@@ -78,7 +78,7 @@ fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
         if let Some(at) = runs.iter().position(own) {
             rows.push(row_of_run(&state, &runs.remove(at), &all)?);
         }
-        rows.push(row(job));
+        rows.push(row(&state, job));
     }
     for it in &runs {
         rows.push(row_of_run(&state, it, &all)?);
@@ -94,7 +94,7 @@ const WIDTH: usize = 80;
 /// The minimum length of a shortened collection name.
 const SHORTEST_NAME: usize = 12;
 
-const HEADING: [&str; 7] = [
+const HEADING: [&str; 8] = [
     "job",
     "kind",
     "collection",
@@ -102,6 +102,7 @@ const HEADING: [&str; 7] = [
     "objects",
     "exit",
     "started",
+    "took",
 ];
 
 /// The table of jobs, one line each. `jobs show` and `--json` have more details.
@@ -110,7 +111,7 @@ fn table(heading: &[&str], mut rows: Vec<Vec<String>>) -> String {
         let cells = rows.iter().map(|row| row[column].chars().count());
         cells.max().unwrap_or(0).max(HEADING[column].len())
     };
-    let others: usize = [0, 1, 3, 4, 5, 6]
+    let others: usize = [0, 1, 3, 4, 5, 6, 7]
         .map(|column| width(column) + 2)
         .iter()
         .sum();
@@ -118,7 +119,7 @@ fn table(heading: &[&str], mut rows: Vec<Vec<String>>) -> String {
     for row in &mut rows {
         row[2] = shortened(&row[2], room);
     }
-    render_table(heading, rows, &[4, 5])
+    render_table(heading, rows, &[4, 5, 7])
 }
 
 fn shortened(name: &str, room: usize) -> String {
@@ -128,7 +129,7 @@ fn shortened(name: &str, room: usize) -> String {
     }
 }
 
-fn row(listed: &Listed) -> Vec<String> {
+fn row(jobs: &StateDir, listed: &Listed) -> Vec<String> {
     let dash = || "-".to_owned();
     let status = commands::status(listed).to_owned();
     let mut row = vec![dash(); HEADING.len()];
@@ -148,6 +149,10 @@ fn row(listed: &Listed) -> Vec<String> {
             .last_exit_code()
             .map_or_else(dash, |code| code.to_string());
         row[6] = state.started_at().map_or_else(|_| dash(), minute);
+        let history = jobs.history(&listed.id);
+        if !history.runs.is_empty() {
+            row[7] = account::span(history.millis());
+        }
     }
     row
 }
@@ -162,6 +167,7 @@ fn row_of_run(jobs: &StateDir, run: &RunState, all: &[Listed]) -> Result<Vec<Str
         run.exit_code
             .map_or("-".to_owned(), |code| code.to_string()),
         minute(run.started),
+        run.lasted.map_or("-".to_owned(), duration),
     ])
 }
 
@@ -206,7 +212,7 @@ fn show(run: &Run, args: &JobArgs) -> Result<Done> {
     let listed = listed
         .ok_or_else(|| Error::new(Kind::NotFound, format!("job {id} was deleted meanwhile")))?;
     let mut plan = commands::describe_job(&state, &listed)?;
-    account::describe(&mut plan, &state.history(&id), listed.is_running);
+    overview::arrange(&mut plan, &state, &listed);
     plan.member("job", id.as_str());
     run.print_plan("job", &plan)?;
     Ok(Done::default())
@@ -273,7 +279,11 @@ async fn run_again(
         .names
         .set_server(run.recorded_server(&ends.main.reached));
     let runner = run.runner(session, ends, request)?;
-    run.done(runner.run_recorded(&recorded).await)
+    run.done(
+        session,
+        &recorded.request,
+        runner.run_recorded(&recorded).await,
+    )
 }
 
 async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
@@ -285,7 +295,8 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
     if args.restart
         && matches!(&request.work, Work::Copy(all) if all.iter().any(|it| it.reshape_hash.is_some()))
     {
-        let message = "the job has not recorded its changes to the definition, so it cannot start over by its id";
+        let message =
+            "the job has not recorded its changes to the schema, so it cannot start over by its id";
         return Err(Error::new(Kind::Usage, message)
             .with_hint("run `elysiactl col copy` again with --restart"));
     }

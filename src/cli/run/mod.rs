@@ -155,17 +155,11 @@ fn run_line(
         Ok(screen) => screen,
         Err(error) => return end_early(settings, Streams::of_process(color), &error),
     };
-    // Without a state directory, no command about jobs is printed.
     let state_dir = place.path(&line, &environment).ok();
-    match (&place.0, &state_dir) {
-        (Some(checkpoint), _) => screen.names.set_place("--checkpoint", checkpoint.place()),
-        (None, Some(path)) => {
-            let absolute = std::path::absolute(path);
-            screen
-                .names
-                .set_place("--state-dir", absolute.as_ref().unwrap_or(path));
-        }
-        (None, None) => {}
+    if let Some(checkpoint) = &place.0 {
+        screen.names.set_place("--checkpoint", checkpoint.place());
+    } else if let Some(path) = connect::chosen_state_dir(&line.globals, &environment) {
+        screen.names.set_place("--state-dir", &path);
     }
     for from in line.given("from").into_iter().flatten() {
         screen.names.set_destination(&from.to_string_lossy());
@@ -355,6 +349,9 @@ impl Run {
 
     fn told(&self, connected: Connected) -> Connected {
         self.screen.name_origin(&connected.origin);
+        self.screen
+            .names
+            .set_key_hint(&connected.connection, &connected.key_hint);
         for warning in &connected.warnings {
             self.screen.event(&Event::Warning(warning));
         }

@@ -118,7 +118,7 @@ impl Run {
         self.screen.names.set_server(self.typed_server());
         request.partition = self.line.command.partition();
         let runner = self.runner(session, ends, &mut request)?;
-        self.done(runner.run(&request).await)
+        self.done(session, &request, runner.run(&request).await)
     }
 
     /// A runner that prints on the screen and asks at the terminal. Adds to the request what a resume needs.
@@ -149,7 +149,14 @@ impl Run {
     }
 
     /// Says what retention has deleted and what drills have found, and returns the result of the command.
-    pub(super) fn done(&self, outcomes: Outcomes) -> Result<Done> {
+    pub(super) fn done(
+        &self,
+        session: &Session,
+        request: &Request,
+        outcomes: Outcomes,
+    ) -> Result<Done> {
+        let results = outcomes.by_collection(request, &session.state, &self.screen.started_jobs());
+        self.screen.add_results(outcomes.run.as_ref(), results);
         for (name, outcome) in outcomes.finished() {
             let path = outcome.archive.as_ref();
             let path = path.filter(|it| is_differential(&it.to_string_lossy()));

@@ -1,7 +1,10 @@
-//! Commands that name no job: `col restore --resume` continues the only unfinished restore, and otherwise the unfinished
-//! jobs are listed with their commands.
+//! Commands that name no job. `col restore --resume` continues the only unfinished restore. At a terminal, `jobs resume`
+//! continues the only unfinished job, and `jobs show` shows that or the last one. In any doubt, the unfinished jobs are
+//! listed with their commands.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::io::IsTerminal as _;
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -15,58 +18,154 @@ use crate::cli::output::{Out, Paint};
 use crate::cli::render::clean;
 use crate::cli::run::checkpoint::JobPlace;
 use crate::cli::run::{Done, Run, connect, jobs};
-use crate::commands::Recorded;
 use crate::commands::run::{RunState, RunStatus};
+use crate::commands::{self, Recorded, check_resumable};
 use crate::count::{counted, counted_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
-use crate::job::JobKind;
-use crate::journal::{State, StateDir, VERIFY};
+use crate::job::{JobId, JobKind};
+use crate::journal::{Listed, State, StateDir, VERIFY};
 
 /// A job that has rested for longer may be forgotten, so only its id continues it.
 const RECENT: SignedDuration = SignedDuration::from_hours(7 * 24);
 
-/// Turns `col restore --resume` into `jobs resume ID`, if there is no doubt about the job. Other lines stay as they are.
+/// Turns a command without a job into `jobs resume ID` or `jobs show ID`, if there is no doubt about the job. Other lines
+/// stay as they are.
 pub(super) fn complete(
     words: &[OsString],
     line: CommandLine,
     place: &JobPlace,
     environment: &Environment,
 ) -> (Vec<OsString>, CommandLine) {
-    let is_bare = matches!(line.command, Command::Col(_))
-        && line.command.lacks_job()
-        && !line.command.is_dry_run();
+    let is_bare = line.command.lacks_job() && !line.command.is_dry_run();
     // If the jobs cannot be read, the list reports it.
-    let resume = || {
+    let completed = || {
+        let is_show = matches!(line.command, Command::Jobs(JobsCommand::Show(_)));
+        if matches!(line.command, Command::Jobs(_)) && !may_guess(&line) {
+            return None;
+        }
         place.fetch(&line).ok().filter(Vec::is_empty)?;
         let jobs = StateDir::look(&place.path(&line, environment).ok()?);
-        let [job] =
-            <[State; 1]>::try_from(restores_to(&jobs, &server(&line, environment).ok()?).ok()?)
-                .ok()?;
+        let (id, job) = if is_show {
+            (job_to_show(&jobs).ok()??, None)
+        } else {
+            let job = job_to_resume(&jobs, &line, environment).ok()?.ok()?;
+            (job.job.clone(), Some(job))
+        };
+        let verb = if is_show { "show" } else { "resume" };
         let start = [
             words.first()?.clone(),
             "jobs".into(),
-            "resume".into(),
-            job.job.as_str().into(),
+            verb.into(),
+            id.as_str().into(),
         ];
-        let words = [
-            &start[..],
-            &Draft::of(words, environment)?.flags_without(implied(&job)),
-        ]
-        .concat();
-        let resuming = CommandLine::parse(words.clone(), environment).ok()?;
-        objection(&jobs, &job)
-            .is_none()
-            .then_some((job, words, resuming))
+        let flags = Draft::of(words, environment)?.flags_without(job.as_ref().map_or(&[], implied));
+        let words = [&start[..], &flags].concat();
+        let line = CommandLine::parse(words.clone(), environment).ok()?;
+        Some((job, words, line))
     };
-    let Some((job, words, resuming)) = is_bare.then(resume).flatten() else {
+    let Some((resumed, words, completed)) = is_bare.then(completed).flatten() else {
         return (words.to_vec(), line);
     };
     // This comes before the screen, because the program may start itself again with the job's environment.
-    if !line.output.quiet {
+    if let Some(job) = resumed.filter(|_| !line.output.quiet) {
         Out::stderr(Paint::OFF).line(&clean(&format!("note: continuing {}", describe(&job))));
     }
-    (words, resuming)
+    (words, completed)
+}
+
+/// True if a person has typed this `jobs` command. A script that has lost its id must fail, and so must a command that
+/// discards work or answers a question in advance.
+fn may_guess(line: &CommandLine) -> bool {
+    let is_risky =
+        matches!(&line.command, Command::Jobs(JobsCommand::Resume(it)) if it.restart || it.force);
+    std::io::stdin().is_terminal() && !line.output.json && !line.output.no_input && !is_risky
+}
+
+/// The only unfinished job, or the last job if none is unfinished.
+fn job_to_show(jobs: &StateDir) -> Result<Option<JobId>> {
+    let mut all = jobs.jobs()?;
+    let unfinished = all
+        .iter()
+        .filter(|it| !it.state.as_ref().is_ok_and(|it| it.is_done));
+    let unfinished = Vec::from_iter(unfinished.map(|it| it.id.clone()));
+    let runs = runs_between_jobs(jobs, &all)?;
+    Ok(match (&unfinished[..], &runs[..]) {
+        ([], []) => all.pop().map(|it| it.id),
+        ([only], []) => Some(only.clone()),
+        ([], [only]) => Some(only.id.clone()),
+        _ => None,
+    })
+}
+
+/// The job that a command without an id continues, or the reason why there is none.
+fn job_to_resume(
+    jobs: &StateDir,
+    line: &CommandLine,
+    environment: &Environment,
+) -> Result<Result<State, String>> {
+    let server = server(line, environment)?;
+    let (noun, mut found, runs) = match line.command {
+        Command::Col(_) => ("restore", restores_to(jobs, &server)?, Vec::new()),
+        _ => (
+            "job",
+            unfinished_at(jobs, &server)?,
+            runs_between_jobs(jobs, &jobs.unsettled_jobs()?)?,
+        ),
+    };
+    // Any job of a run continues all of it.
+    let mut seen = BTreeSet::new();
+    found.retain(|job| commands::run_of(job).is_none_or(|run| seen.insert(run)));
+    let is_here =
+        |run: &&RunState| Address::parse(&run.address).is_ok_and(|it| it.is_same_server(&server));
+    let count = found.len() + runs.iter().filter(is_here).count();
+    Ok(match (found.pop(), count) {
+        (_, 0) => Err(format!("there is no unfinished {noun} for {server}")),
+        (None, 1) => Err(
+            "a run that was interrupted between two jobs can only be continued by its id"
+                .to_owned(),
+        ),
+        (Some(job), 1) => match objection(jobs, &job) {
+            Some(why) => Err(format!(
+                "job {} is not continued, because it {why}",
+                job.job
+            )),
+            None => Ok(job),
+        },
+        _ => Err(format!("there are {count} unfinished {noun}s for {server}")),
+    })
+}
+
+/// The runs that were interrupted between two of their jobs, so that no unfinished job stands for them.
+fn runs_between_jobs(jobs: &StateDir, listed: &[Listed]) -> Result<Vec<RunState>> {
+    let mut runs = RunState::all(jobs)?;
+    runs.retain(|it| {
+        it.status(listed) == RunStatus::Unfinished && it.members(listed).all(|job| job.is_done)
+    });
+    Ok(runs)
+}
+
+/// Names the unfinished backups of this server that a backup with `--resume` has not continued, such as those into
+/// another folder. `failed_at` is its destination if it has failed: its error speaks for the jobs there.
+pub(super) fn name_other_backups(run: &Run, address: &str, failed_at: Option<&str>) -> Result<()> {
+    let jobs = run.jobs()?;
+    for job in unfinished_at(&jobs, &Address::parse(address)?)? {
+        let identity = &job.spec.identity;
+        let is_left = identity.kind == JobKind::Backup
+            && failed_at != Some(identity.target.as_str())
+            && commands::run_id_of(&job).is_none()
+            && check_resumable(&job).is_ok()
+            && jobs.job(&job.job).is_some_and(|it| !it.is_running);
+        if is_left {
+            run.screen.event(&Event::Note(&format!(
+                "the backup of `{}` into `{}` is still unfinished; to continue it, run `elysiactl jobs resume {}`",
+                job.collection(),
+                identity.target,
+                job.job
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// The flags of a restore that ask for what the job does anyway.
@@ -104,12 +203,16 @@ pub(super) fn server(line: &CommandLine, environment: &Environment) -> Result<Ad
     )
 }
 
+/// The unfinished jobs at a server, oldest first.
+fn unfinished_at(jobs: &StateDir, server: &Address) -> Result<Vec<State>> {
+    let all = jobs.unsettled_jobs()?.into_iter().flat_map(|it| it.state);
+    Ok(all.filter(|it| !it.is_done && is_at(it, server)).collect())
+}
+
 /// The unfinished restores to a server, oldest first.
 pub(super) fn restores_to(jobs: &StateDir, server: &Address) -> Result<Vec<State>> {
-    let all = jobs.unsettled_jobs()?.into_iter().flat_map(|it| it.state);
-    Ok(all
-        .filter(|it| !it.is_done && is_restore(it) && is_at(it, server))
-        .collect())
+    let all = unfinished_at(jobs, server)?.into_iter();
+    Ok(all.filter(is_restore).collect())
 }
 
 fn is_restore(job: &State) -> bool {
@@ -128,6 +231,9 @@ fn is_at(job: &State, server: &Address) -> bool {
 
 /// Why only its id continues a job.
 fn objection(jobs: &StateDir, job: &State) -> Option<&'static str> {
+    if job.spec.identity.kind == JobKind::Clear {
+        return Some("deletes objects");
+    }
     if !job
         .updated
         .parse()
@@ -193,23 +299,20 @@ pub(super) fn list(run: &Run) -> Result<Done> {
     let error = if is_for_restores {
         why_not_continued(run, &jobs)?
     } else {
-        // A run can be interrupted between two of its jobs.
-        let is_open = |it: &RunState| {
-            it.status(&all) == RunStatus::Unfinished && it.members(&all).all(|job| job.is_done)
-        };
-        for it in RunState::all(&jobs)?.into_iter().filter(is_open) {
+        for it in runs_between_jobs(&jobs, &all)? {
             let (id, collections) = (&it.id, counted(it.collections.len() as u64, "collection"));
             lines.push(format!(
                 "run {id}: {} of {collections}: `elysiactl jobs {verb} {id}`",
                 it.kind
             ));
         }
-        let none = if lines.is_empty() {
-            "; there is no unfinished job"
+        if lines.is_empty() {
+            "missing argument: <ID>; there is no unfinished job".to_owned()
+        } else if verb == "resume" && may_guess(&run.line) {
+            why_not_continued(run, &jobs)?
         } else {
-            ""
-        };
-        format!("missing argument: <ID>{none}")
+            "missing argument: <ID>".to_owned()
+        }
     };
     lines
         .iter()
@@ -226,22 +329,15 @@ pub(super) fn list(run: &Run) -> Result<Done> {
 }
 
 fn why_not_continued(run: &Run, jobs: &StateDir) -> Result<String> {
-    let server = server(&run.line, &run.environment)?;
-    Ok(match &restores_to(jobs, &server)?[..] {
-        [] => format!("there is no unfinished restore for {server}"),
-        [job] => match objection(jobs, job) {
-            Some(why) => format!("job {} is not continued, because it {why}", job.job),
-            None => match other_flag(&run.line, job) {
-                Some(flag) => format!(
-                    "job {} is not continued, because --{flag} needs the whole first command; `jobs resume` continues it without that flag",
-                    job.job
-                ),
-                None => format!("job {} can only be continued by its id", job.job),
-            },
-        },
-        several => format!(
-            "there are {} unfinished restores for {server}",
-            several.len()
+    let job = match job_to_resume(jobs, &run.line, &run.environment)? {
+        Ok(job) => job,
+        Err(why) => return Ok(why),
+    };
+    Ok(match other_flag(&run.line, &job) {
+        Some(flag) => format!(
+            "job {} is not continued, because --{flag} needs the whole first command; `jobs resume` continues it without that flag",
+            job.job
         ),
+        None => format!("job {} can only be continued by its id", job.job),
     })
 }

@@ -23,6 +23,7 @@ use crate::cli::output::{Clock, Out};
 use crate::cli::render::{clean, print_archive, render_error};
 use crate::cli::report::{Recorder, write_page};
 use crate::cli::wrap::folded;
+use crate::commands::run::CollectionResult;
 use crate::error::{Error, Result};
 use crate::event::{Event, Notice, Plan, Reporter};
 use crate::job::{JobId, Summary};
@@ -151,10 +152,10 @@ impl Screen {
     fn with_recorder(&self, hear: impl FnOnce(&mut Recorder)) {
         let mut recorder = self.recorder.lock();
         hear(&mut recorder);
-        recorder
-            .take_news()
-            .iter()
-            .for_each(|it| self.people.news(it));
+        for news in recorder.take_news() {
+            self.people.news(&news);
+            self.log.iter().for_each(|it| it.news(&news));
+        }
     }
 
     /// Keeps the histories current while no event arrives, until the result is dropped.
@@ -312,6 +313,26 @@ impl Screen {
         }
     }
 
+    /// The jobs that this process has started or continued, in order.
+    pub(crate) fn started_jobs(&self) -> Vec<JobId> {
+        self.recorder.lock().started.clone()
+    }
+
+    /// Adds what has become of these collections to the summary. `run` is the run that they belong to.
+    pub(crate) fn add_results(&self, run: Option<&JobId>, mut results: Vec<CollectionResult>) {
+        for result in &mut results {
+            result.error = result.error.take().map(|it| self.names.in_error(it));
+            result.archive = result
+                .archive
+                .take()
+                .map(|it| self.names.in_text(&it).into_owned());
+        }
+        let machine = self.machine.iter().map(|it| it as &dyn Listener);
+        for listener in machine.chain(self.silent_listeners()) {
+            listener.results(run, &results);
+        }
+    }
+
     /// The jobs of this run with rejected objects.
     pub fn jobs_with_rejects(&self) -> Vec<JobId> {
         self.with_rejects.lock().clone()
@@ -422,6 +443,7 @@ impl Reporter for Screen {
     fn notice(&self, notice: Notice<'_>) {
         self.with_recorder(|it| it.notice(notice));
         self.people.notice(notice);
+        self.log.iter().for_each(|it| it.notice(notice));
         self.machine.iter().for_each(|it| it.notice(notice));
         self.silent_listeners().for_each(|it| it.notice(notice));
     }

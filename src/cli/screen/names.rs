@@ -11,6 +11,7 @@ use crate::commands::SAME_SERVER;
 use crate::error::Error;
 use crate::event::Plan;
 use crate::sync::Mutex;
+use crate::weaviate::{Connection, KEY_HINT};
 
 /// Names that are printed instead of paths.
 #[derive(Default)]
@@ -22,6 +23,8 @@ pub struct Names {
     destination: OnceLock<String>,
     /// The flags that reach the server of the job.
     server: OnceLock<ServerFlags>,
+    /// What is printed in the place of [`KEY_HINT`], by the addresses of the servers.
+    key_hints: Mutex<Vec<(String, String)>>,
 }
 
 /// What a printed command needs in the place of [`SAME_SERVER`]. Each flag follows a space.
@@ -69,6 +72,21 @@ impl Names {
         self.server.get_or_init(|| flags);
     }
 
+    /// Prints `hint` from now on if this server refuses the credentials.
+    pub(crate) fn set_key_hint(&self, connection: &Connection, hint: &str) {
+        let addresses = connection.grpc_url.iter().chain([&connection.url]);
+        let hints = addresses.map(|address| (address.clone(), hint.to_owned()));
+        self.key_hints.lock().extend(hints);
+    }
+
+    /// `text` with the hint for the server whose address is in `message`, or else for the first one.
+    fn with_key_hint(&self, text: &str, message: &str) -> Option<String> {
+        let hints = text.contains(KEY_HINT).then(|| self.key_hints.lock())?;
+        let named = hints.iter().filter(|it| message.contains(&it.0));
+        let (_, hint) = named.max_by_key(|it| it.0.len()).or(hints.first())?;
+        Some(text.replace(KEY_HINT, hint))
+    }
+
     /// Completes the commands between backticks.
     fn with_place(&self, text: &str) -> Option<String> {
         let complete = |span: &str| {
@@ -92,6 +110,9 @@ impl Names {
         let mut text = self
             .with_place(text)
             .map_or(Cow::Borrowed(text), Cow::Owned);
+        if let Some(with_hint) = self.with_key_hint(&text, &text) {
+            text = Cow::Owned(with_hint);
+        }
         for (path, name) in &*self.paths.lock() {
             if text.contains(path) {
                 text = Cow::Owned(text.replace(path, name));
@@ -102,7 +123,12 @@ impl Names {
 
     /// An error with the names.
     pub fn in_error(&self, error: Error) -> Error {
-        error.map_texts(|text| self.in_text(text).into_owned())
+        let message = error.message().to_owned();
+        error.map_texts(|text| {
+            let with_hint = self.with_key_hint(text, &message);
+            self.in_text(with_hint.as_deref().unwrap_or(text))
+                .into_owned()
+        })
     }
 
     /// Replaces the paths in a plan.

@@ -39,7 +39,9 @@ pub(super) fn plan(
     }
     .field("format", request.format.name());
     plan.field("compression", request.codec.name());
-    request.subset.describe(&mut plan, seen.count, selected);
+    request
+        .subset
+        .describe_besides(&mut plan, seen.count, selected, seen.to_activate.len());
     lookup::describe_definition(&mut plan, &found.definition);
     if !seen.tenants.is_empty() {
         let all = seen.tenants.len() as u64;
@@ -108,6 +110,9 @@ pub(super) async fn describe_size(
         format: request.format,
         codec: request.codec,
     };
+    if !request.schema_only && seen.is_uncounted() {
+        return estimate::describe_uncounted(plan);
+    }
     let objects = if !request.schema_only {
         selected.unwrap_or(seen.count)
     } else {

@@ -228,7 +228,14 @@ fn describe(
             "objects only; the definition is kept"
         },
     );
-    request.subset.describe(&mut plan, all, selected);
+    let uncounted = if request.inactive == ClearInactive::Skip {
+        0
+    } else {
+        inactive.len()
+    };
+    request
+        .subset
+        .describe_besides(&mut plan, all, selected, uncounted);
     lookup::describe_definition(&mut plan, &found.definition);
     plan.typed(
         "tenants",

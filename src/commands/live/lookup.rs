@@ -320,7 +320,6 @@ pub(crate) async fn incarnation(
 ) -> Result<Incarnation> {
     let policy = session.context().policy;
     let mut tries = policy.tries("check the collection");
-    let mut is_said = false;
     loop {
         let look = async {
             let seen = Incarnation::of(client, name, definition).await?;
@@ -337,10 +336,6 @@ pub(crate) async fn incarnation(
                     && matches!(client.collection(name).await, Ok(Collection::Missing))
                 {
                     return Err(missing(session, client, name).await);
-                }
-                if error.is_transient() && !is_said {
-                    warn_waiting(session, &error);
-                    is_said = true;
                 }
                 tries.pause(error).await?;
             }

@@ -8,6 +8,7 @@ pub(super) mod recorded;
 mod recorder;
 pub(super) mod released_jobs;
 pub(super) mod released_runs;
+mod results;
 mod retention;
 mod state;
 mod task;
@@ -39,6 +40,7 @@ use open::Run;
 pub use outcomes::Outcomes;
 pub(crate) use outcomes::{combined_exit_code, is_resumable};
 use recorder::Recorder;
+pub use results::CollectionResult;
 pub(crate) use state::{RunState, RunStatus, is_verdict};
 use task::TaskOfJob;
 

@@ -244,6 +244,7 @@ impl<'a> Run<'a> {
         if let Some((subject, error)) = outcomes.error.take_if(lacks_hint) {
             outcomes.error = Some((subject, with_resume_hint(error, &self.state.id)));
         }
+        outcomes.run = Some(self.state.id.clone());
         self.state.exit_code = Some(code);
         self.state.lasted = Some(age(self.state.started));
         self.state

@@ -9,6 +9,7 @@ use crate::commands::session::Outcome;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
+use crate::job::JobId;
 
 /// How a request has ended. Only exit code 0 means that all of it is done.
 #[derive(Debug, Default)]
@@ -16,6 +17,10 @@ use crate::event::{Event, Reporter};
 pub struct Outcomes {
     finished: Vec<(String, Outcome)>,
     failures: Vec<(String, Kind)>,
+    /// A copy of the error of each failure.
+    errors: Vec<LeftOut>,
+    /// The run that the jobs belong to, if one is kept.
+    pub(crate) run: Option<JobId>,
     left_out: BTreeSet<String>,
     /// The collections that a pattern has matched and that were deleted during the run.
     pub(super) vanished: Vec<String>,
@@ -57,6 +62,12 @@ impl Outcomes {
         self.error.as_ref().map(|(_, error)| error)
     }
 
+    /// The error that this subject has failed with.
+    pub(super) fn error_of(&self, subject: &str) -> Option<Error> {
+        let found = self.errors.iter().rfind(|it| it.subject == subject);
+        found.map(LeftOut::error)
+    }
+
     /// Those of the plan or of a share of a partitioned job.
     pub(super) fn of_step() -> Self {
         Outcomes {
@@ -71,6 +82,7 @@ impl Outcomes {
             Ok(outcome) => self.finished.push((subject.to_owned(), outcome)),
             Err(error) => {
                 self.failures.push((subject.to_owned(), error.kind()));
+                self.errors.push(LeftOut::of(subject, &error));
                 if let Some((failed, earlier)) = self.error.replace((subject.to_owned(), error)) {
                     let hint = earlier.hint().filter(|_| self.left_out.contains(&failed));
                     let hint = hint.map(|it| format!("; {it}")).unwrap_or_default();

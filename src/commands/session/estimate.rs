@@ -77,7 +77,7 @@ pub(in crate::commands) async fn describe<S: Source>(
         return;
     };
     let size = match objects {
-        0 => "the definition only".to_owned(),
+        0 => "the schema only".to_owned(),
         _ => sample.size_of(objects),
     };
     plan.words("size estimate", size)
@@ -92,6 +92,14 @@ pub(in crate::commands) async fn describe<S: Source>(
     let requests = pages + tenants.max(1) * cost.per_tenant + AROUND;
     plan.words("requests", format!("about {}", grouped(requests)))
         .member("requests_estimate", requests);
+}
+
+/// Says in the place of an estimate that the objects are in inactive tenants.
+pub(in crate::commands) fn describe_uncounted(plan: &mut Plan) {
+    plan.words(
+        "size estimate",
+        "unknown: inactive tenants cannot be counted",
+    );
 }
 
 /// The estimated time to read this number of objects, from the time of one page.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::count::grouped;
+use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::job::{Identity, Tally};
@@ -116,7 +116,27 @@ impl Subset {
 
     /// Adds the selection to a plan. `all` objects are read, and `selected` of them match, if they were counted.
     pub(crate) fn describe(&self, plan: &mut Plan, all: u64, selected: Option<u64>) {
+        self.describe_besides(plan, all, selected, 0);
+    }
+
+    /// Like [`Subset::describe`], if the job also handles `uncounted` inactive tenants, whose objects the server does not count.
+    pub(crate) fn describe_besides(
+        &self,
+        plan: &mut Plan,
+        all: u64,
+        selected: Option<u64>,
+        uncounted: usize,
+    ) {
+        let tenants = counted(uncounted as u64, "inactive tenant");
+        let known = selected.or((!self.selects_objects()).then_some(all));
         match selected {
+            _ if uncounted > 0 => match known.filter(|it| *it > 0) {
+                Some(count) => {
+                    let words = format!("{}, and those of {tenants}", grouped(count));
+                    plan.typed("objects", words, count)
+                }
+                None => plan.words("objects", format!("unknown: {tenants} cannot be counted")),
+            },
             _ if !self.selects_objects() => plan.number("objects", all),
             None => {
                 let words = format!("those of {} that are selected", grouped(all));

@@ -3,6 +3,7 @@
 use tonic::{Code, Status};
 
 use crate::error::{Error, Kind, Reaction};
+use crate::weaviate::KEY_HINT;
 use crate::weaviate::grpc::Grpc;
 use crate::weaviate::grpc::status::{is_too_large, is_unauthorised};
 use crate::weaviate::http::client::Client;
@@ -28,7 +29,7 @@ impl Client {
                 Kind::Unauthorised,
                 format!("{address} does not accept the credentials: {said}"),
             )
-            .with_hint("pass a valid key with --api-key-file or WEAVIATE_API_KEY");
+            .with_hint(KEY_HINT);
         }
         if is_too_large(status) {
             return refused("rejects the message as too large").with_reaction(Reaction::TooLarge);

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use crate::error::{Error, Kind, Reaction, Result};
+use crate::weaviate::KEY_HINT;
 use crate::weaviate::http::client::{Client, Role};
 use crate::weaviate::http::proxy;
 use crate::weaviate::http::reply::Reply;
@@ -40,7 +41,7 @@ impl Client {
                 None => return Ok(reply),
             },
             401 => Error::new(Kind::Unauthorised, message("does not accept the credentials"))
-                .with_hint("pass a valid key with --api-key-file or WEAVIATE_API_KEY"),
+                .with_hint(KEY_HINT),
             403 => Error::new(Kind::Unauthorised, message("does not allow this"))
                 .with_reaction(Reaction::Forbidden)
                 .with_hint("grant the key the permissions listed in docs/reference/permissions.md"),

@@ -137,6 +137,10 @@ impl Servers<'_> {
             .with_hint("name the server either by profile or by URL"));
         }
         let connected = named.connect(&self.run.line.globals, &self.run.environment)?;
+        self.run
+            .screen
+            .names
+            .set_key_hint(&connected.connection, &connected.key_hint);
         if let Some(Second {
             typed,
             first: Some((profile, first)),

@@ -173,7 +173,10 @@ async fn plan_and_compare(
     if wanted.is_definition_compared {
         definition::compare((&one, &two), &names, &scope, wanted.limit, &mut found)?;
     }
-    let doing = &format!("compare objects of `{}`", one.definition.name()?);
+    // An archive may have the name of another collection, which is not read at all.
+    let named = [&one, &two].into_iter().find(|it| it.archive().is_none());
+    let name = named.unwrap_or(&one).definition.name()?;
+    let doing = &format!("compare objects of `{name}`");
     session.reporter.event(&Event::Stage { doing });
     let ends = Ends {
         one,

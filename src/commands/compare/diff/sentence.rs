@@ -18,22 +18,72 @@ impl fmt::Display for Difference {
                 part_count,
             } => {
                 write!(f, "{change}: {key}")?;
-                for (index, part) in parts.iter().enumerate() {
-                    f.write_str(if index == 0 { ": " } else { "; " })?;
-                    match part {
-                        Part::Property { name, .. } if f.alternate() => write!(f, "`{name}`")?,
-                        Part::VectorNumber {
-                            name: Some(name), ..
-                        } if f.alternate() => write!(f, "vector `{name}`")?,
-                        Part::VectorNumber { .. } if f.alternate() => f.write_str("vector")?,
-                        _ => write!(f, "{part}")?,
-                    }
-                }
-                match part_count.saturating_sub(parts.len()) {
-                    0 => Ok(()),
-                    more => write!(f, "; and {more} more"),
-                }
+                Parts(parts, *part_count).fmt(f)
             }
+        }
+    }
+}
+
+impl Difference {
+    /// The difference as a sentence for the result of a job, with these names for A and B. It has no value of an object.
+    pub(super) fn sentence(&self, [one, two]: [&str; 2]) -> String {
+        let state = |change: &Change| match change {
+            Change::Missing => format!("is in {one}, but not in {two}"),
+            Change::Extra => format!("is in {two}, but not in {one}"),
+            Change::Different => format!("differs between {one} and {two}"),
+            Change::RepeatedInOne => format!("is repeated in {one}"),
+            Change::RepeatedInTwo => format!("is repeated in {two}"),
+        };
+        match self {
+            Difference::Object {
+                key,
+                change,
+                parts,
+                part_count,
+            } => format!(
+                "object {key} {}{:#}",
+                state(change),
+                Parts(parts, *part_count)
+            ),
+            Difference::Alias { name, change } => format!("alias `{name}` {}", state(change)),
+            Difference::Tenant {
+                name,
+                one: in_one,
+                two: in_two,
+            } => match (in_one, in_two) {
+                (Some(first), Some(second)) => {
+                    format!("tenant `{name}` is {first} in {one}, and {second} in {two}")
+                }
+                (Some(_), None) => format!("tenant `{name}` {}", state(&Change::Missing)),
+                _ => format!("tenant `{name}` {}", state(&Change::Extra)),
+            },
+            Difference::Setting { detail } => {
+                format!("{one} (A) and {two} (B) differ in the setting {detail}")
+            }
+        }
+    }
+}
+
+/// The listed parts of an object that differ, and the number of all of them. Displayed after the object's id.
+struct Parts<'a>(&'a [Part], usize);
+
+impl fmt::Display for Parts<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Parts(parts, count) = self;
+        for (index, part) in parts.iter().enumerate() {
+            f.write_str(if index == 0 { ": " } else { "; " })?;
+            match part {
+                Part::Property { name, .. } if f.alternate() => write!(f, "`{name}`")?,
+                Part::VectorNumber {
+                    name: Some(name), ..
+                } if f.alternate() => write!(f, "vector `{name}`")?,
+                Part::VectorNumber { .. } if f.alternate() => f.write_str("vector")?,
+                _ => write!(f, "{part}")?,
+            }
+        }
+        match count.saturating_sub(parts.len()) {
+            0 => Ok(()),
+            more => write!(f, "; and {more} more"),
         }
     }
 }

@@ -66,7 +66,11 @@ pub(in crate::commands::copy) async fn dry_run(
         per_tenant: 4,
     };
     let size = (selected.unwrap_or(seen.count), seen.chosen.len() as u64);
-    estimate::describe(session, &mut plan, (&source, JSON), size, cost).await;
+    if seen.is_uncounted() {
+        estimate::describe_uncounted(&mut plan);
+    } else {
+        estimate::describe(session, &mut plan, (&source, JSON), size, cost).await;
+    }
     session.show_plan(&plan);
     decided.map(drop)
 }

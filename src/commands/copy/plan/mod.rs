@@ -37,7 +37,9 @@ pub(in crate::commands::copy) fn plan_with(
     );
     plan.field("source", source);
     planned.target.describe_place(&mut plan);
-    request.subset.describe(&mut plan, seen.count, selected);
+    request
+        .subset
+        .describe_besides(&mut plan, seen.count, selected, seen.to_activate.len());
     planned.target.describe_definition(&mut plan);
     describe_tenants(&mut plan, planned);
     if request.skip_vectors {

@@ -156,6 +156,11 @@ impl SourceState {
         })
     }
 
+    /// True if all objects that the job may find are in tenants that it has yet to activate.
+    pub fn is_uncounted(&self) -> bool {
+        self.count == 0 && !self.to_activate.is_empty()
+    }
+
     /// The tenants that are read without activation.
     pub fn active(&self) -> impl Iterator<Item = &Tenant> {
         let is_active = |tenant: &&Tenant| self.presence.is_active(tenant);

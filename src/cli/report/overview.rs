@@ -1,0 +1,131 @@
+//! The lines of `jobs show` for people: the result first, then the history, then the settings that differ from the
+//! defaults. `--json` has every setting and every count.
+
+use serde_json::Value;
+
+use crate::cli::exit::ExitCode;
+use crate::cli::numbers;
+use crate::cli::report::account;
+use crate::commands;
+use crate::count::{counted, counted_of, grouped};
+use crate::event::Plan;
+use crate::job::{Identity, JobKind};
+use crate::journal::history::History;
+use crate::journal::{Listed, State, StateDir};
+
+/// The report has all notes of a job.
+const MOST_NOTES: usize = 10;
+
+/// Replaces the lines in the description of a job, and adds the members of its history.
+pub fn arrange(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
+    let Ok(state) = &listed.state else {
+        return;
+    };
+    let history = jobs.history(&listed.id);
+    let described = std::mem::take(&mut plan.fields);
+    let keep = |plan: &mut Plan, names: &[&str]| {
+        let kept = described.iter().filter(|it| names.contains(&it.0.as_str()));
+        plan.fields.extend(kept.cloned());
+    };
+    add_result(plan, listed, state, &history);
+    keep(plan, &["unfinished change"]);
+    add_notes(plan, jobs, state);
+    if history.runs.is_empty() {
+        keep(plan, &["started", "stopped"]);
+    }
+    account::describe(plan, &history, listed.is_running);
+    let identity = &state.spec.identity;
+    match identity.kind {
+        JobKind::Copy => keep(plan, &["source"]),
+        JobKind::Backup if state.archives.is_empty() => keep(plan, &["target"]),
+        JobKind::Restore if state.archives.is_empty() => keep(plan, &["source"]),
+        _ => {}
+    }
+    keep(
+        plan,
+        &[
+            "archive",
+            "server",
+            "profile",
+            "run",
+            "run id",
+            "shares",
+            "keep last",
+        ],
+    );
+    add_settings(plan, state);
+    keep(plan, &["folder"]);
+}
+
+fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History) {
+    let (id, noun) = (&state.job, state.spec.identity.noun());
+    plan.words("job", format!("{id}, {noun} of `{}`", state.collection()));
+    let status = commands::status(listed);
+    match state.exit_code.filter(|_| state.is_done).map(ExitCode) {
+        Some(ExitCode::DONE) => plan.words("status", format!("{status} (exit code 0)")),
+        Some(code) => plan.words("status", format!("{} (exit code {code})", code.meaning())),
+        None => plan.words("status", status),
+    };
+    let tally = &state.tally;
+    let total = state.total.filter(|_| !state.is_done);
+    let mut parts = vec![counted_of(tally.accepted, total, "object")];
+    parts.extend((tally.rejected > 0).then(|| format!("{} rejected", grouped(tally.rejected))));
+    parts.extend((tally.bytes > 0).then(|| numbers::bytes(tally.bytes)));
+    parts.extend((!history.runs.is_empty()).then(|| account::span(history.millis())));
+    parts.extend(account::remarks(history));
+    plan.words(
+        if state.is_done { "result" } else { "so far" },
+        parts.join(", "),
+    );
+    if state.is_done {
+        plan.words("verification", account::verification(history));
+    } else if !listed.is_running {
+        plan.words("to continue", format!("`elysiactl jobs resume {id}`"));
+    }
+}
+
+/// Adds the notes that the screen has shown below the result. A report that cannot be read has none.
+fn add_notes(plan: &mut Plan, jobs: &StateDir, state: &State) {
+    let text = jobs.read_about(&state.job, "report.json").ok().flatten();
+    let report: Value = text
+        .and_then(|it| serde_json::from_slice(&it).ok())
+        .unwrap_or_default();
+    let notes = report["notes"].as_array().into_iter().flatten();
+    let notes = Vec::from_iter(notes.filter_map(Value::as_str));
+    for note in notes.iter().take(MOST_NOTES) {
+        plan.words("note", note);
+    }
+    if notes.len() > MOST_NOTES {
+        let more = counted((notes.len() - MOST_NOTES) as u64, "more note");
+        plan.words("note", format!("report.json has {more}"));
+    }
+}
+
+fn add_settings(plan: &mut Plan, state: &State) {
+    let (identity, tuning) = (&state.spec.identity, &state.spec.tuning);
+    let usual = Identity::of(identity.kind, &identity.source, &identity.target);
+    for (name, value, _) in identity.differences(&usual) {
+        match (name.as_str(), value.as_str()) {
+            // The lines above have these, or they only identify the job.
+            ("collections" | "archive hash" | Identity::DRILL | Identity::REPAIR, _) => continue,
+            ("format", "json") | ("compression", "none") => continue,
+            (Identity::SCHEMA, _) if identity.kind == JobKind::Clear => continue,
+            (Identity::SCHEMA, _) => plan.words("schema", "changed"),
+            _ => plan.words(name, value),
+        };
+    }
+    let limits = [
+        ("batch size", tuning.batch_size.map(|it| grouped(it.into()))),
+        ("workers", tuning.workers.map(|it| it.to_string())),
+        ("rate", tuning.objects_per_second.map(numbers::rate)),
+        (
+            "rate",
+            tuning
+                .bytes_per_second
+                .map(|it| numbers::bytes(it as u64) + "/s"),
+        ),
+    ];
+    for (name, value) in limits {
+        plan.fields.extend(value.map(|it| (name.to_owned(), it)));
+    }
+}

@@ -1,0 +1,210 @@
+//! Says what has become of each collection of a command, for scripts that read its summary.
+//!
+//! [`Outcomes`] has one entry for each job, and none for a collection that no job has reached. A restore or a copy is one
+//! job for several collections, whose own results are in its report. This module turns both into one list. What it
+//! cannot read it leaves unknown, and never calls complete or verified.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::{Outcomes, is_verdict};
+use crate::catalog::split_name;
+use crate::commands::backup::alias::typed_name;
+use crate::commands::request::{LeftOut, Request, RestoreOptions, Work};
+use crate::error::Error;
+use crate::job::{JobId, Verdict};
+use crate::journal::{State, StateDir};
+use crate::model::CollectionName;
+
+/// What has become of one collection of a command.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct CollectionResult {
+    /// For a restore or a copy, the target. `None` for an archive that could not be read and whose name does not tell.
+    pub(crate) collection: Option<String>,
+    /// `None` if the command has ended before it came to the collection.
+    pub(crate) exit_code: Option<u8>,
+    pub(crate) error: Option<Error>,
+    /// The archive that was written, or that a restore reads.
+    pub(crate) archive: Option<String>,
+    /// `None` if the collection was not compared.
+    pub(crate) is_verified: Option<bool>,
+    pub(crate) job: Option<JobId>,
+}
+
+impl CollectionResult {
+    /// A collection that needs no job, because an earlier command has restored it from this archive.
+    pub(crate) fn already_restored(request: &RestoreOptions, verdict: Verdict) -> Self {
+        CollectionResult {
+            collection: target_of(request),
+            exit_code: Some(verdict.exit_code()),
+            archive: Some(request.archive.display().to_string()),
+            ..CollectionResult::default()
+        }
+    }
+
+    fn fail(&mut self, error: Error) {
+        self.exit_code = Some(error.kind().exit_code());
+        self.error = Some(error);
+    }
+}
+
+impl Outcomes {
+    /// One result for each collection of `request`. `started` are the jobs that this process has worked on.
+    pub(crate) fn by_collection(
+        &self,
+        request: &Request,
+        jobs: &StateDir,
+        started: &[JobId],
+    ) -> Vec<CollectionResult> {
+        let of_run = self
+            .run
+            .iter()
+            .flat_map(|id| jobs.jobs_for_run(id).unwrap_or_default());
+        let of_run = of_run.flat_map(|it| it.state).filter(|job| {
+            super::jobs::run_of(job).as_deref() == self.run.as_ref().map(JobId::as_str)
+        });
+        let own = started.iter().filter_map(|id| jobs.job(id)?.state.ok());
+        let mut states = Vec::from_iter(of_run.chain(own));
+        states.retain(|job| job.spec.identity.kind == request.work.kind());
+        let mut all = match &request.work {
+            Work::Restore(_) | Work::Copy(_) => self.of_targets(&request.work, jobs, states.last()),
+            work => {
+                let names = work.members().into_iter().map(CollectionName::as_str);
+                let names = names.filter(|name| !self.vanished.iter().any(|it| it == name));
+                Vec::from_iter(names.map(|name| {
+                    let job = states.iter().rfind(|job| typed_name(job) == name);
+                    self.of_member(name, jobs, job)
+                }))
+            }
+        };
+        if matches!(&request.work, Work::Backup(all) if all.iter().any(|it| it.delivery.is_some()))
+        {
+            all.iter_mut().for_each(|it| it.archive = None);
+        }
+        // A flag, such as --with-access, can fail by itself, too.
+        let left_out = request
+            .left_out
+            .iter()
+            .filter(|it| !it.subject.starts_with("--"));
+        all.extend(left_out.map(of_left_out));
+        all
+    }
+
+    /// The result of the job, or the error, that this subject has ended with.
+    fn of_subject(&self, subject: &str) -> CollectionResult {
+        let mut result = CollectionResult::default();
+        if let Some((_, outcome)) = self.finished().find(|it| it.0 == subject) {
+            result.exit_code = Some(outcome.exit_code);
+            result.archive = outcome.archive.as_ref().map(|it| it.display().to_string());
+        } else if let Some(error) = self.error_of(subject) {
+            result.fail(error);
+        }
+        result
+    }
+
+    /// A collection that has a job of its own.
+    fn of_member(&self, name: &str, jobs: &StateDir, job: Option<&State>) -> CollectionResult {
+        let result = self.of_subject(name);
+        let finished = job.filter(|_| result.exit_code.is_some() && result.error.is_none());
+        CollectionResult {
+            collection: Some(name.to_owned()),
+            is_verified: finished.and_then(|job| is_verified(jobs, job)),
+            job: job.map(|it| it.job.clone()),
+            ..result
+        }
+    }
+
+    /// The collections that one restore or copy writes.
+    fn of_targets(
+        &self,
+        work: &Work,
+        jobs: &StateDir,
+        job: Option<&State>,
+    ) -> Vec<CollectionResult> {
+        let targets = match work {
+            Work::Restore(all) => {
+                Vec::from_iter(all.iter().map(|it| (target_of(it), Some(&it.archive))))
+            }
+            Work::Copy(all) => {
+                Vec::from_iter(all.iter().map(|it| (Some(it.name.to_string()), None)))
+            }
+            _ => Vec::new(),
+        };
+        let report = job.and_then(|job| jobs.read_about(&job.job, "report.json").ok()?);
+        let report: Value = report
+            .and_then(|it| serde_json::from_slice(&it).ok())
+            .unwrap_or_default();
+        let entries = report["collections"]
+            .as_array()
+            .map_or(&[][..], Vec::as_slice);
+        let is_all_verified = job.and_then(|job| is_verified(jobs, job));
+        let mut all = Vec::new();
+        for (place, (name, archive)) in targets.into_iter().enumerate() {
+            let recorded = job.and_then(|job| job.spec.identity.targets().nth(place));
+            let mut result = CollectionResult {
+                collection: recorded.map(str::to_owned).or(name),
+                archive: archive.map(|it| it.display().to_string()),
+                is_verified: is_all_verified,
+                job: job.map(|it| it.job.clone()),
+                ..self.of_subject(&work.kind().to_string())
+            };
+            let entry = entries
+                .iter()
+                .find(|it| it["collection"].as_str() == result.collection.as_deref());
+            entry
+                .into_iter()
+                .for_each(|it| take_own_verdict(&mut result, it));
+            all.push(result);
+        }
+        all
+    }
+}
+
+/// Replaces the result of the whole job by the verdict that its report has for this collection, if that differs.
+fn take_own_verdict(result: &mut CollectionResult, entry: &Value) {
+    let code = entry["exit_code"]
+        .as_u64()
+        .and_then(|it| u8::try_from(it).ok());
+    if code == result.exit_code || !code.is_some_and(is_verdict) {
+        return;
+    }
+    let was_compared = !entry["digests"].is_null() || !entry["target_digest"].is_null();
+    let is_equal = code == Some(0) || result.is_verified == Some(true);
+    result.is_verified = was_compared.then_some(is_equal);
+    (result.exit_code, result.error) = (code, None);
+}
+
+/// The same answer as that of `jobs show`.
+fn is_verified(jobs: &StateDir, job: &State) -> Option<bool> {
+    let verdict = jobs.history(&job.job).verified();
+    verdict.map(|it| it == Verdict::Complete)
+}
+
+/// The collection that a restore writes, as far as that is known without a job.
+fn target_of(request: &RestoreOptions) -> Option<String> {
+    let archived = request.opened.as_ref().map(|it| &it.header().collection);
+    let name = request.name.as_ref().or(archived).map(ToString::to_string);
+    name.or_else(|| collection_of(&request.archive))
+}
+
+fn collection_of(archive: &Path) -> Option<String> {
+    let (name, _) = split_name(archive.file_name()?.to_str()?)?;
+    Some(name.to_owned())
+}
+
+/// A part that has failed before the job. Its subject is a collection or the path of an archive.
+fn of_left_out(part: &LeftOut) -> CollectionResult {
+    let subject = &part.subject;
+    let is_collection = CollectionName::parse(subject).is_ok();
+    let mut result = CollectionResult {
+        collection: is_collection
+            .then(|| subject.clone())
+            .or_else(|| collection_of(subject.as_ref())),
+        archive: (!is_collection).then(|| subject.clone()),
+        ..CollectionResult::default()
+    };
+    result.fail(part.error());
+    result
+}

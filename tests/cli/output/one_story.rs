@@ -1,0 +1,378 @@
+//! The screen, the log, `jobs show` and the JSON summary tell the same story about a job, and hints are short and work.
+
+use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
+use serde_json::{Value, json};
+use support::program::{Ended, Moment, Pty, World, schema, start};
+
+const WRITES: (&str, &str) = ("POST", "/v1/batch/objects");
+const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=10");
+const SLOW_BACKUP: &str = "col backup Article -o adhoc --batch-size 10 --workers 1";
+
+/// Runs a command as a person does, with a terminal as its input.
+fn typed(world: &World, words: &str) -> Ended {
+    let (pty, mut command) = (Pty::open(), world.command(words));
+    command.stdin(pty.end());
+    start(command).wait()
+}
+
+/// A world with an unfinished backup into `adhoc`, and the id of its job.
+fn interrupted() -> (World, String) {
+    let world = World::with(50);
+    world.run_killed(SLOW_BACKUP, 3, PAGES, Moment::Before);
+    let job = world.unfinished().unwrap();
+    (world, job)
+}
+
+/// Adds the collection `Shop`, whose only tenant `north` has three objects and is inactive.
+fn add_sleeping_shop(world: &World) {
+    let mut schema = sample_definition("Shop");
+    schema["multiTenancyConfig"] = json!({"enabled": true});
+    world.store().create(&schema).unwrap();
+    world.store().add_tenant("Shop", "north", Activity::Hot);
+    world.store().fill("Shop", 3, 4, 1);
+    world.store().set_activity("Shop", "north", Activity::Cold);
+}
+
+fn summary(ended: &Ended) -> Value {
+    let line = ended.json().pop().unwrap();
+    schema::check_line(&schema::schema(), &line);
+    line
+}
+
+/// These members of each collection in a summary.
+fn results(summary: &Value, members: &[&str]) -> Value {
+    let all = summary["collections"].as_array().unwrap().iter();
+    all.map(|it| Value::from_iter(members.iter().map(|name| it[name].clone())))
+        .collect()
+}
+
+#[test]
+fn at_a_terminal_the_only_job_needs_no_id() {
+    let (world, job) = interrupted();
+    world.run("jobs resume").with(2);
+    for words in [
+        "jobs resume --json",
+        "jobs resume --restart",
+        "jobs show --json",
+    ] {
+        typed(&world, words).with(2);
+    }
+    assert!(
+        typed(&world, "jobs show")
+            .with(0)
+            .stdout
+            .contains("unfinished")
+    );
+    let said = typed(&world, "jobs resume --workers 2").with(0).stderr;
+    assert!(
+        said.starts_with(&format!("note: continuing job {job}")),
+        "{said}"
+    );
+    assert_eq!(world.archives("adhoc").len(), 1);
+    world.run("jobs show").with(2);
+    let shown = typed(&world, "jobs show").with(0).stdout;
+    assert!(shown.contains(&job) && shown.contains("done"), "{shown}");
+}
+
+#[test]
+fn a_clear_is_resumed_only_by_its_id() {
+    let world = World::with(50);
+    let clear = "col clear Article --force --method by-id --batch-size 10 --workers 1";
+    world.run_killed(clear, 2, ("DELETE", WRITES.1), Moment::Before);
+    let (job, left) = (world.unfinished().unwrap(), world.store().count("Article"));
+    let said = typed(&world, "jobs resume").with(2).stderr;
+    assert!(
+        said.contains(&format!("jobs resume {job}")) && said.contains("deletes objects"),
+        "{said}"
+    );
+    assert_eq!(world.store().count("Article"), left);
+}
+
+#[test]
+fn a_backup_names_the_unfinished_one_that_it_leaves() {
+    let (world, job) = interrupted();
+    let said = world.run("col backup --all --resume").with(0).stderr;
+    assert!(
+        said.contains("adhoc` is still unfinished") && said.contains(&format!("jobs resume {job}")),
+        "{said}"
+    );
+    let said = world.run(&format!("{SLOW_BACKUP} --resume")).with(0).stderr;
+    assert!(!said.contains("unfinished"), "{said}");
+}
+
+#[test]
+fn a_hint_names_the_state_folder_only_if_somebody_has_chosen_it() {
+    let world = World::with(0);
+    let mut command = world.command("jobs show ffffffff");
+    command.env_remove("XDG_STATE_HOME");
+    let said = start(command).wait().with(10).stderr;
+    assert!(said.contains("`elysiactl jobs ls`"), "{said}");
+    let said = world.run("jobs show ffffffff").with(10).stderr;
+    assert!(said.contains("`elysiactl jobs ls --state-dir "), "{said}");
+}
+
+#[test]
+fn every_view_of_a_restore_names_its_target_and_the_log_has_the_outage_and_the_result() {
+    let world = World::with(20);
+    world.run("col backup Article").with(0);
+    let rule = Rule::new(WRITES.0, WRITES.1, When::Nth(1..=3), Fault::ResetBefore);
+    world.sandbox.faults().add(rule);
+    let restore = "col restore latest --name Night --verify --log-file log --report html -v";
+    let said = world.run(restore).with(0).stderr;
+    let log = std::fs::read_to_string(world.at("log")).unwrap();
+    let job = world.jobs().pop().unwrap().job;
+    let report =
+        std::fs::read_to_string(world.state_dir().join(format!("jobs/{job}/report.json"))).unwrap();
+    for view in [&said, &log, &report] {
+        assert!(
+            view.contains("objects of `Night`") && !view.contains("objects of `Article`"),
+            "{view}"
+        );
+    }
+    for label in ["outage: ", "recovered: ", "done: ", "report: "] {
+        let line = said
+            .lines()
+            .find_map(|it| it.split_once(label))
+            .expect(&said);
+        assert!(log.contains(&format!("{label}{}", line.1)), "{label}{log}");
+    }
+    let shown = world.run(&format!("jobs show {job}")).with(0).stdout;
+    let names = Vec::from_iter(shown.lines().map(|it| it.split("  ").next().unwrap()));
+    assert_eq!(
+        names[..5],
+        ["job", "status", "result", "verification", "attempt 1"],
+        "{shown}"
+    );
+    for usual in ["data", "merge", "on conflict", "archive hash"] {
+        assert!(!names.contains(&usual), "{shown}");
+    }
+}
+
+#[test]
+fn jobs_are_listed_by_their_own_noun_and_show_only_unusual_settings() {
+    let world = World::with(3);
+    world
+        .run("col backup Article --skip-vectors --workers 2")
+        .with(0);
+    let shown = world
+        .run(&format!("jobs show {}", world.jobs()[0].job))
+        .with(0)
+        .stdout;
+    assert!(
+        shown.contains("\nvectors ") && shown.contains("\nworkers ") && !shown.contains("conflict"),
+        "{shown}"
+    );
+    world.run("col rm Article --force").with(0);
+    let listed = world.run("jobs ls").with(0).stdout;
+    let lines = Vec::from_iter(listed.lines());
+    assert!(
+        lines[0].ends_with("took") && lines[2].contains(" deletion ") && lines[2].ends_with('s'),
+        "{listed}"
+    );
+}
+
+#[test]
+fn a_single_lost_connection_is_no_news() {
+    let world = World::with(3);
+    let rule = Rule::new(
+        "GET",
+        "/v1/schema/Article/shards",
+        When::Nth(1..=1),
+        Fault::ResetBefore,
+    );
+    let rule = world.sandbox.faults().add(rule);
+    let said = world.run("col backup Article").with(0).stderr;
+    assert_eq!(world.sandbox.faults().struck(rule), 1);
+    assert!(
+        said.starts_with("done: ") && said.lines().count() == 1,
+        "{said}"
+    );
+}
+
+#[test]
+fn objects_of_inactive_tenants_are_not_counted_as_none() {
+    let world = World::with(0);
+    add_sleeping_shop(&world);
+    std::fs::write(
+        world.at("flat.json"),
+        r#"{"multiTenancyConfig": {"enabled": false}}"#,
+    )
+    .unwrap();
+    for words in [
+        "col copy Shop Flat --tenant north --activate-tenants --schema-patch flat.json",
+        "col backup Shop --activate-tenants",
+        "col clear Shop",
+    ] {
+        let plan = world.run(&format!("{words} --dry-run")).with(0).stdout;
+        let line = plan
+            .lines()
+            .find(|it| it.starts_with("  objects  "))
+            .expect(&plan);
+        assert!(
+            line.contains("unknown") && !plan.contains("the schema only"),
+            "{plan}"
+        );
+    }
+}
+
+#[test]
+fn a_tenant_that_gets_a_new_name_is_created_active() {
+    let world = World::with(0);
+    add_sleeping_shop(&world);
+    world.run("col backup Shop --activate-tenants").with(0);
+    world
+        .run("col restore latest --tenant north --tenant-for-all arctic --merge --force")
+        .with(0);
+    let states = Vec::from_iter(world.store().tenants("Shop").into_values());
+    assert_eq!(states, [Activity::Hot, Activity::Cold]);
+}
+
+#[test]
+fn the_summary_has_every_collection_and_a_failed_run_is_nowhere_unfinished() {
+    let world = World::with(3);
+    add_sleeping_shop(&world);
+    let summary = summary(&world.run("col backup --all --verify --json").with(6));
+    assert_eq!(
+        results(
+            &summary,
+            &["collection", "exit_code", "archive", "is_verified"]
+        ),
+        json!([
+            ["Article", 0, summary["archives"][0], true],
+            ["Shop", 6, null, null]
+        ])
+    );
+    let [saved, refused] = [0, 1].map(|at| &summary["collections"][at]);
+    assert_eq!(
+        [&saved["error"], &saved["job"]],
+        [&Value::Null, &summary["jobs"][0]["job"]]
+    );
+    assert_eq!(refused["error"]["message"], summary["error"]["message"]);
+    assert_eq!(summary["jobs"].as_array().unwrap().len(), 1);
+    let run = summary["run"].as_str().unwrap();
+    assert!(world.run("jobs ls").with(0).stdout.contains(run));
+
+    assert!(
+        !world
+            .run("jobs ls --unfinished")
+            .with(0)
+            .stdout
+            .contains(run)
+    );
+    assert!(world.run("status").stdout.contains("none is unfinished"));
+    assert!(
+        world
+            .run("jobs resume")
+            .with(2)
+            .stderr
+            .contains("no unfinished job")
+    );
+}
+
+#[test]
+fn the_summary_has_collections_that_were_not_reached_and_those_of_one_restore() {
+    let world = World::with(3);
+    add_sleeping_shop(&world);
+    let stopped = summary(
+        &world
+            .run("col backup Shop Article --fail-fast --json")
+            .with(6),
+    );
+    assert_eq!(
+        results(&stopped, &["collection", "exit_code"]),
+        json!([["Shop", 6], ["Article", null]])
+    );
+
+    world.run("col backup --all --skip-inactive");
+    let restore = "col restore --latest Article,Shop --name-suffix 2 --verify --json";
+    let restored = summary(&world.run(restore).with(3));
+    assert_eq!(
+        results(&restored, &["collection", "exit_code"]),
+        json!([["Article2", 0], ["Shop2", 3]])
+    );
+    let first = &restored["collections"][0];
+    assert!(
+        first["is_verified"] == true
+            && first["archive"].as_str().unwrap().contains("Article_full_"),
+        "{first}"
+    );
+}
+
+#[test]
+fn the_hint_for_a_missing_key_names_a_place_that_is_read() {
+    let world = World::new(Settings {
+        api_key: Some("s3cret".to_owned()),
+        ..Settings::default()
+    });
+    assert!(
+        world
+            .run("col ls")
+            .with(12)
+            .stderr
+            .contains("or WEAVIATE_API_KEY")
+    );
+    std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+    let profile = format!(
+        "[profile.default]\nurl = '{}'\ngrpc_url = '{}'\n",
+        world.sandbox.url(),
+        world.sandbox.grpc_url()
+    );
+    let run = |profile: &str| {
+        std::fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
+        let mut command = world.command("col ls");
+        command
+            .env_remove("WEAVIATE_URL")
+            .env_remove("WEAVIATE_GRPC_URL")
+            .env("WEAVIATE_API_KEY", "s3cret");
+        start(command).wait()
+    };
+    let said = run(&profile).with(12).stderr;
+    assert!(
+        said.ends_with(
+            "hint: set `api_key_file` in profile `default` to a file with a valid key\n"
+        ),
+        "{said}"
+    );
+    std::fs::write(world.at("key"), "s3cret").unwrap();
+    run(&format!("{profile}api_key_file = '{}'\n", world.at("key"))).with(0);
+}
+
+#[test]
+fn latest_is_in_the_usual_folder_for_every_command_that_takes_only_archives() {
+    let world = World::with(1);
+    world.run("col backup Article").with(0);
+    for words in [
+        "col verify latest",
+        "col create latest:Article --name Empty",
+        "col restore latest --name Copy",
+    ] {
+        world.run(words).with(0);
+    }
+}
+
+#[test]
+fn words_of_other_programs_get_a_hint() {
+    let world = World::with(1);
+    for (words, hint) in [
+        ("col ls -o json", "pass --json"),
+        ("health --host localhost", "--url http://"),
+        ("col ls --port 8080", "--url http://"),
+        ("col restore latest --target New", "--name sets"),
+        ("col backup Article --incremental", "--differential"),
+        ("backups check --read-data", "`elysiactl col verify latest`"),
+        ("backups forget", "`elysiactl backups prune --dry-run`"),
+        ("col count Article", "`elysiactl col ls`"),
+        ("col rename Article New", "`elysiactl col copy "),
+        ("get collections", "`elysiactl col ls`"),
+    ] {
+        let said = world.run(words).with(2).stderr;
+        assert!(said.contains(hint), "{said}");
+    }
+    assert!(
+        world
+            .run("col backup Article -o json")
+            .with(0)
+            .stderr
+            .contains("pass --json")
+    );
+}
