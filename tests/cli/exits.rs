@@ -130,7 +130,7 @@ const ROWS: [Row; 19] = [
         how: "a wrong key",
         reach: wrong_key,
         says: "error: URL does not accept the credentials: 401 Unauthorized, it says: unauthorized: invalid api key\n  \
-               hint: pass a valid key with --api-key-file or WEAVIATE_API_KEY\n",
+               hint: correct the key in the file of --api-key-file\n",
     },
     Row {
         code: 13,

@@ -45,7 +45,7 @@ fn the_dry_run_of_a_backup_prints_the_plan_and_changes_nothing() {
          replication factor  1\n  \
          tenants             none\n  \
          protocol            REST\n  \
-         size estimate       the definition only\n  \
+         size estimate       the schema only\n  \
          requests            about 13\n"
     );
     assert!(plan(&world, "col backup Article").contains("type                full\n"));

@@ -201,7 +201,7 @@ fn objects_of_inactive_tenants_are_not_counted_as_none() {
     for words in [
         "col copy Shop Flat --tenant north --activate-tenants --schema-patch flat.json",
         "col backup Shop --activate-tenants",
-        "col clear Shop",
+        "col clear Shop --with-inactive",
     ] {
         let plan = world.run(&format!("{words} --dry-run")).with(0).stdout;
         let line = plan
