@@ -8,6 +8,7 @@ mod indexes;
 mod many;
 mod moves;
 mod nights;
+mod orchard;
 mod reads;
 mod recovery;
 mod rollback;

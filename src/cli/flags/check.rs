@@ -9,8 +9,9 @@ use super::values;
 /// Find stored objects that no search finds, and repair the indexes
 ///
 /// An interrupted write can leave objects that are listed and counted, but missing from an index. The check searches for
-/// every object, in each active tenant and each index, and changes nothing. It exits with 13 if searches miss objects,
-/// and with 3 if something could not be checked. With --json it prints every id.
+/// every object of each active tenant by its vectors, its coordinates and its id, and changes nothing. Keyword searches
+/// and filters on properties are not checked. It exits with 13 if searches miss objects, and with 3 if something could
+/// not be checked. With --json it prints every id.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Examples:\n  elysiactl col check Article\n  elysiactl col check Article --repair --resume"

@@ -144,7 +144,7 @@ fn show(run: &Run, name: &str, report: &CheckReport) -> Result<()> {
         "objects_missing_from_index": report.missing,
         "is_complete": report.is_complete(),
         "tenants_not_checked": Vec::from_iter(report.inactive.iter().chain(&report.closed)),
-        "notes": notes,
+        "notes": Vec::from_iter(notes.iter().map(String::as_str).chain([CheckReport::LIMIT])),
     });
     let text = || {
         let result = match report.verdict() {
@@ -152,7 +152,8 @@ fn show(run: &Run, name: &str, report: &CheckReport) -> Result<()> {
             Verdict::Incomplete => "the check is incomplete".to_owned(),
             Verdict::Different => format!("{} missed by searches", grouped(report.unfindable)),
         };
-        let mut text = format!("`{name}`: {}, {result}", counted(report.objects, "object"));
+        let objects = counted(report.objects, "object");
+        let mut text = format!("`{name}`: {objects}, {result}; {}", CheckReport::LIMIT);
         text.extend(report.holes().map(|line| format!("\n  {}", clean(&line))));
         text
     };

@@ -305,6 +305,7 @@ fn summary_of(report: &CheckReport) -> Summary {
         ));
     }
     notes.extend(report.holes().take(LISTED).chain(report.notes()));
+    notes.push(CheckReport::LIMIT.to_owned());
     Summary {
         verdict: report.verdict(),
         tally: Tally {

@@ -42,6 +42,9 @@ struct Holes {
 }
 
 impl CheckReport {
+    /// What no check covers. Every result says it.
+    pub const LIMIT: &str = "keyword searches and filters on properties are not checked";
+
     pub(super) fn add_misses(&mut self, misses: &[Miss]) {
         self.unfindable += keys_of(misses).len() as u64;
         let count = |is_counted: fn(&Miss) -> bool| {

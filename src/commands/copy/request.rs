@@ -46,7 +46,11 @@ pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
     let targets: Vec<&str> = requests.iter().map(|it| it.name.as_str()).collect();
     let plain = Identity::of(JobKind::Copy, &sources.join(", "), &targets.join(", "));
     let mut settings: Vec<(String, String)> = request.inactive.setting().into_iter().collect();
-    let hash = (!request.reshape.is_empty()).then(|| hash_of(&request.reshape));
+    let is_reshaped = requests.iter().any(|it| !it.reshape.is_empty());
+    // Each collection may have another part of the patch.
+    let mut hashes = Vec::from_iter(requests.iter().map(|it| hash_of(&it.reshape)));
+    hashes.dedup();
+    let hash = is_reshaped.then(|| hashes.join(" "));
     let hash = hash.or_else(|| request.reshape_hash.clone());
     settings.extend(hash.map(|hash| (DEFINITION.to_owned(), hash)));
     if request.skip_references {

@@ -30,6 +30,7 @@ mod life;
 mod modules;
 mod patch;
 mod patch_check;
+mod patch_group;
 mod plan;
 mod properties;
 mod references;

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use crate::error::{Error, Kind, Result};
 use crate::model::{DataType, PropertyType, closest, stored_name};
 
-const NESTED: &str = "nestedProperties";
+pub(super) const NESTED: &str = "nestedProperties";
 
 /// The settings of a property in Weaviate 1.39.
 const SETTINGS: [&str; 12] = [
@@ -171,7 +171,13 @@ pub(super) fn apply(class: &mut Value, patch: &Value) -> Result<()> {
     Ok(())
 }
 
-fn position(list: &Value, name: &str) -> Option<usize> {
+/// True if a change declares a property that the source may lack.
+pub(super) fn is_addition(name: &str, change: &Value) -> bool {
+    !change["dataType"].is_null() && (change["name"].is_null() || change["name"] == name)
+}
+
+/// The place of a property in a list.
+pub(super) fn position(list: &Value, name: &str) -> Option<usize> {
     let is_it = |it: &Value| it["name"].as_str().map(stored_name) == Some(stored_name(name));
     list.as_array()?.iter().position(is_it)
 }
@@ -186,9 +192,7 @@ fn changed(list: &Value, changes: &Map<String, Value>, within: &str) -> Result<V
         match position(list, name) {
             Some(at) if change.is_null() => all[at] = None,
             Some(at) => all[at] = Some(with_change(old[at].clone(), change, &path)?),
-            None if change["dataType"].is_null()
-                || !change["name"].is_null() && change["name"] != **name =>
-            {
+            None if !is_addition(name, change) => {
                 let names = || old.iter().filter_map(|it| it["name"].as_str());
                 let hint = match closest(name, names()) {
                     Some(meant) => format!("did you mean `{within}{meant}`?"),

@@ -8,6 +8,7 @@ use super::RestoreOperation;
 use super::damage::remedy_for_unreadable;
 use crate::archive::{Archive, Reading};
 use crate::commands::inventory::{ChosenArchives, warn_of_losses_before};
+use crate::commands::receiver::Reshape;
 use crate::commands::request::{LeftOut, RestoreOptions};
 use crate::commands::session::server::Server;
 use crate::commands::session::{Session, apart};
@@ -72,6 +73,7 @@ impl Wishes<'_> {
             assign_aliases(self.switch_aliases, &archived, &mut all.requests)?;
             rename_in_schemas(&archived, &mut all.requests)?;
         }
+        share_patch(&mut all.requests)?;
         Ok(all)
     }
 
@@ -328,6 +330,16 @@ fn assign_aliases(
         }
     }
     Ok(())
+}
+
+/// Gives each collection the part of `--schema-patch` that fits it.
+fn share_patch(requests: &mut [RestoreOptions]) -> Result<()> {
+    let group = requests.iter_mut().filter_map(|request| {
+        let archived = request.opened.as_ref()?.last_definition();
+        let schema = request.reshape.schema.as_ref().unwrap_or(archived).clone();
+        Some((&mut request.reshape, schema))
+    });
+    Reshape::share_patch(group.collect())
 }
 
 /// Lets the definitions of `--schema` refer to the new names of the group.

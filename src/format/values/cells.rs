@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::json::{Line, beginning, elements_of, members_of, plain_text, quoted, vector_refusal};
 use super::numbers::{Number, as_server_spells, may_have_thousands};
-use super::{dates, lists};
+use super::{dates, lists, references};
 use crate::format::parquet::Tagged;
-use crate::model::{DataType, PropertyType};
+use crate::model::{CollectionName, DataType, PropertyType};
 
 /// How programs write a missing value. In a property of type `text` these words are text.
 const MISSING: [&str; 9] = ["", "null", "\\N", "none", "nan", "nat", "na", "n/a", "<na>"];
@@ -236,18 +236,29 @@ impl ValueConversion {
                 Err(_) if property.data_type == DataType::Blob => Err(wrong("is not base64")),
                 _ => Ok(quoted(text)),
             },
-            DataType::Reference(_) if text.starts_with('[') && elements_of(text).is_ok() => {
-                self.natural(text, None)
-            }
-            DataType::Reference(targets) => {
-                let meant = targets.first().and_then(DataType::meant_by);
-                let meant = meant.map(|hint| format!("; {hint}")).unwrap_or_default();
-                Err(wrong(&format!(
-                    "is not a list of references in JSON{meant}"
-                )))
-            }
+            DataType::Reference(targets) => self.references(text, targets),
             _ => self.object(text, &property.nested),
         }
+    }
+
+    fn references(self, text: &str, targets: &[CollectionName]) -> Converted {
+        let is_list = text.starts_with('[') && elements_of(text).is_ok();
+        let text = if is_list {
+            &self.natural(text, None)?
+        } else {
+            text
+        };
+        // The references of a collection are written in a pass that takes only those of the source.
+        if self.origin != Origin::Property
+            && let Some(beacons) = references::from_ids(text, targets)
+        {
+            return Ok(beacons);
+        }
+        let are_objects = |all: Vec<&str>| all.iter().all(|it| it.starts_with('{'));
+        if is_list && elements_of(text).is_ok_and(are_objects) {
+            return Ok(text.to_owned());
+        }
+        Err(shown(text, &references::refusal(targets)))
     }
 
     fn number(self, text: &str, data_type: &DataType) -> Converted {

@@ -5,3 +5,4 @@ pub(crate) mod dates;
 pub(crate) mod json;
 mod lists;
 mod numbers;
+pub(crate) mod references;

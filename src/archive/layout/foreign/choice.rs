@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::Reading;
 use super::outline::{LISTS, List, Outline};
+use super::source::{Sort, Source};
+use super::{Reading, file_names};
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition};
 
@@ -51,6 +52,33 @@ impl Choice {
             }
         }
     }
+}
+
+/// Lets the name of a file choose among the collections of the user's schema, if its objects name none. Refuses a folder
+/// whose files are named after several.
+pub(super) fn take_file_names(
+    source: &Source,
+    outline: &mut Outline,
+    reading: &Reading,
+) -> Result<()> {
+    if reading.definitions.len() < 2 {
+        return Ok(());
+    }
+    let given = reading.definitions.iter().map(Definition::name);
+    let given = given.collect::<Result<Vec<_>>>()?;
+    let mut paths = source.files.all.iter().map(|it| it.name());
+    let is_classed = |list: &List| list.findings.are_all_classed();
+    match source.sort {
+        Sort::Export(_) => {}
+        Sort::Folder(_) if outline.lists.iter().all(is_classed) => {}
+        Sort::Folder(_) => file_names::refuse_mixture(paths, &given)?,
+        _ if outline.class.is_some() || !named_collections(outline).is_empty() => {}
+        _ => {
+            let name = paths.next().and_then(|it| file_names::namesake(it, &given));
+            outline.class = name.map(ToString::to_string);
+        }
+    }
+    Ok(())
 }
 
 fn definitions_in(outline: &Outline) -> Result<Vec<Definition>> {

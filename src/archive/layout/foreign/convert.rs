@@ -14,11 +14,11 @@ use crate::archive::wrong_class::class_of;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::OwnNames;
 use crate::format::values::cells::{Origin, ValueConversion, word_for_missing};
-use crate::format::values::dates;
 use crate::format::values::json::{
     Line, MAX_COLUMNS, Member, beginning, is_map_of_vectors, is_uuid, key_alone, members_of, named,
     number, plain_text, replace_bare_numbers, too_many_columns, vector_refusal,
 };
+use crate::format::values::{dates, references};
 use crate::model::{CollectionName, DataType, ObjectId};
 
 /// The maximum length of the name of a column, in bytes.
@@ -508,7 +508,10 @@ impl Converter {
                     || it.data_type == DataType::Date && conversion.coerce_dates
             });
             let unconverted = declared.filter(|_| property.is_none() && row.origin == Origin::Json);
-            let respelled = unconverted.and_then(|it| dates::respelled(value, it));
+            let respelled = unconverted.and_then(|it| match &it.data_type {
+                DataType::Reference(targets) => references::from_ids(&plain_text(value), targets),
+                _ => dates::respelled(value, it),
+            });
             match respelled.map_or_else(|| conversion.property(value, property), Ok) {
                 Ok(converted) if converted == "null" && *value != "null" => {}
                 Ok(converted) => all.raw(name, Some(&converted)),

@@ -10,6 +10,7 @@ mod choice;
 mod columns;
 mod convert;
 mod export;
+mod file_names;
 mod files;
 mod findings;
 mod folder;
@@ -167,6 +168,7 @@ impl Survey {
         if let Sort::Export(export) = &source.sort {
             outline.class = Some(export.collection.clone());
         }
+        choice::take_file_names(&source, &mut outline, &told.reading)?;
         let siblings = &told.columns.siblings;
         let choice = Choice::of(&outline, &told.reading, !siblings.is_empty())?;
         let mut foreign = Foreign {

@@ -10,7 +10,7 @@ use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::request::Connections;
 use crate::cli::run::restore::reshape;
 use crate::cli::run::{Done, Run};
-use crate::commands::{BlockWrites, Reshape};
+use crate::commands::{BlockWrites, Reshape, show_collection};
 use crate::error::Result;
 
 pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done> {
@@ -47,9 +47,16 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
     );
     let names = names::all(&session, &source.connection, args).await?;
     let reshape = reshape(&args.definition)?;
-    let all = names
-        .into_iter()
-        .map(|names| options(args, names, reshape.clone()));
+    let options = |names| options(args, names, reshape.clone());
+    let mut all = Vec::from_iter(names.into_iter().map(options));
+    if all.len() > 1 && reshape.patch.is_some() {
+        let mut group = Vec::new();
+        for options in &mut all {
+            let schema = show_collection(&session, &source.connection, &options.collection).await?;
+            group.push((&mut options.reshape, schema));
+        }
+        Reshape::share_patch(group)?;
+    }
     let mut request = Request::copy(all).limits(run.limits(&args.job, Limits::default())?);
     request.is_forced = args.force;
     request.access = args.access.options()?;

@@ -1,0 +1,154 @@
+//! Shares one schema patch among the collections of a command.
+//!
+//! A property that the patch drops, renames or changes must be in one of the collections, and the others do not get that
+//! part of the patch. An entry with a `dataType` fits every collection, because it adds the property where that is missing.
+
+use serde_json::{Map, Value};
+
+use crate::commands::receiver::Reshape;
+use crate::commands::receiver::patch::{NESTED, is_addition, position, refusal};
+use crate::count::some_of;
+use crate::error::Result;
+use crate::model::{Definition, closest};
+
+impl Reshape {
+    /// Removes from the patch of each collection what concerns only the others. Each comes with the schema that its patch
+    /// changes. Refuses a property that fits none.
+    pub(crate) fn share_patch(group: Vec<(&mut Reshape, Definition)>) -> Result<()> {
+        let Some(changes) = group.first().and_then(|it| it.0.changes_by_name()) else {
+            return Ok(());
+        };
+        if group.len() < 2 {
+            return Ok(());
+        }
+        let schemas = group.iter().map(|it| it.1.value());
+        let schemas = schemas.collect::<Result<Vec<Value>>>()?;
+        let lists = Vec::from_iter(schemas.iter().map(|it| &it["properties"]));
+        if let Some((path, meant)) = first_misfit(&changes, &lists) {
+            let names = Vec::from_iter(schemas.iter().filter_map(|it| it["class"].as_str()));
+            let message = format!(
+                "the patch names `{path}`, which is not a property of any of the collections: {}",
+                some_of(&names)
+            );
+            let meant = meant.map(|it| format!("did you mean `{it}`? "));
+            let hint = meant.unwrap_or_default() + "(a new property needs a `dataType`)";
+            return Err(refusal(message, hint));
+        }
+        for ((reshape, _), list) in group.into_iter().zip(lists) {
+            let own = fitting(&changes, list);
+            if own != changes {
+                reshape.replace_changes(own);
+            }
+        }
+        Ok(())
+    }
+
+    fn changes_by_name(&self) -> Option<Map<String, Value>> {
+        self.patch.as_ref()?["properties"].as_object().cloned()
+    }
+
+    /// A collection for which nothing is left has no patch.
+    fn replace_changes(&mut self, changes: Map<String, Value>) {
+        let Some(Value::Object(patch)) = &mut self.patch else {
+            return;
+        };
+        if changes.is_empty() {
+            patch.remove("properties");
+        } else {
+            patch.insert("properties".to_owned(), changes.into());
+        }
+        if patch.is_empty() {
+            self.patch = None;
+        }
+    }
+}
+
+/// The changes that apply to this list of properties.
+fn fitting(changes: &Map<String, Value>, list: &Value) -> Map<String, Value> {
+    let fit = |(name, change): (&String, &Value)| {
+        let mut change = change.clone();
+        match position(list, name) {
+            None if !is_addition(name, &change) => return None,
+            None => {}
+            Some(at) => {
+                if let Some(nested) = change[NESTED].as_object() {
+                    change[NESTED] = fitting(nested, &list[at][NESTED]).into();
+                }
+            }
+        }
+        Some((name.clone(), change))
+    };
+    changes.iter().filter_map(fit).collect()
+}
+
+/// The path of a change that applies to none of these lists of properties, with the most similar name.
+fn first_misfit(
+    changes: &Map<String, Value>,
+    lists: &[&Value],
+) -> Option<(String, Option<String>)> {
+    changes.iter().find_map(|(name, change)| {
+        let members = |list: &&'_ Value| Some(list[position(list, name)?][NESTED].clone());
+        let nested = Vec::from_iter(lists.iter().filter_map(members));
+        if nested.is_empty() {
+            let known = lists.iter().filter_map(|it| it.as_array()).flatten();
+            let meant = closest(name, known.filter_map(|it| it["name"].as_str()));
+            return (!is_addition(name, change)).then(|| (name.clone(), meant.map(str::to_owned)));
+        }
+        let (path, meant) = first_misfit(change[NESTED].as_object()?, &Vec::from_iter(&nested))?;
+        let within = |path: String| format!("{name}.{path}");
+        Some((within(path), meant.map(within)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The patches of `A`, which has `at.city`, and of `B`, which has `email` and `at.zip`.
+    fn shared(patch: Value) -> Result<[Option<Value>; 2]> {
+        let at = |member: &str| json!({"name": "at", "nestedProperties": [{"name": member}]});
+        let schemas = [
+            json!({"class": "A", "properties": [at("city")]}),
+            json!({"class": "B", "properties": [at("zip"), {"name": "email"}]}),
+        ];
+        let mut all = [(); 2].map(|()| Reshape {
+            patch: Some(patch.clone()),
+            ..Reshape::default()
+        });
+        let schemas = schemas.map(|it| Definition::parse(it.to_string()).unwrap());
+        Reshape::share_patch(all.iter_mut().zip(schemas).collect())?;
+        Ok(all.map(|it| it.patch))
+    }
+
+    #[test]
+    fn each_collection_gets_the_changes_that_fit_it() {
+        let nested = |changes| json!({"properties": {"at": {"nestedProperties": changes}}});
+        let added = json!({"properties": {"year": {"dataType": ["int"]}}});
+        for (patch, of_first) in [
+            (json!({"properties": {"email": null}}), None),
+            (
+                json!({"description": "d", "properties": {"email": {"name": "mail"}}}),
+                Some(json!({"description": "d"})),
+            ),
+            (nested(json!({"zip": null})), Some(nested(json!({})))),
+            (added.clone(), Some(added)),
+        ] {
+            assert_eq!(shared(patch.clone()).unwrap(), [of_first, Some(patch)]);
+        }
+    }
+
+    #[test]
+    fn a_property_that_fits_no_collection_is_refused() {
+        let error = shared(json!({"properties": {"emial": null}})).unwrap_err();
+        assert!(error.hint().unwrap().contains("`email`"), "{error:?}");
+        let nested = json!({"properties": {"at": {"nestedProperties": {"street": null}}}});
+        assert!(
+            shared(nested)
+                .unwrap_err()
+                .message()
+                .contains("`at.street`")
+        );
+    }
+}

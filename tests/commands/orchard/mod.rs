@@ -1,0 +1,64 @@
+//! Commands over several small collections, of which not all fit a flag, a file, or the state of the server.
+//!
+//! A model has invented the content of `files`.
+
+mod dumps;
+mod flags;
+
+use std::path::Path;
+
+use elysiactl::sandbox::Settings;
+use support::program::{Ended, World};
+
+const NIGHT: &str = "col backup --all -o n --format jsonl --verify";
+
+/// The path of one of the files.
+fn file(name: &str) -> String {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/orchard/files");
+    folder.join(name).display().to_string()
+}
+
+/// A server with the collections of these files, such as `apples`.
+fn orchard(names: &str) -> World {
+    let world = World::new(Settings::default());
+    let files = Vec::from_iter(names.split(' ').map(|it| file(&format!("{it}.json"))));
+    world
+        .run(&format!("col restore {}", files.join(" ")))
+        .with(0);
+    world
+}
+
+/// Both outputs, with one space for each run of spaces.
+fn output(ended: &Ended) -> String {
+    let all = [&ended.stdout, &ended.stderr].map(|it| it.split_whitespace());
+    Vec::from_iter(all.into_iter().flatten()).join(" ")
+}
+
+#[track_caller]
+fn assert_says(ended: &Ended, words: &str) {
+    assert!(
+        output(ended).contains(words),
+        "never said `{words}`: {ended:#?}"
+    );
+}
+
+/// The properties of each object, as JSON.
+fn properties(world: &World, name: &str) -> Vec<String> {
+    Vec::from_iter(world.store().dump(name).into_iter().map(|it| it.properties))
+}
+
+#[test]
+fn a_check_says_that_it_has_not_checked_keyword_searches() {
+    let world = orchard("apples");
+    let checked = world.run("col check Apple").with(0);
+    assert!(
+        checked
+            .stdout
+            .contains("keyword searches and filters on properties are not checked")
+    );
+    assert_says(
+        &world.run("col check Apple --json").with(0),
+        "keyword searches",
+    );
+    assert_says(&world.run("col check --help").with(0), "Keyword searches");
+}
