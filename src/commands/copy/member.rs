@@ -262,6 +262,7 @@ impl Member<'_> {
     pub fn sinks<'s>(&'s self, source: &Definition, made: &'s Definition) -> Result<Sinks<'s>> {
         let shape = written_shape(made, &self.target.renames)?;
         Ok(Sinks {
+            known_equal: None,
             target: &self.target,
             made,
             references: self.request.reshape.reference_names(source)?,

@@ -1,8 +1,10 @@
 //! The sinks that write the objects of a source into a target.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::commands::listing::versions::Versions;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::conflicts::ConflictSink;
 use crate::commands::receiver::conflicts::decision::{Resolver, Scope};
@@ -30,6 +32,8 @@ pub(in crate::commands) struct Sinks<'a> {
     pub has_repeated_ids: bool,
     /// Objects that were updated later are kept; Unix milliseconds by the server's clock.
     pub updated_until: Option<i64>,
+    /// A file with versions of existing objects that equal those of the source.
+    pub known_equal: Option<PathBuf>,
 }
 
 impl Sinks<'_> {
@@ -79,7 +83,8 @@ impl Sinks<'_> {
         }
         let existing = self.existing(self.target.rules.with_vectors)?;
         let resolver = Resolver::new(self.target, existing, self.updated_until, scope)?;
-        Ok(Some(Arc::new(resolver)))
+        let equal = self.known_equal.as_deref().map(Versions::open);
+        Ok(Some(Arc::new(resolver.knowing_equal(equal.transpose()?))))
     }
 
     /// The sink of the first pass. `expected` is the number of objects, unless the pass must count those of each tenant.

@@ -19,7 +19,7 @@ use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::precheck::selection::archived_tenants;
 use crate::commands::restore::precheck::{Precheck, SelectedPart, contents};
-use crate::commands::restore::replace::OVERWRITE_UNTIL;
+use crate::commands::restore::replace::{OVERWRITE_UNTIL, equal_path};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::Shape;
@@ -88,8 +88,12 @@ impl Member<'_> {
         // The objects in the archive refer to the old names.
         let archived = with_names(&target.definition, &target.renames.reversed())?;
         let shape = Shape::stored(&archived, target.renames.clone())?;
+        let equal = equal_path(&target.folder, self.number, &self.archive)?;
+        // Of a repeated id, the survey compares the first object, and the job writes the last one.
+        let knows_equal = taken.repeated == 0 && equal.exists();
         Ok(Sinks {
             target,
+            known_equal: knows_equal.then_some(equal),
             made: &facts.made()?.definition,
             references: target.definition.reference_names()?,
             requirements: Requirements::default(),

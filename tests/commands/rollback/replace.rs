@@ -279,3 +279,45 @@ fn a_resume_does_not_take_the_backup_of_the_half_restored_state() {
         assert!(!has_title(world.store(), 0, "spoilt"));
     }
 }
+
+/// The pages with vectors that a command reads before its first write.
+fn pages_before_writing(world: &World, words: &str) -> usize {
+    let earlier = world.sandbox.requests().len();
+    world.run(words).with(0);
+    let requests = world.sandbox.requests().split_off(earlier).into_iter();
+    let reads = requests.take_while(|it| !it.matches(WRITE.0, WRITE.1));
+    let is_page = |path: &str| path.starts_with("/v1/objects?") && path.contains("include=vector");
+    reads.filter(|it| is_page(&it.path)).count()
+}
+
+#[test]
+fn objects_that_the_survey_has_found_equal_are_not_read_again() {
+    let world = World::with(40).over_rest();
+    let restore = back_up(&world, "") + " --replace --force";
+    let expected = dump(&world);
+    import(&world, "", &[0], &json!({"title": "spoilt"}));
+    let of_diff = restore
+        .replace("col restore", "col diff")
+        .replace("--replace --force", "Article");
+    let earlier = world.sandbox.count("GET", "/v1/objects?");
+    world.run(&of_diff).with(13);
+    let of_diff = world.sandbox.count("GET", "/v1/objects?") - earlier;
+    assert_eq!(pages_before_writing(&world, &restore), of_diff);
+    assert!(dump(&world) == expected);
+}
+
+#[test]
+fn a_job_without_the_record_of_equal_objects_compares_all_of_them() {
+    let world = World::with(40);
+    let restore = back_up(&world, "") + " --replace --force --resume";
+    let expected = dump(&world);
+    spoil(&world, "");
+    world.run_killed(&restore, 1, WRITE, Moment::Before);
+    let job = world.unfinished().unwrap();
+    let files = std::fs::read_dir(world.state_dir().join(format!("jobs/{job}/versions"))).unwrap();
+    let mut files = files.map(|it| it.unwrap().path());
+    let record = files.find(|it| it.to_string_lossy().contains(".equal-"));
+    std::fs::remove_file(record.unwrap()).unwrap();
+    assert_says(&world.run(&restore).with(0), "37 equal");
+    assert!(dump(&world) == expected);
+}

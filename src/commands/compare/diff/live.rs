@@ -226,13 +226,10 @@ pub(crate) async fn find_surplus(
         is_repeated: AtomicBool::new(false),
         surplus: files.map(|it| writer(&it.surplus)).transpose()?,
         common: files.map(|it| writer(&it.common)).transpose()?,
+        equal: files.map(|it| writer(&it.equal)).transpose()?,
     };
     let found = compare_restored(session, part, &judge, to_activate).await?;
-    judge
-        .surplus
-        .iter()
-        .chain(&judge.common)
-        .try_for_each(|it| it.lock().finish())?;
+    judge.files().try_for_each(|it| it.lock().finish())?;
     let last_update = if found.counts.unreadable == 0 {
         *judge.last_update.lock()
     } else {
@@ -248,9 +245,14 @@ struct Replaced<'a> {
     is_repeated: AtomicBool,
     surplus: Option<Mutex<KeyWriter<'a>>>,
     common: Option<Mutex<KeyWriter<'a>>>,
+    equal: Option<Mutex<KeyWriter<'a>>>,
 }
 
-impl Replaced<'_> {
+impl<'a> Replaced<'a> {
+    fn files(&self) -> impl Iterator<Item = &Mutex<KeyWriter<'a>>> {
+        self.surplus.iter().chain(&self.common).chain(&self.equal)
+    }
+
     /// An object that only a repeated reading finds was either missed by a stale replica or created in the meantime.
     fn version(&self, times: Times) -> Version {
         match self
@@ -265,7 +267,7 @@ impl Replaced<'_> {
 
 impl Judge for Replaced<'_> {
     fn start(&self) {
-        for file in self.surplus.iter().chain(&self.common) {
+        for file in self.files() {
             file.lock().start();
         }
     }
@@ -277,6 +279,13 @@ impl Judge for Replaced<'_> {
     fn meet(&self, key: &Key, times: Times) {
         if let Some(common) = &self.common {
             common.lock().add(key, self.version(times));
+        }
+    }
+
+    fn note_equal(&self, key: &Key, times: Times) {
+        if let (Some(equal), Some(began)) = (&self.equal, self.began) {
+            let version = Version::read_after(times.updated, began);
+            equal.lock().add(key, version);
         }
     }
 

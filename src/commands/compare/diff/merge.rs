@@ -41,6 +41,9 @@ pub(super) trait Judge: Sync {
     /// Both ends have this object; `times` are those at the second one.
     fn meet(&self, _key: &Key, _times: Times) {}
 
+    /// Both ends have this object with the same contents; `times` are those at the second one.
+    fn note_equal(&self, _key: &Key, _times: Times) {}
+
     /// The objects are compared from the beginning: earlier judgements are void.
     fn start(&self) {}
 
@@ -240,7 +243,9 @@ impl<'a> Merge<'a> {
                 self.counts.unreadable += 1;
                 return;
             }
-            Pair::Both(one, two) if one.hash == two.hash => return,
+            Pair::Both(one, two) if one.hash == two.hash => {
+                return self.judge.note_equal(&key, two.times);
+            }
             Pair::Both(one, two) => (Change::Different, [Some(one.times), Some(two.times)]),
         };
         if change == Change::Different

@@ -14,6 +14,8 @@ pub(crate) struct Surveyed {
     pub surplus: Versions,
     /// Those that the archive has, too.
     pub common: Versions,
+    /// Those of the common ones that equal the archived ones.
+    pub equal: Versions,
 }
 
 /// Takes the keys of several ranges that are compared at the same time. Each range is written apart from the others,

@@ -3,7 +3,7 @@
 //! Before a request, only the update times are read, and the contents of objects whose time has changed. An object that the
 //! job has seen and that is gone was deleted by an application. `--on-conflict overwrite` alone writes it all the same.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -59,6 +59,8 @@ pub(in crate::commands::receiver) struct Resolver {
     updated_until: Option<i64>,
     /// What the comparison of `--replace` has read. An object with another version is kept, whatever its time.
     compared: Option<Versions>,
+    /// The versions that this comparison has found equal to the source. Their contents are not read again.
+    equal: Option<Versions>,
     /// The objects that the job has seen in the target; `None` if it overwrites whatever applications do.
     seen: Option<Arc<Versions>>,
     is_contended: AtomicBool,
@@ -127,6 +129,7 @@ impl Resolver {
                 .exists()
                 .then(|| Versions::open(&compared))
                 .transpose()?,
+            equal: None,
             ages: ages.transpose()?,
             rules,
             scope,
@@ -139,13 +142,43 @@ impl Resolver {
         })
     }
 
+    pub fn knowing_equal(self, equal: Option<Versions>) -> Self {
+        Resolver { equal, ..self }
+    }
+
+    /// The objects of a batch that still have a version which is known to be equal.
+    async fn still_equal(&self, pages: &[Page]) -> Result<BTreeSet<Key>> {
+        let Some(equal) = &self.equal else {
+            return Ok(BTreeSet::new());
+        };
+        let keys = BTreeSet::from_iter(pages.iter().flat_map(|it| &it.keys).cloned());
+        let keys = Vec::from_iter(keys);
+        let (mut recorded, mut known) = (equal.around(&keys), BTreeMap::new());
+        for key in keys {
+            // An object that cannot be read has no time.
+            if let Some(Version::Updated(time @ 1..)) = recorded.of(&key)? {
+                known.insert(key, time);
+            }
+        }
+        let keys = Vec::from_iter(known.keys().cloned());
+        let now = self.existing.update_times(&keys).await?;
+        known.retain(|key, time| now.get(key) == Some(time));
+        Ok(known.into_keys().collect())
+    }
+
     /// The first look at a batch. `is_repeated` if an earlier run may have sent it.
     pub(super) async fn resolve(
         self: &Arc<Self>,
         pages: &[Page],
         is_repeated: bool,
     ) -> Result<Decisions> {
-        let ours = self.existing.contents(pages)?;
+        let equal = self.still_equal(pages).await?;
+        let ours = if equal.is_empty() {
+            self.existing.contents(pages)?
+        } else {
+            let others = pages.iter().map(|it| it.only(|key| !equal.contains(key)));
+            self.existing.contents(&Vec::from_iter(others))?
+        };
         let (keys, began) = (Vec::from_iter(ours.keys().cloned()), Instant::now());
         let is_unread = self.scope == Scope::Missing && !is_repeated;
         let own_writes = self
@@ -160,7 +193,7 @@ impl Resolver {
         let stored = if is_unread {
             self.existing.unread(&keys).await?
         } else {
-            self.existing.stored(&keys).await?
+            self.existing.stored_among(&keys, equal.len()).await?
         };
         let mut absent = keys;
         absent.retain(|key| !stored.contains_key(key));
@@ -200,6 +233,11 @@ impl Resolver {
                 if is_later { Decision::Later } else { decision },
             );
         }
+        let of_equal = match self.scope {
+            Scope::Missing => Decision::Later,
+            Scope::All | Scope::Existing => Decision::Leave,
+        };
+        decided.extend(equal.into_iter().map(|key| (key, of_equal)));
         if let Some(ages) = &self.ages {
             ages.record(&written)?;
         }

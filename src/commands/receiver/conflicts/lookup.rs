@@ -124,9 +124,22 @@ impl ExistingObjects {
 
     /// The contents of the existing objects among these, which are sorted.
     pub async fn stored(&self, keys: &[Key]) -> Result<BTreeMap<Key, Content>> {
+        self.stored_among(keys, 0).await
+    }
+
+    /// Like [`ExistingObjects::stored`], if the target is known to have this number of `others` between the keys.
+    pub(super) async fn stored_among(
+        &self,
+        keys: &[Key],
+        others: usize,
+    ) -> Result<BTreeMap<Key, Content>> {
         let mut stored = BTreeMap::new();
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
-            let read = self.existing(of_tenant).await;
+            let read = if others > keys.len() * MAX_DENSITY {
+                self.by_ids(of_tenant).await
+            } else {
+                self.existing(of_tenant).await
+            };
             for mut page in self.or_none(of_tenant, read).await? {
                 if let Some(mender) = &self.mender {
                     page.objects = mender.without_nudges(page.objects)?;
@@ -162,7 +175,8 @@ impl ExistingObjects {
                 .source(Fields::Keys, [of_tenant[0].tenant.clone()]);
             let most = (of_tenant.len() * MAX_DENSITY).max(PAGE.objects as usize);
             let read = async {
-                let Some(mut pages) = self.pages_of(&ids, of_tenant, most, most).await? else {
+                let expected = of_tenant.len() + of_tenant.len() / 16;
+                let Some(mut pages) = self.pages_of(&ids, of_tenant, expected, most).await? else {
                     return Ok(vec![self.note(of_tenant, ids.these(of_tenant).await?)?]);
                 };
                 pages.extend(self.unlisted(&ids, of_tenant, &pages).await?);
@@ -174,6 +188,13 @@ impl ExistingObjects {
             }
         }
         Ok(times)
+    }
+
+    /// The existing objects among these, which are sorted and of one tenant.
+    async fn by_ids(&self, keys: &[Key]) -> Result<Vec<Page>> {
+        let tenant = keys.first().map(|it| it.tenant.clone());
+        let page = self.live.source(self.fields, tenant).these(keys).await?;
+        Ok(vec![self.note(keys, page)?])
     }
 
     /// The existing objects among these, which are sorted and of one tenant. The pages may hold others, too.
@@ -188,7 +209,7 @@ impl ExistingObjects {
             .pages_of(&ids, keys, keys.len() + keys.len() / 16, most)
             .await?
         else {
-            return Ok(vec![self.note(keys, objects.these(keys).await?)?]);
+            return self.by_ids(keys).await;
         };
         let there: HashSet<&Key> = listed.iter().flat_map(|page| &page.keys).collect();
         let both: Vec<Key> = keys

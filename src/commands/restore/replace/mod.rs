@@ -3,7 +3,8 @@
 //! The `survey` compares both ends before the question, and records the *surplus*: the objects that only the collection
 //! has, with their update times. The `start` of the job stores that list. The `deletion` takes only objects that are in
 //! the list and still have these times, so no clock decides, and a damaged list deletes less. The survey also
-//! records the objects that both ends have: the merge does not bring back those that are deleted afterwards.
+//! records the objects that both ends have: the merge does not bring back those that are deleted afterwards. And it
+//! records those that are equal, so that the merge reads only their update times.
 
 pub(super) mod activation;
 pub(super) mod deletion;
@@ -13,11 +14,21 @@ pub(super) mod survey;
 
 use std::path::PathBuf;
 
+use crate::archive::Archive;
+use crate::error::Result;
 use crate::job::Member;
 use crate::journal::{JobFolder, Note};
 
 /// Objects that were updated later are not overwritten: the question has not counted them, or `--backup-to` lacks them.
 pub(super) const OVERWRITE_UNTIL: Note<i64> = Note::named("last update archived");
+
+/// The file with the versions of the objects that the survey has found equal to those in this archive. A job may continue
+/// with another archive, for which they do not count. Another machine and earlier releases lack the file.
+pub(super) fn equal_path(folder: &JobFolder, member: Member, archive: &Archive) -> Result<PathBuf> {
+    let seal = blake3::hash(archive.hash().as_bytes()).to_hex();
+    let extension = format!("equal-{}", &seal[..16]);
+    Ok(folder.versions_path(member)?.with_extension(extension))
+}
 
 fn surplus_path(folder: &JobFolder, member: Member) -> PathBuf {
     folder.path().join(format!("surplus-{member}"))

@@ -12,7 +12,7 @@ use crate::commands::receiver::{compared_path, seen_path};
 use crate::commands::request::BackupOptions;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replace::survey::{Survey, find_witnesses};
-use crate::commands::restore::replace::{OVERWRITE_UNTIL, surplus_path};
+use crate::commands::restore::replace::{OVERWRITE_UNTIL, equal_path, surplus_path};
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
@@ -123,6 +123,8 @@ impl<'a> Start<'a> {
             files.surplus.copy_to(&surplus_path(folder, member))?;
             files.common.copy_to(&seen_path(folder, member)?)?;
             files.common.copy_to(&compared_path(folder, member)?)?;
+            let archive = &self.planned.archive;
+            files.equal.copy_to(&equal_path(folder, member, archive)?)?;
         }
 
         // This syncs the folder, and so the name of the list.

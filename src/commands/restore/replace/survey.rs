@@ -151,6 +151,7 @@ impl ArchivePlan {
             files = Some(Surveyed {
                 surplus: Versions::temporary(&session.state)?,
                 common: Versions::temporary(&session.state)?,
+                equal: Versions::temporary(&session.state)?,
             });
         }
 
