@@ -293,6 +293,12 @@ fn pages_before_writing(world: &World, words: &str) -> usize {
 #[test]
 fn objects_that_the_survey_has_found_equal_are_not_read_again() {
     let world = World::with(40).over_rest();
+    // The survey does not vouch for an object that was written in the second in which it starts.
+    for Dumped { id, .. } in dump(&world) {
+        let mut object = (*world.store().object("Article", "", id).unwrap()).clone();
+        object.updated -= 10_000;
+        world.store().put("Article", "", id, Some(object));
+    }
     let restore = back_up(&world, "") + " --replace --force";
     let expected = dump(&world);
     import(&world, "", &[0], &json!({"title": "spoilt"}));
