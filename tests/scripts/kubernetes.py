@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Has a real Kubernetes API server check every folder of deploy/kubernetes, and the examples of docs/howto/nightly.md.
+"""Has a real Kubernetes API server check every folder of deploy/kubernetes, and the examples of the manual.
 
 Starts `etcd` and `kube-apiserver` on loopback; conda-forge has them in `etcd` and `kubernetes-server`, and `kubectl` in
 `kubernetes-client`. Unknown fields and warnings are errors, and pods must meet the "restricted" security standard. No pod runs.
@@ -73,7 +73,7 @@ class ApiServer:
 
 def examples(folder):
     """Writes each kustomization of the page into a folder that has the manifests below `elysiactl`."""
-    page = (ROOT / "docs/howto/nightly.md").read_text()
+    page = "".join((ROOT / "docs/howto" / name).read_text() for name in ("nightly.md", "machines.md"))
     blocks = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
     assert blocks, "the page has no example"
     for number, block in enumerate(blocks, 1):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the nightly line of the README on real servers, while tenants come, sleep, wake and go.
+"""Runs the nightly line of the manual on real servers, while tenants come, sleep, wake and go.
 
     TMPDIR=/dev/shm tests/scripts/nights.py --server ./weaviate --program target/release/elysiactl --nodes 3 --nights 100 --tenants 200
 
@@ -27,7 +27,7 @@ from pathlib import Path
 
 from cluster import NODES, Cluster, call, must
 
-README = Path(__file__).parents[2] / "README.md"
+PAGE = Path(__file__).parents[2] / "docs/howto/nightly.md"
 KEPT = 7
 # These never sleep or go. The first imports all its objects again and again; the second sends the slow batches.
 IMPORTER, SLOW = "a-importer", "b-slow"
@@ -200,7 +200,7 @@ class Application:
 class Nights:
     def __init__(self, program, cluster, application):
         self.program, self.cluster, self.application = program, cluster, application
-        self.line = re.search(r"^elysiactl (col backup --all .*--keep-last 7)", README.read_text(), re.MULTILINE)[1]
+        self.line = re.search(r"^elysiactl (col backup --all .*--keep-last 7)", PAGE.read_text(), re.MULTILINE)[1]
         # The number, the start and the end of the night of each archive.
         self.archives = {}
         self.seconds = math.inf

@@ -1,4 +1,4 @@
-//! The link of the page on slow links.
+//! The slow connection of the page on interrupted jobs.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};

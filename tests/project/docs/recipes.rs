@@ -188,9 +188,9 @@ impl Recipe {
 
 #[test]
 #[ignore = "thorough"]
-fn the_line_in_the_readme() {
+fn the_line_without_a_profile() {
     let start = "elysiactl col backup --all";
-    let line = format!("{start}{}", after(&read("README.md"), start));
+    let line = format!("{start}{}", after(&read("docs/howto/nightly.md"), start));
     once(&line).survives_nights_with_failures();
 }
 

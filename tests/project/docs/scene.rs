@@ -22,23 +22,28 @@ impl Scene {
     pub fn of(page: &Path) -> Scene {
         let name = page.file_stem().unwrap().to_str().unwrap();
         let main = World::new(Settings {
-            api_key: (name == "oidc").then(|| "token".to_owned()),
+            api_key: (name == "connect").then(|| "token".to_owned()),
             modules: vec!["text2vec-ollama".to_owned()],
             ..Settings::default()
         });
         let (store, spare) = (main.store(), World::new(Settings::default()));
-        let is_large = matches!(name, "README" | "tutorial" | "slow-link");
+        let is_large = matches!(name, "README" | "tutorial" | "after-a-crash");
         store.fill("Article", if is_large { 2_000 } else { 300 }, 64, 1);
         let mut grpc_url = main.sandbox.grpc_url();
         match name {
             "go-back" | "moving-servers" => store.add_alias("Live", "Article"),
             "searches" => store.unindex("Article", "", &[sample_id("Article", 1, 0)], None),
-            "slow-link" => grpc_url = link::slow_and_cut_once(main.sandbox.grpc_addr()),
+            "after-a-crash" => grpc_url = link::slow_and_cut_once(main.sandbox.grpc_addr()),
             "runbook" => {
                 store.enable_roles();
                 spare.store().enable_roles();
             }
             _ => {}
+        }
+        // The page's first block of Python is the file `script.py`.
+        let text = std::fs::read_to_string(page).unwrap();
+        if let Some((_, rest)) = text.split_once("```python\n") {
+            std::fs::write(main.at("script.py"), rest.split("```").next().unwrap()).unwrap();
         }
         Scene {
             main,

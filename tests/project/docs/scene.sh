@@ -19,6 +19,10 @@ one_night() {
   elysiactl col backup
 }
 
+key_file() {
+  echo token > ~/key
+}
+
 new_collection() {
   elysiactl col copy Article Author
 }
