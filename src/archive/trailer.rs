@@ -208,6 +208,19 @@ impl Trailer {
     /// Begins the note with a hash of each tenant that the backup has not read. This text is part of the format.
     pub(crate) const LEFT_OUT: &str = "left-out tenants: ";
 
+    /// The note of an archive whose objects have only members that its definition declares. This text is part of the format.
+    pub(crate) const ONLY_DECLARED: &str = "all members are declared";
+
+    /// True if the archive has got new checksums after an edit.
+    pub(crate) fn is_edited(&self) -> bool {
+        self.notes.iter().any(|it| it == Trailer::EDITED)
+    }
+
+    /// True if the backup has seen every object, and none had a member that the definition lacks.
+    pub(crate) fn has_only_declared(&self) -> bool {
+        !self.is_edited() && self.notes.iter().any(|it| it == Trailer::ONLY_DECLARED)
+    }
+
     /// The table of contents for `frames`, whose batches have these `receipts`.
     pub(crate) fn new(
         receipts: &[&Receipt],

@@ -101,10 +101,14 @@ impl View {
         if let Some(tenant) = &self.tenant {
             page = tenant.stored.of(page)?.in_tenant(&tenant.moved.to);
         }
-        let page = selection.of(page)?;
-        Ok(match &self.conversion {
-            Some(conversion) => conversion.clone().page(page),
-            None => page,
-        })
+        page = selection.of(page)?;
+        if let Some(conversion) = &self.conversion {
+            page = conversion.clone().page(page);
+        }
+        // A selection can only hide whole properties.
+        if let Some(dropping) = Conversion::dropping_nested(&selection.left_out_properties) {
+            page = Arc::new(dropping).page(page);
+        }
+        Ok(page)
     }
 }

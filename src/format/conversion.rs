@@ -6,7 +6,7 @@
 //! writer rejects its object, and a comparison finds a difference.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::values::cells::{Origin, ValueConversion};
@@ -44,6 +44,30 @@ pub(crate) struct Conversion {
 }
 
 impl Conversion {
+    /// The conversion that drops the nested members among these paths, such as `meta.source`; `None` if there are none.
+    pub fn dropping_nested(paths: &BTreeSet<String>) -> Option<Self> {
+        fn drop_in(changes: &mut PropertyChanges, path: &str) {
+            let Some((name, rest)) = path.split_once('.') else {
+                changes.insert(path.to_owned(), PropertyChange::Dropped);
+                return;
+            };
+            let unchanged = PropertyChange::Kept {
+                name: name.to_owned(),
+                new_type: None,
+                members: PropertyChanges::new(),
+            };
+            let change = changes.entry(name.to_owned()).or_insert(unchanged);
+            if let PropertyChange::Kept { members, .. } = change {
+                drop_in(members, rest);
+            }
+        }
+        let mut conversion = Conversion::default();
+        for path in paths.iter().filter(|it| it.contains('.')) {
+            drop_in(&mut conversion.properties, path);
+        }
+        (!conversion.properties.is_empty()).then_some(conversion)
+    }
+
     /// The name in the source of a vector of the converted objects.
     pub fn vector_in_source<'a>(&'a self, name: &'a str) -> &'a str {
         let mut all = self.vectors.iter();

@@ -8,6 +8,7 @@
 mod canonical;
 mod codec;
 mod conversion;
+mod declared;
 mod decode;
 mod digest;
 #[cfg(test)]
@@ -24,6 +25,7 @@ mod vector;
 
 pub use codec::{Codec, Encoder, SEPARATOR};
 pub(crate) use conversion::{Conversion, PropertyChange, PropertyChanges};
+pub(crate) use declared::{Declared, undeclared_members};
 pub use decode::{Decoder, decode_damaged, decode_exact};
 pub use digest::{Both, Digester, Shape};
 pub use line::{Framing, LineWriter, Vectors};

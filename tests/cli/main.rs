@@ -53,4 +53,5 @@ mod status;
 mod suggestions;
 mod tables;
 mod terminal;
+mod undeclared;
 mod variables;

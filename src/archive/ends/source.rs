@@ -15,7 +15,7 @@ use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId};
 use crate::model::Key;
-use crate::pipe::{Budget, Nothing, Page, Selection, Source, Visit, Walk};
+use crate::pipe::{Budget, Nothing, Page, Selection, Source, StrayStamps, Visit, Walk};
 use crate::sync::Mutex;
 
 /// The number of lanes at the start of a job, if there are enough units.
@@ -25,6 +25,7 @@ const LANES: u64 = 4;
 pub struct ArchiveSource {
     archive: Arc<Opened>,
     view: View,
+    stamps: StrayStamps,
     open: Mutex<HashMap<LaneId, Unit>>,
     has_objects: bool,
     selection: Arc<Selection>,
@@ -58,7 +59,13 @@ impl Archive {
 
     /// The archive as a source, with new lanes.
     pub fn source(&self) -> ArchiveSource {
+        let stamps = match self.foreign() {
+            // Each column of such a file is meant to be a property.
+            Some(foreign) if foreign.lacks_definition => StrayStamps::default(),
+            _ => StrayStamps::of(self.last_definition()),
+        };
         ArchiveSource {
+            stamps,
             archive: self.0.clone(),
             view: self.1.clone(),
             open: Mutex::default(),
@@ -156,7 +163,7 @@ impl ArchiveSource {
             self.archive.read_whole.lock().insert(at.0);
         }
         let page = page(taken, end, end.0 >= to);
-        self.view.show(page, &self.selection)
+        self.view.show(self.stamps.hide_in(page), &self.selection)
     }
 
     /// False if the table of contents shows that nothing in the unit is selected; then the unit is not read.

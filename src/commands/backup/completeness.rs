@@ -53,6 +53,7 @@ impl Backup<'_> {
             .await?;
         let at_start = self.definition_at_start()?;
         let now = self.request.subset.narrow(found.definition)?;
+        self.warn_of_misfits(job, &now)?;
         let is_changed = !definitions_match(&at_start, &now)?.is_empty();
         let (aliases, unlisted_aliases) = self.client.visible_aliases(name).await?;
         Ok(AtEnd {

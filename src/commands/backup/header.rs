@@ -229,6 +229,7 @@ impl Backup<'_> {
         let mut notes = notes(job, facts, census, !self.selection.filters.is_empty());
         let states = quantizers::recorded(&self.folder, &self.seen.live.name, &self.seen.chosen)?;
         notes.extend(Training::of(states).notes());
+        notes.extend(self.note_of_declared_members()?);
         notes.extend(assurance);
         let tenants = facts
             .tenants

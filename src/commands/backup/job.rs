@@ -224,6 +224,7 @@ impl Backup<'_> {
             .live
             .source(fields, tenants)
             .only(self.selection.clone())
+            .converted(Some(self.member_watch()))
     }
 
     pub(super) fn activating<S: OfCollection>(

@@ -15,6 +15,7 @@ mod job;
 mod late_writes;
 mod lease;
 mod lineage;
+mod misfits;
 mod next_backup;
 mod papers;
 mod plan;
@@ -440,6 +441,7 @@ impl Operation for BackupOperation<'_> {
         new.create(self.identity.clone(), fill, |state| {
             state.incarnation = Some(seen.incarnation.shards.clone());
             traits::note(state, self.session, client.address(), seen, &marks);
+            misfits::note_none(state);
             seen.note_selection(state);
             request::note_wishes(request, state);
             if let Some(job) = &plan.filler {

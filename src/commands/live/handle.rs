@@ -108,7 +108,7 @@ impl Handle {
     ) -> CollectionSource {
         let (client, name) = (self.client.clone(), self.name.clone());
         CollectionSource::new(client, name, Vec::from_iter(tenants), self.plan(fields))
-            .awaiting_grpc(&self.definition)
+            .defined_by(&self.definition)
     }
 
     /// The objects in these ranges of one of its sources.

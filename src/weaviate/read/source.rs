@@ -16,7 +16,7 @@ use std::sync::{Arc, MutexGuard};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId};
 use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
-use crate::pipe::{Budget, Convert, Page, Selection, Source, TenantMove};
+use crate::pipe::{Budget, Convert, Page, Selection, Source, StrayStamps, TenantMove};
 use crate::sync::{Mutex, erased};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::http::client::Client;
@@ -41,6 +41,7 @@ pub struct CollectionSource {
     parts: Arc<Selection>,
     /// Set if the objects of its only tenant appear in another one.
     moved: Option<TenantMove>,
+    stamps: StrayStamps,
     /// Applied to the selected objects.
     conversion: Option<Arc<dyn Convert>>,
     /// The maximum page size of the server, as far as it is known.
@@ -79,6 +80,7 @@ impl CollectionSource {
             selection: Arc::default(),
             parts: Arc::default(),
             moved: None,
+            stamps: StrayStamps::default(),
             conversion: None,
             cap: AtomicU32::new(u32::MAX),
             most_ids: AtomicU32::new(u32::MAX),
@@ -95,8 +97,10 @@ impl CollectionSource {
         self
     }
 
-    /// Changes from REST to gRPC if that was unreachable and returns.
-    pub(crate) fn awaiting_grpc(mut self, definition: &Definition) -> Self {
+    /// Tells the source the definition of its collection. It then hides stray time stamps, and changes from REST to gRPC if
+    /// that was unreachable and returns.
+    pub(crate) fn defined_by(mut self, definition: &Definition) -> Self {
+        self.stamps = StrayStamps::of(definition);
         if self.plan == ReadPlan::Rest && !self.client.reaches_grpc() {
             self.later_plan = ReadPlan::choose_for(true, definition, Wanted::Everything).ok();
         }
@@ -124,7 +128,8 @@ impl CollectionSource {
         CollectionSource { conversion, ..self }
     }
 
-    fn shown(&self, mut page: Page) -> Page {
+    fn shown(&self, page: Page) -> Page {
+        let mut page = self.stamps.hide_in(page);
         if let Some(conversion) = &self.conversion {
             page = conversion.clone().page(page);
         }

@@ -24,6 +24,7 @@ use crate::event::Event;
 use crate::format::Shape;
 use crate::job::Job;
 use crate::model::{Definition, Key};
+use crate::pipe::StrayStamps;
 
 pub(super) use preview::preview;
 use sample::Sample;
@@ -150,7 +151,9 @@ impl Backup<'_> {
             .request
             .differential
             .is_some_and(|it| it.compares_content)
-            || !only_grew(index.definition.as_ref(), &definition)?;
+            || !only_grew(index.definition.as_ref(), &definition)?
+            // Objects with stamps in such a base are stored again, so that all hashes are those of the collection.
+            || !index.omits_stamps && StrayStamps::can_occur(&definition);
         self.begin_reading(true)?;
         let live = self.live_versions(by_content.then(|| shape.clone()))?;
         let mut pairs = KeyMerge::new(index.entries.after(None), live);

@@ -2,7 +2,7 @@
 //! unknown properties by itself, and may store an object that it reports as failed.
 //!
 //! Archives of this program describe their objects, so usually only the checksums are verified. If something does not
-//! match, or the archive has no description, every object is read once. Memory is constant: only counts and the first
+//! match, or the archive does not say that all their members are declared, every object is read once. Memory is constant: only counts and the first
 //! few keys of problems are kept.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,12 +11,12 @@ use crate::archive::{Archive, Selection, TenantEntry, Trailer, dimensions};
 use crate::commands::restore::precheck::affected::Affected;
 use crate::commands::restore::precheck::dimensions::Lengths;
 use crate::commands::restore::precheck::duplicates::{Repeated, Repeats};
-use crate::commands::restore::precheck::values::{fits_text, undeclared};
+use crate::commands::restore::precheck::values::fits_text;
 use crate::count::counted;
 use crate::error::Result;
+use crate::format::{Declared, undeclared_members};
 use crate::job::Lane;
 use crate::journal::StateDir;
-use crate::model::stored_name;
 use crate::model::{Definition, Key, PropertyType, Tenant, Times};
 use crate::pipe::{Budget, Source, Vector, Visit};
 
@@ -37,6 +37,8 @@ pub(in crate::commands::restore) struct Contents {
     pub strange_vectors: BTreeMap<String, Affected>,
     /// Objects with properties that the definition lacks, by property name.
     pub strange_properties: BTreeMap<String, Affected>,
+    /// Objects of an unedited archive with members that its own definition lacks, too, by the path of the member.
+    pub undeclared: BTreeMap<String, Affected>,
     /// Properties that the definition lacks and that are null in some object.
     pub undeclared_nulls: BTreeSet<String>,
     /// Objects with values of the wrong type, by property name and type.
@@ -75,6 +77,9 @@ pub(in crate::commands::restore) struct Measure<'a> {
     pub definition: &'a Definition,
     /// The definition of the collection to merge into. Its properties need not be in the other definition.
     pub there: Option<&'a Definition>,
+    /// For an unedited archive of this program: the definition under which a server has accepted the objects, with the new
+    /// names of its properties.
+    pub accepted: Option<&'a Definition>,
     /// The part of the archive that is restored.
     pub selection: &'a Selection,
     /// True to check the types of values, too.
@@ -90,7 +95,8 @@ pub(in crate::commands::restore) async fn read_contents(
     measure: &Measure<'_>,
     stop: impl FnMut(u64) -> Result<()>,
 ) -> Result<Contents> {
-    match told(archive, measure)? {
+    let is_declared = archive.trailer().is_some_and(Trailer::has_only_declared);
+    match told(archive, measure)?.filter(|_| is_declared) {
         Some(contents) => {
             archive
                 .check_stored_counting(measure.selection, stop)
@@ -193,9 +199,10 @@ pub(super) async fn count(
 struct Reader {
     found: Contents,
     key: Key,
-    properties: BTreeMap<String, PropertyType>,
-    named: BTreeSet<String>,
-    has_legacy: bool,
+    /// What the target declares.
+    declared: Declared,
+    /// What [`Measure::accepted`] declares.
+    accepted: Option<Declared>,
     with_types: bool,
     is_foreign: bool,
     /// True if the current object has a value that cannot get its new type.
@@ -204,24 +211,16 @@ struct Reader {
 
 impl Reader {
     fn new(measure: &Measure<'_>, is_foreign: bool) -> Result<Self> {
-        let vectors = measure.definition.vectors()?;
-        let mut properties = measure.definition.properties()?;
-        // If both define a property, the values must match the one in the collection.
-        properties.extend(
-            measure
-                .there
-                .map_or(Ok(Vec::new()), Definition::properties)?,
-        );
-        let by_name = properties
-            .into_iter()
-            .map(|property| (stored_name(&property.name), property));
+        let mut declared = Declared::of(measure.definition)?;
+        if let Some(there) = measure.there {
+            // If both define a property, the values must match the one in the collection.
+            declared = declared.with_properties_of(there)?;
+        }
         Ok(Reader {
             found: Contents::default(),
             key: Key::of(crate::model::ObjectId::NIL),
-            properties: by_name.collect(),
-            // A class without named vectors always has an unnamed one, even if its definition does not say so.
-            has_legacy: vectors.has_legacy || vectors.named.is_empty(),
-            named: vectors.named.into_iter().collect(),
+            declared,
+            accepted: measure.accepted.map(Declared::of).transpose()?,
             with_types: measure.with_types,
             is_foreign,
             has_misfit: false,
@@ -240,28 +239,29 @@ impl Reader {
         selected.all(|one| {
             let lengths = &mut self.found.lengths;
             lengths.add_many(tenant, &one.name, one.dimensions, one.count);
-            self.knows_vector(&one.name)
+            self.declared.has_vector(&one.name)
         })
-    }
-
-    fn property_of(&self, name: &str) -> Option<&PropertyType> {
-        let known = self.properties.get(name);
-        known.or_else(|| self.properties.get(&stored_name(name)))
     }
 
     /// True if the definition has the archived property with all its members.
     fn knows(&self, archived: &PropertyType) -> bool {
-        let known = self.property_of(&archived.name);
+        let known = self.declared.property(&archived.name);
         known.is_some_and(|known| declares(known, archived))
     }
 
-    fn knows_vector(&self, name: &str) -> bool {
-        match name {
-            "" => self.has_legacy || self.named.len() == 1,
-            // The server treats this as the unnamed vector.
-            "default" if self.named.is_empty() => true,
-            name => self.named.contains(name),
-        }
+    /// Counts the current object for a property or nested member that the definition lacks.
+    fn add_strange(&mut self, path: String) {
+        let all = match &self.accepted {
+            Some(accepted) if !accepted.has_path(&path) => &mut self.found.undeclared,
+            _ => &mut self.found.strange_properties,
+        };
+        all.entry(path).or_default().add(&self.key);
+    }
+
+    /// True if the value must be checked against the type. The old server has accepted the values for its own types.
+    fn checks_type_of(&self, property: &PropertyType) -> bool {
+        let accepted = self.accepted.as_ref();
+        self.with_types && accepted.and_then(|it| it.property(&property.name)) != Some(property)
     }
 }
 
@@ -282,25 +282,21 @@ impl Visit for Reader {
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
         if json == "null" {
-            if self.property_of(name).is_none() {
+            if self.declared.property(name).is_none() {
                 self.found.undeclared_nulls.insert(name.to_owned());
             }
             return Ok(());
         }
-        let Some(property) = self.property_of(name) else {
-            let strange = &mut self.found.strange_properties;
-            strange.entry(name.to_owned()).or_default().add(&self.key);
+        let Some(property) = self.declared.property(name) else {
+            self.add_strange(name.to_owned());
             return Ok(());
         };
-        let strangers = undeclared(property, json, self.is_foreign);
+        let strangers = undeclared_members(property, json);
         if !strangers.is_empty() {
-            for path in strangers {
-                let strange = &mut self.found.strange_properties;
-                strange.entry(path).or_default().add(&self.key);
-            }
+            strangers.into_iter().for_each(|it| self.add_strange(it));
             return Ok(());
         }
-        if self.with_types && !fits_text(property, json) {
+        if self.checks_type_of(property) && !fits_text(property, json) {
             let what = format!("`{name}` as {}", property.type_name());
             self.found
                 .unfit_values
@@ -312,7 +308,7 @@ impl Visit for Reader {
     }
 
     fn misfit(&mut self, name: &str, _: &str, reason: &str) -> Result<()> {
-        let kind = self.property_of(name).map(PropertyType::type_name);
+        let kind = self.declared.property(name).map(PropertyType::type_name);
         let what = format!("`{name}` as {}", kind.unwrap_or_default());
         let first = || (Affected::default(), reason.to_owned());
         self.found
@@ -327,7 +323,7 @@ impl Visit for Reader {
 
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
         let name = name.unwrap_or_default();
-        if !self.knows_vector(name) {
+        if !self.declared.has_vector(name) {
             let strange = &mut self.found.strange_vectors;
             strange.entry(name.to_owned()).or_default().add(&self.key);
         }
@@ -419,6 +415,7 @@ mod tests {
             let measure = Measure {
                 definition: &definition,
                 there: None,
+                accepted: None,
                 selection: &selection,
                 with_types: false,
                 state: &StateDir::look(folder.path()),
@@ -444,6 +441,7 @@ mod tests {
             let measure = Measure {
                 definition: &definition,
                 there: None,
+                accepted: None,
                 selection: &selection,
                 with_types: false,
                 state: &StateDir::look(folder.path()),
@@ -475,6 +473,7 @@ mod tests {
         let measure = Measure {
             definition: &definition,
             there: None,
+            accepted: None,
             selection: &selection,
             with_types: false,
             state: &StateDir::look(folder.path()),

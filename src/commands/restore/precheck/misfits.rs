@@ -5,6 +5,7 @@ use crate::commands::receiver::incompatible;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::Result;
+use crate::format::Declared;
 use crate::format::values::json::some_of;
 use crate::model::{Definition, PropertyType};
 use crate::pipe::HINT_FOR_TYPES;
@@ -56,7 +57,15 @@ pub(super) fn check_fit(
             some.words()
         ));
     }
-    for (name, some) in contents.strange_vectors.iter().filter(|_| is_reshaped) {
+    // A vector that the archived definition lacks, too, is not the fault of a change. It is left out.
+    let archived = Declared::of(archive.last_definition())?;
+    let is_unedited = archive.trailer().is_some_and(|it| !it.is_edited());
+    let is_refused = |name: &str| is_reshaped && (!is_unedited || archived.has_vector(name));
+    for (name, some) in contents
+        .strange_vectors
+        .iter()
+        .filter(|it| is_refused(it.0))
+    {
         misfits.push(format!(
             "objects have {}, which the definition lacks: {}",
             vector_words(name),

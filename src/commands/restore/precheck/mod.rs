@@ -73,6 +73,15 @@ impl Precheck<'_> {
         })
     }
 
+    /// The archived definition with the new names of its properties, if a server has accepted every object under it.
+    fn accepted_definition(&self) -> Result<Option<Definition>> {
+        let unedited = self.archive.trailer().filter(|it| !it.is_edited());
+        let archived = self.archive.last_definition();
+        unedited
+            .map(|_| self.request.reshape.renamed(archived))
+            .transpose()
+    }
+
     /// The number of restored objects that `target` will delete, by the clock of its server.
     async fn count_expired(&self, found: &Contents, target: &Definition) -> Result<u64> {
         if !Expiry::is_by_property(target)? {
@@ -106,7 +115,9 @@ impl Precheck<'_> {
                     ),
                 });
             }
+            let accepted = self.accepted_definition()?;
             let measure = Measure {
+                accepted: accepted.as_ref(),
                 definition: self.definition,
                 there,
                 selection: &selection,

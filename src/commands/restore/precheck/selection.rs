@@ -56,6 +56,17 @@ impl Precheck<'_> {
                 .iter()
                 .filter(|name| !contents.strange_properties.contains_key(*name));
             selection.left_out_properties.extend(nulls.cloned());
+            for (path, some) in &contents.undeclared {
+                selection.left_out_properties.insert(path.clone());
+                let objects = counted(some.count, "object");
+                let sentence = format!(
+                    "`{path}` is not in the schema: left out of {objects}; to restore it, declare it with --schema-patch"
+                );
+                if self.session.is_dry_run {
+                    self.session.warn(&sentence);
+                }
+                left_out.push(sentence);
+            }
             self.choose_tenants(contents, &mut selection)?;
             let of_target = self.vectors_of_target(contents, there.as_ref())?;
             selection.left_out.extend(of_target);

@@ -1,58 +1,9 @@
 //! Checks whether values match the types of their properties after a change of the definition. The server would report
 //! mismatches too late.
 
-use std::collections::BTreeSet;
-
 use serde_json::Value;
 
 use crate::model::{DataType, PropertyType};
-
-/// The paths of object members that the property does not declare, also in lists of objects. Auto-schema declares even a
-/// member that is null (seen with 1.40); such members count only `with_nulls`.
-pub(super) fn undeclared(
-    property: &PropertyType,
-    json: &str,
-    with_nulls: bool,
-) -> BTreeSet<String> {
-    let mut paths = BTreeSet::new();
-    if is_object(property)
-        && let Ok(value) = serde_json::from_str(json)
-    {
-        find_undeclared(property, &property.name, &value, with_nulls, &mut paths);
-    }
-    paths
-}
-
-fn is_object(property: &PropertyType) -> bool {
-    property.data_type == DataType::Object
-}
-
-fn find_undeclared(
-    property: &PropertyType,
-    path: &str,
-    value: &Value,
-    with_nulls: bool,
-    paths: &mut BTreeSet<String>,
-) {
-    match value {
-        Value::Array(list) => list
-            .iter()
-            .for_each(|value| find_undeclared(property, path, value, with_nulls, paths)),
-        Value::Object(members) if is_object(property) => {
-            for (name, value) in members
-                .iter()
-                .filter(|(_, value)| with_nulls || !value.is_null())
-            {
-                let path = format!("{path}.{name}");
-                match property.nested.iter().find(|member| member.name == *name) {
-                    Some(member) => find_undeclared(member, &path, value, with_nulls, paths),
-                    None => drop(paths.insert(path)),
-                }
-            }
-        }
-        _ => {}
-    }
-}
 
 /// True if the server may accept the value in this JSON text.
 pub(super) fn fits_text(property: &PropertyType, json: &str) -> bool {
@@ -109,37 +60,6 @@ mod tests {
 
     fn property(data_type: &str) -> PropertyType {
         PropertyType::new("p", data_type)
-    }
-
-    #[test]
-    fn undeclared_members_are_found_at_any_depth() {
-        let inner = PropertyType {
-            nested: vec![property("text")],
-            ..property("object")
-        };
-        let outer = PropertyType {
-            name: "o".into(),
-            nested: vec![PropertyType {
-                name: "in".into(),
-                ..inner
-            }],
-            ..property("object[]")
-        };
-        for (value, expected) in [
-            (json!([{"in": {"p": "x"}}, {"in": null, "other": null}]), ""),
-            (
-                json!([{"in": {"q": 1, "id": 2}}, {"id": 3}]),
-                "o.id o.in.id o.in.q",
-            ),
-            (json!({"x": {"y": 1}}), "o.x"),
-            (json!("no object"), ""),
-        ] {
-            let found = undeclared(&outer, &value.to_string(), false);
-            let found: Vec<String> = found.into_iter().collect();
-            assert_eq!(found.join(" "), expected, "{value}");
-        }
-        assert!(undeclared(&property("text"), "{\"a\":1}", false).is_empty());
-        assert!(undeclared(&outer, r#"{"x":null}"#, true).contains("o.x"));
     }
 
     #[test]

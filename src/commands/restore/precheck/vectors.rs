@@ -21,8 +21,7 @@ impl Precheck<'_> {
             .request
             .reshape
             .renamed(self.archive.last_definition())?;
-        let mut notes = self.archive.trailer().into_iter().flat_map(|it| &it.notes);
-        let is_edited = notes.any(|it| it == Trailer::EDITED);
+        let is_edited = self.archive.trailer().is_some_and(Trailer::is_edited);
         NewModel::all(&source, self.definition, there, is_edited)
     }
 

@@ -278,6 +278,7 @@ impl Envelope {
         Ok(BaseIndex {
             read_after: head.read_after,
             definition: head.definition,
+            omits_stamps: head.omits_stamps,
             entries: Index::new(head.files, load),
         })
     }
@@ -289,6 +290,8 @@ pub(crate) struct BaseIndex {
     pub read_after: i64,
     /// The definition that the hashes belong to; `None` if it changed during the backup.
     pub definition: Option<Definition>,
+    /// False if the hashes may include stray time stamps, which no source shows any more.
+    pub omits_stamps: bool,
     pub entries: Index,
 }
 

@@ -69,6 +69,9 @@ struct IndexHead {
     read_after: i64,
     /// The definition that the hashes belong to; `None` if it changed during the backup.
     definition: Option<Definition>,
+    /// False in the bases of earlier releases, whose hashes include stray time stamps.
+    #[serde(default)]
+    omits_stamps: bool,
     files: Vec<IndexFile>,
 }
 

@@ -116,6 +116,7 @@ impl Version2 {
         let head = IndexHead {
             read_after: self.opening.read_after,
             definition: is_unchanged.then(|| header.definition.clone()),
+            omits_stamps: true,
             files: writer.finish()?,
         };
         put((&format!("{INDEX}/head"), ".json"), &to_bytes(&head)?)

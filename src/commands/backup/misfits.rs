@@ -1,0 +1,207 @@
+//! Announces the parts of an archive that a restore will leave out.
+//!
+//! A server can hold what it would not accept: members that the definition does not declare, and vectors whose dimensions
+//! differ from those of their index. The archive keeps both, and the backup warns of them. An archive without undeclared
+//! members says so, which saves its restore from reading every object in advance.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::archive::Trailer;
+use crate::commands::backup::job::Backup;
+use crate::commands::session::shares::{SHARE, SHARES};
+use crate::error::Result;
+use crate::event::{Event, Reporter};
+use crate::format::{Declared, Tallies, undeclared_members};
+use crate::job::Job;
+use crate::journal::{JobFolder, Note, State};
+use crate::model::{Definition, Key, Times};
+use crate::pipe::{Convert, Page, Vector, Visit, Walk};
+use crate::sync::Mutex;
+use crate::weaviate::unindexed_vectors;
+
+/// The undeclared members that the job has read, one on each line. Jobs of earlier releases lack this note.
+const UNDECLARED: Note<String> = Note::named("undeclared members");
+
+/// Begins the line of a vector in [`UNDECLARED`].
+const VECTOR: &str = "vector ";
+
+/// The maximum number of members that one run records.
+const MOST_RECORDED: usize = 100;
+
+/// Records that a new job has read no undeclared member yet.
+pub(super) fn note_none(state: &mut State) {
+    UNDECLARED.set(state, &String::new());
+}
+
+/// Passes objects on unchanged, and records their undeclared members in the job before they reach the archive.
+pub(super) struct MemberWatch {
+    definition: Arc<Definition>,
+    folder: Arc<JobFolder>,
+    /// Set in a share, which warns at once because it does not see the end of the job.
+    reporter: Option<Arc<dyn Reporter>>,
+    recorded: Mutex<BTreeSet<String>>,
+}
+
+impl MemberWatch {
+    fn record(&self, member: String) -> Result<()> {
+        let mut recorded = self.recorded.lock();
+        if recorded.len() >= MOST_RECORDED || recorded.contains(&member) {
+            return Ok(());
+        }
+        self.folder.update_state(|state| {
+            let earlier = UNDECLARED.of(state).ok().flatten().unwrap_or_default();
+            if !earlier.lines().any(|it| it == member) {
+                UNDECLARED.set(state, &format!("{earlier}{member}\n"));
+            }
+        })?;
+        if let Some(reporter) = &self.reporter {
+            let warning = undeclared_warning(&self.definition, &[&member])?;
+            reporter.event(&Event::Warning(&warning));
+        }
+        recorded.insert(member);
+        Ok(())
+    }
+}
+
+impl Convert for MemberWatch {
+    fn page(self: Arc<Self>, page: Page) -> Page {
+        let objects = Arc::new(WatchedObjects(page.objects, self));
+        Page { objects, ..page }
+    }
+}
+
+struct WatchedObjects(Arc<dyn Walk>, Arc<MemberWatch>);
+
+impl Walk for WatchedObjects {
+    fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
+        self.0.walk(&mut Watching {
+            watch: &self.1,
+            declared: Declared::of(&self.1.definition)?,
+            visit,
+        })
+    }
+}
+
+struct Watching<'a> {
+    watch: &'a MemberWatch,
+    declared: Declared,
+    visit: &'a mut dyn Visit,
+}
+
+impl Visit for Watching<'_> {
+    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
+        self.visit.object(key, times)
+    }
+
+    fn property(&mut self, name: &str, json: &str) -> Result<()> {
+        match self.declared.property(name) {
+            Some(property) => {
+                let mut paths = undeclared_members(property, json).into_iter();
+                paths.try_for_each(|path| self.watch.record(path))?;
+            }
+            None => self.watch.record(name.to_owned())?,
+        }
+        self.visit.property(name, json)
+    }
+
+    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
+        let text = name.unwrap_or_default();
+        if !self.declared.has_vector(text) {
+            self.watch.record(format!("{VECTOR}{text}"))?;
+        }
+        self.visit.vector(name, vector)
+    }
+
+    fn end(&mut self) -> Result<()> {
+        self.visit.end()
+    }
+
+    fn needs_property(&self, name: &str) -> bool {
+        self.visit.needs_property(name)
+    }
+
+    fn needs_numbers(&self) -> bool {
+        self.visit.needs_numbers()
+    }
+}
+
+impl Backup<'_> {
+    /// The watch for a source of this backup.
+    pub(super) fn member_watch(&self) -> Arc<MemberWatch> {
+        let is_share = SHARE.is_in(&self.state);
+        Arc::new(MemberWatch {
+            definition: self.seen.live.definition.clone(),
+            folder: self.folder.clone(),
+            reporter: is_share.then(|| self.session.reporter.clone()),
+            recorded: Mutex::default(),
+        })
+    }
+
+    /// The note for an archive whose objects this job has all seen, if none has an undeclared member.
+    pub(super) fn note_of_declared_members(&self) -> Result<Option<String>> {
+        let state = self.folder.state()?;
+        let has_seen_all =
+            !self.request.schema_only && !SHARES.is_in(&state) && self.differences()?.is_none();
+        let has_none = UNDECLARED.of(&state)?.is_some_and(|it| it.is_empty());
+        Ok((has_seen_all && has_none).then(|| Trailer::ONLY_DECLARED.to_owned()))
+    }
+
+    /// Warns of what a restore will leave out. `definition` is the one at the end, which may have gained properties.
+    pub(super) fn warn_of_misfits(&self, job: &Job, definition: &Definition) -> Result<()> {
+        let declared = Declared::of(definition)?;
+        let is_undeclared = |member: &&str| match member.strip_prefix(VECTOR) {
+            Some(name) => !declared.has_vector(name),
+            None => !declared.has_path(member),
+        };
+        let recorded = UNDECLARED.of(&self.folder.state()?)?.unwrap_or_default();
+        let members = Vec::from_iter(recorded.lines().filter(is_undeclared));
+        if !members.is_empty() {
+            self.session
+                .warn(&undeclared_warning(definition, &members)?);
+        }
+        for name in vectors_of_mixed_dimensions(job, definition)? {
+            self.session.warn(&format!(
+                "objects of `{}` differ in the dimensions of {}; a restore rejects those with the rarer dimensions, and exits with 3",
+                self.request.collection,
+                vector_words(&name)
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// The indexed vectors that have several dimensions within one tenant.
+fn vectors_of_mixed_dimensions(job: &Job, definition: &Definition) -> Result<BTreeSet<String>> {
+    let mut tallies = Tallies::default();
+    for receipt in job.receipts_in_order() {
+        tallies.merge(&receipt.tenants);
+    }
+    let mut mixed = BTreeSet::new();
+    for vectors in tallies.list().iter().filter_map(|it| it.vectors.as_ref()) {
+        let mut seen = BTreeSet::new();
+        let again = vectors.iter().filter(|it| !seen.insert(it.name.clone()));
+        mixed.extend(again.map(|it| it.name.clone()));
+    }
+    let unindexed = BTreeSet::from_iter(unindexed_vectors(definition)?);
+    Ok(&mixed - &unindexed)
+}
+
+fn vector_words(name: &str) -> String {
+    match name {
+        "" => "the vector without a name".to_owned(),
+        name => format!("the vector `{name}`"),
+    }
+}
+
+fn undeclared_warning(definition: &Definition, members: &[&str]) -> Result<String> {
+    let words = |member: &&str| match member.strip_prefix(VECTOR) {
+        Some(name) => vector_words(name),
+        None => format!("`{member}`"),
+    };
+    Ok(format!(
+        "objects of `{}` have members that its schema does not declare: {}; the archive holds them, but a restore leaves them out and exits with 3; add them to the schema, or remove them from the objects",
+        definition.name()?,
+        Vec::from_iter(members.iter().map(words)).join(", ")
+    ))
+}
