@@ -89,6 +89,12 @@ pub(crate) enum Capability {
     RefusedBatches,
     /// A node stops repeating a write to another node after about 11 seconds, and not after a minute.
     ShortWriteRetries,
+    /// The creation of a collection with a time to live needs the permission to delete its objects.
+    TimeToLivePermission,
+    /// The names of new properties must not end like those of the server's own indexes.
+    ReservedSuffixes,
+    /// Replicas are repaired in the background whatever the definition says, and `asyncEnabled` only reports that.
+    DerivedRepairFlag,
     /// A graph computes a quantized vector again that a crash has lost.
     QuantizerRecovery,
     /// The geo index keeps its coordinates in memory, and does not drop them every three seconds.
@@ -108,9 +114,9 @@ impl Capability {
             Self::OneBitRotationalQuantization | Self::SkipDefaultQuantization => 33,
             Self::FlatRotationalQuantization => 34,
             Self::FlatSkipDefaultQuantization | Self::TimeToLive | Self::TokenizerDictionary => 35,
-            Self::UniqueReferences | Self::ShortWriteRetries => 36,
+            Self::UniqueReferences | Self::ShortWriteRetries | Self::TimeToLivePermission => 36,
             Self::StopwordPresets | Self::TextAnalyzer | Self::MajorityCount => 37,
-            Self::QuantizerRecovery => 38,
+            Self::QuantizerRecovery | Self::ReservedSuffixes | Self::DerivedRepairFlag => 38,
             Self::FourBitRotationalQuantization => 39,
             Self::WholeRepairs | Self::ReplicaStatus | Self::RefusedBatches | Self::GeoCache => 40,
         };
@@ -123,6 +129,7 @@ impl Capability {
             Self::SkipDefaultQuantization => &[((1, 32), 5)],
             Self::TokenizerDictionary => &[((1, 34), 1)],
             Self::QuantizerRecovery => &[((1, 35), 19), ((1, 36), 13), ((1, 37), 2)],
+            Self::ReservedSuffixes => &[((1, 35), 20), ((1, 36), 15), ((1, 37), 5)],
             Self::GeoCache => &[((1, 38), 10)],
             Self::WholeRepairs => &[((1, 37), 14), ((1, 38), 7), ((1, 39), 0)],
             // 1.39.0 was released before this patch.

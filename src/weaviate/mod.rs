@@ -30,6 +30,7 @@ pub use api::features::{Fitted, Loss, fit_to, version_numbers};
 pub use api::incarnation::{Incarnation, Recognise};
 pub use api::properties::PropertyRules;
 pub use api::quantization::declining_quantization;
+pub(crate) use api::restrictions::reserved_suffix;
 pub(crate) use api::schema::{Creatable, creatable_as_it_is};
 pub use api::schema::{
     SettingDifference, automation, creatable, definition_holds, definitions_match, dropped_vectors,

@@ -331,7 +331,7 @@ fn a_dry_run_refuses_more_replicas_than_nodes() {
     write(&world, "birds.json", document(&schema, &[1]));
     for (command, hint) in [
         ("restore birds.json", "pass --replication-factor 1"),
-        ("restore birds.json --merge", "pass --schema-patch"),
+        ("restore birds.json --merge", "pass --replication-factor 1"),
         ("create bird.json", "to 1 in the file"),
         (
             "create --name A --replication-factor 2",

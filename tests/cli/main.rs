@@ -55,3 +55,4 @@ mod tables;
 mod terminal;
 mod undeclared;
 mod variables;
+mod versions;

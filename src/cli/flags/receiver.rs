@@ -56,10 +56,10 @@ pub(crate) struct DefinitionFlags {
     #[arg(long, value_name = "FILE")]
     pub schema_patch: Option<PathBuf>,
     /// Replication factor of the new collection [default: as in the original]
-    #[arg(long, value_name = "N", conflicts_with = "merge", value_parser = values::at_least_one)]
+    #[arg(long, value_name = "N", value_parser = values::at_least_one)]
     pub replication_factor: Option<NonZeroU32>,
     /// Shards of the new collection [default: as in the original]
-    #[arg(long, value_name = "N", conflicts_with = "merge", value_parser = values::at_least_one)]
+    #[arg(long, value_name = "N", value_parser = values::at_least_one)]
     pub shards: Option<NonZeroU32>,
     /// Create the collection without vectorizer modules; vectors come from the original alone
     #[arg(long, value_name = "none", conflicts_with = "merge", value_parser = ["none"])]

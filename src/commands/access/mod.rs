@@ -51,7 +51,8 @@ async fn of_source(session: &Session, server: &Server) -> Result<AccessRules> {
     of_server(session, &*server.client(Role::Source)?).await
 }
 
-async fn of_server(session: &Session, client: &Client) -> Result<AccessRules> {
+/// The rules of a server. Refuses one whose rules `--with-access` cannot carry.
+pub(super) async fn of_server(session: &Session, client: &Client) -> Result<AccessRules> {
     let version = lookup::version(session, client).await?;
     if !Capability::CurrentPermissions.is_in(version_numbers(&version)) {
         let message = format!(

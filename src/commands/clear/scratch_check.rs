@@ -6,7 +6,7 @@ use crate::error::{Error, Kind, Reaction, Result};
 use crate::journal::Obligation;
 use crate::model::{CollectionName, Definition};
 use crate::weaviate::{
-    Collection, TenantState, TenantStatus, creatable, definitions_match, with_name,
+    Client, Collection, TenantState, TenantStatus, creatable, definitions_match, with_name,
 };
 
 /// The prefix of every collection that this program creates for itself.
@@ -69,7 +69,7 @@ impl Recreation {
     /// The definition must read back equal, and the server must accept the tenants: it may limit their number.
     async fn try_scratch(&self, kept: &Kept, wanted: &Definition) -> Result<()> {
         let made = create(&self.client, wanted).await?;
-        compare(kept, wanted, &made)?;
+        compare(&self.client, kept, wanted, &made)?;
         // Inactive tenants cost the server next to nothing.
         let inactive = |tenant: &TenantState| TenantState {
             status: TenantStatus::Cold,
@@ -122,9 +122,10 @@ impl Recreation {
     }
 }
 
-fn compare(kept: &Kept, wanted: &Definition, made: &Definition) -> Result<()> {
+fn compare(client: &Client, kept: &Kept, wanted: &Definition, made: &Definition) -> Result<()> {
     let left_out = creatable(&kept.definition)?.left_out.into_iter();
-    let differences = definitions_match(wanted, made)?;
+    let mut differences = definitions_match(wanted, made)?;
+    differences.extend(client.repair_difference(wanted, made)?);
     let differences = differences.iter().map(ToString::to_string);
     match left_out.chain(differences).next() {
         None => Ok(()),

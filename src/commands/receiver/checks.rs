@@ -16,7 +16,7 @@ use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::model::{CollectionName, DataType, Definition, Tenant};
-use crate::weaviate::{Client, Collection, TenantStatus};
+use crate::weaviate::{Capability, Client, Collection, TenantStatus};
 
 impl TargetPlan {
     /// The definition of the collection to merge into, if there is one.
@@ -34,15 +34,14 @@ impl TargetPlan {
     /// Refuses a server that lacks a setting, a module or nodes for the definition. `is_new` if the job creates the collection.
     pub async fn check_server(&self, session: &Session, is_new: bool) -> Result<()> {
         self.check_lacks(session)?;
+        self.check_names(is_new)?;
         if !is_new {
             return Ok(());
         }
         let (definition, verb) = (&self.fitted.definition, self.rules.words.verb);
-        // A merge accepts a patch, but not the flags that stand for one.
-        let has_flags = !self.rules.merge;
         let by_patch = |patch| format!("pass --schema-patch <FILE> with a file that holds {patch}");
         if let Some(lacking) = lacking_modules(session, &self.client, definition).await? {
-            let without = match lacking.has_vectorizer && has_flags {
+            let without = match lacking.has_vectorizer && !self.rules.merge {
                 true => format!("pass --vectorizer none to {verb} without it"),
                 false => format!("{verb} without it: {}", by_patch(lacking.patch)),
             };
@@ -54,10 +53,7 @@ impl TargetPlan {
         if let Some((nodes, error)) = lacking_nodes(session, &self.client, definition).await? {
             return Err(error
                 .with_kept("nothing was written")
-                .with_hint(match has_flags {
-                    true => format!("pass --replication-factor {nodes}"),
-                    false => by_patch(json!({"replicationConfig": {"factor": nodes}})),
-                }));
+                .with_hint(format!("pass --replication-factor {nodes}")));
         }
         Ok(())
     }
@@ -77,10 +73,13 @@ impl TargetPlan {
             // With a key that cannot see all tenants, the job could not count what it has written.
             lookup::check_sees_all_tenants(session, &self.client, &self.name, tenants).await?;
         }
+        let creates_expiry = !self.exists()
+            && self.fitted.definition.has_ttl()?
+            && Capability::TimeToLivePermission.is_in(self.version.as_str());
         let steps = [
             writes.then_some(Step::WriteObjects),
             (writes && has_tenants && !self.exists()).then_some(Step::CreateTenants),
-            deletes.then_some(Step::DeleteObjects),
+            (deletes || creates_expiry).then_some(Step::DeleteObjects),
         ];
         permissions::check(session, &self.client, self.name.as_str(), &steps).await
     }

@@ -1,10 +1,12 @@
 //! Checks whether a server supports the settings of a definition.
 
-use crate::commands::receiver::{TargetPlan, incompatible};
+use serde_json::json;
+
+use crate::commands::receiver::{Additions, TargetPlan, incompatible};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::model::{DataType, Definition, PropertyType};
-use crate::weaviate::{Fitted, Loss, without_default_vectorizer};
+use crate::weaviate::{Fitted, Loss, reserved_suffix, without_default_vectorizer};
 
 /// Adapts the definition to a server of this version.
 pub(in crate::commands) fn to_server(wanted: &Definition, version: &str) -> Result<Fitted> {
@@ -34,6 +36,35 @@ fn has_blob_hash(property: &PropertyType) -> bool {
 }
 
 impl TargetPlan {
+    /// Refuses the properties that the job would create and whose names the server reserves. `is_new` if it creates all.
+    pub(super) fn check_names(&self, is_new: bool) -> Result<()> {
+        let definition = &self.fitted.definition;
+        let mut names = Vec::from_iter(definition.properties()?.into_iter().map(|it| it.name));
+        names.retain(|name| reserved_suffix(name, self.version.as_str().into()).is_some());
+        if !is_new && !names.is_empty() {
+            let found = self.merged_into().unwrap_or(definition);
+            let additions = Additions::of(definition, found)?;
+            names.retain(|name| additions.names().contains(&name.as_str()));
+        }
+        if names.is_empty() {
+            return Ok(());
+        }
+        let mut patch = json!({});
+        for name in &names {
+            patch["properties"][name]["name"] = format!("{name}_value").into();
+        }
+        Err(incompatible(
+            format!(
+                "{} runs Weaviate {}, which reserves the endings of these names and cannot create such properties in `{}`: `{}`",
+                self.client.address(),
+                self.version,
+                self.name,
+                names.join("`, `")
+            ),
+            format!("rename them: pass --schema-patch <FILE> with a file that holds {patch}"),
+        ))
+    }
+
     /// Refuses a definition that the server does not support. With `--force-schema`, settings may be dropped, but not data.
     pub(super) fn check_lacks(&self, session: &Session) -> Result<()> {
         let (fitted, rules) = (&self.fitted, self.rules);

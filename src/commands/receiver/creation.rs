@@ -347,6 +347,12 @@ impl Target<'_> {
             ));
         };
         self.check_definition(&definition_holds(&self.definition, &made)?)?;
+        if let Some(lost) = self.client.repair_difference(&self.definition, &made)? {
+            self.session.warn(&format!(
+                "collection `{}` differs from {} in the repair of its replicas: {lost}",
+                self.name, self.rules.words.origin
+            ));
+        }
         Ok(made)
     }
 

@@ -27,13 +27,10 @@ pub(in crate::commands) async fn lacking_modules(
     if named.is_empty() && (others.is_empty() || definition.vectors()?.named.is_empty()) {
         return Ok(None);
     }
-    let meta = session.at(client).meta();
-    let Some(modules) = meta.await?.modules else {
-        return Ok(None);
-    };
-    let lacks = |(_, module): &&(String, String)| !modules.contains_key(module);
+    let meta = session.at(client).meta().await?;
+    let lacks = |(_, module): &&(String, String)| meta.lacks_module(module);
     let lacking: Vec<(String, String)> = named.iter().filter(lacks).cloned().collect();
-    others.retain(|module| !modules.contains_key(module));
+    others.retain(|module| meta.lacks_module(module));
     if lacking.is_empty() && others.is_empty() {
         return Ok(None);
     }

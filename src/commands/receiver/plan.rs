@@ -6,7 +6,7 @@ use crate::commands::receiver::compatibility::lacking;
 use crate::commands::receiver::conflicts::{
     OTHER_WRITERS, conflicts_by, fate_of_conflicts, refuse_conflicts,
 };
-use crate::commands::receiver::properties::Additions;
+use crate::commands::receiver::properties::{Additions, kept_settings};
 use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::event::Plan;
@@ -45,6 +45,11 @@ impl TargetPlan {
                 "missing properties"
             };
             plan.field(field, missing.words());
+        }
+        if let Some(found) = self.merged_into()
+            && let Ok(Some(settings)) = kept_settings(&fitted.definition, found)
+        {
+            plan.field("settings kept", settings);
         }
         if self.merged_into().is_some() && rules.on_conflict != ConflictPolicy::Overwrite {
             plan.words(OTHER_WRITERS.0, OTHER_WRITERS.1);

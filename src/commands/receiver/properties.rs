@@ -8,6 +8,7 @@ use serde_json::Value;
 use crate::commands::receiver::{Rules, Target, Wording, incompatible};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
+use crate::event::Event;
 use crate::journal::Note;
 use crate::model::{CollectionName, Definition, PropertyType, set_member, stored_name};
 use crate::weaviate::{
@@ -112,9 +113,17 @@ pub(in crate::commands) fn check_merge(
         ));
     }
     let mut differences = definition_holds(wanted, &additions.in_addition_to(found)?)?;
+    differences.retain(|it| !it.is_operational());
     differences.retain(|it| !rules.spares_other_properties() || it.added_property().is_none());
     check_definition(session, rules, name, &differences)?;
     Ok(additions)
+}
+
+/// The settings in which a collection to merge into differs without being an obstacle, as text; `None` if there are none.
+pub(super) fn kept_settings(wanted: &Definition, found: &Definition) -> Result<Option<String>> {
+    let mut differences = definition_holds(wanted, found)?;
+    differences.retain(SettingDifference::is_operational);
+    Ok((!differences.is_empty()).then(|| outermost(&differences)))
 }
 
 /// Refuses a collection whose definition differs from the archive, unless `--force-schema` is given.
@@ -196,6 +205,12 @@ impl Target<'_> {
         self.check_noted(&found)?;
         let definitions = (&self.definition, &found);
         let additions = check_merge(self.session, self.rules, &self.name, definitions)?;
+        if let Some(settings) = kept_settings(&self.definition, &found)? {
+            let (name, origin) = (&self.name, self.rules.words.origin);
+            self.session.reporter.event(&Event::Note(&format!(
+                "collection `{name}` keeps its settings, which differ from {origin}: {settings}"
+            )));
+        }
         if additions.is_empty() {
             return Ok(found);
         }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use super::finding::Finding;
+use crate::commands::access;
 use crate::commands::live::lookup;
 use crate::commands::session::{Session, apart};
 use crate::count::counted;
@@ -65,7 +66,7 @@ impl Trial {
             .await;
         let remedy = "grant the key the permissions listed in docs/reference/permissions.md";
         self.add("permissions", permitted, remedy);
-        let rules = session.at(&client).access_rules().await;
+        let rules = access::of_server(session, &client).await;
         self.reads_access = rules.is_ok();
         let roles = match rules {
             Ok(_) => Finding::fact("roles", "can be backed up"),
@@ -115,7 +116,10 @@ async fn permissions(client: &Client) -> Result<String> {
         if definition.value()?["multiTenancyConfig"]["enabled"] == true {
             actions.extend(["read_tenants", "update_tenants"]);
         }
-        let lacking = client.lacking_actions(name.as_str(), &actions).await?;
+        let mut lacking = client.lacking_actions(name.as_str(), &actions).await?;
+        if !client.sees_aliases(&name).await? {
+            lacking.push("read_aliases");
+        }
         if !lacking.is_empty() {
             let message = format!(
                 "the key lacks these permissions on `{name}`: {}",

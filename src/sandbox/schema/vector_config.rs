@@ -131,7 +131,9 @@ fn named_vector(
 }
 
 fn is_present(module: &str, settings: &Settings) -> bool {
-    module == "none" || settings.modules.iter().any(|known| known == module)
+    let renamed = module.replace("-palm", "-google");
+    let is_it = |known: &String| known == module || *known == renamed;
+    module == "none" || settings.modules.iter().any(is_it)
 }
 
 fn no_module(name: &str) -> String {

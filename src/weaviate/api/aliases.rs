@@ -26,6 +26,14 @@ struct Aliases {
 }
 
 impl Client {
+    /// False if the server's version has no aliases, and so neither their routes nor their permissions.
+    pub(in crate::weaviate) async fn has_aliases(&self) -> Result<bool> {
+        if self.version().version().is_none() {
+            self.meta().await?;
+        }
+        Ok(Capability::Aliases.is_in(self.version()))
+    }
+
     /// Every alias that the key may read, with its collection.
     pub(crate) async fn all_aliases(&self) -> Result<BTreeMap<String, String>> {
         let all = self.list_aliases("aliases").await?.into_iter();
@@ -39,10 +47,7 @@ impl Client {
             let Aliases { aliases } = self.parse("list aliases", &reply)?;
             return Ok(aliases.unwrap_or_default());
         }
-        if self.version().version().is_none() {
-            self.meta().await?;
-        }
-        if !Capability::Aliases.is_in(self.version()) {
+        if !self.has_aliases().await? {
             return Ok(Vec::new());
         }
         let message = format!(

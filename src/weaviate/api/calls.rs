@@ -8,6 +8,8 @@ use serde_json::json;
 
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
+use crate::weaviate::api::restrictions::hint_for_refusal;
+use crate::weaviate::api::schema::SettingDifference;
 use crate::weaviate::checks::replicas::Shard;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
@@ -26,7 +28,23 @@ pub struct Meta {
     pub modules: Option<serde_json::Map<String, serde_json::Value>>,
 }
 
+/// The earlier names that a server still accepts for its modules, each with the name that it lists (1.27 to 1.39).
+const RENAMED_MODULES: [(&str, &str); 4] = [
+    ("generative-palm", "generative-google"),
+    ("text2vec-palm", "text2vec-google"),
+    ("multi2vec-palm", "multi2vec-google"),
+    ("text2colbert-jinaai", "text2multivec-jinaai"),
+];
+
 impl Meta {
+    /// True if the server lists its modules, and this one is not among them under any of its names.
+    pub(crate) fn lacks_module(&self, name: &str) -> bool {
+        let renamed = RENAMED_MODULES.iter().filter(|it| it.0 == name);
+        let mut names = renamed.map(|it| it.1).chain([name]);
+        let modules = self.modules.as_ref();
+        modules.is_some_and(|all| !names.any(|it| all.contains_key(it)))
+    }
+
     /// The major and minor version; `None` if the version has another form.
     pub fn version_numbers(&self) -> Option<(u32, u32)> {
         crate::weaviate::api::features::version_numbers(&self.version)
@@ -199,21 +217,28 @@ impl Client {
     /// Creates a collection and returns the definition that the server stored.
     pub async fn create(&self, definition: &serde_json::Value) -> Result<Definition> {
         let reply = self.post("schema", definition).await?;
-        self.expect_ok("create a collection", &reply)
-            .map_err(|error| {
-                if reply
-                    .words()
-                    .contains("could not find enough weaviate nodes")
-                {
-                    return error.with_hint(
-                        "pass a --replication-factor that is at most the number of nodes",
-                    );
-                }
-                error
-            })?;
+        self.expect_accepted("create a collection", &reply, definition)?;
         let stored = self.definition(&reply)?;
         self.replicated.note_new(stored.name()?);
         self.replicated.learn(&stored).map(|()| stored)
+    }
+
+    /// Whether this server has `made` a collection with another repair of replicas than it was `asked` for.
+    pub(crate) fn repair_difference(
+        &self,
+        asked: &Definition,
+        made: &Definition,
+    ) -> Result<Option<SettingDifference>> {
+        SettingDifference::in_repair(asked, made, &[self.version()])
+    }
+
+    /// Fails if the server has refused the definition, with a hint if one of its limits is the reason.
+    fn expect_accepted(&self, doing: &str, reply: &Reply, class: &serde_json::Value) -> Result<()> {
+        let accepted = self.expect_ok(doing, reply);
+        accepted.map_err(|error| match hint_for_refusal(reply, class) {
+            Some(hint) => error.with_hint(hint),
+            None => error,
+        })
     }
 
     /// Changes the settings of a collection.
@@ -231,7 +256,7 @@ impl Client {
                 Patience::Write,
             )
             .await?;
-        self.expect_ok("change a collection", &reply)?;
+        self.expect_accepted("change a collection", &reply, definition)?;
         // The reply contains the definition. An empty reply with status 200 means that nothing changed.
         self.definition(&reply).map(drop)
     }

@@ -135,8 +135,12 @@ impl Client {
         {
             return Ok(count);
         }
-        self.count_methods.step(NOT_LISTED, LISTED);
-        self.list_to_count(of).await
+        let count = self.list_to_count(of).await?;
+        // An empty collection cannot confirm gRPC, and its listing costs no more than a count.
+        if count > 0 {
+            self.count_methods.step(NOT_LISTED, LISTED);
+        }
+        Ok(count)
     }
 }
 

@@ -54,18 +54,6 @@ fn decline(asked: &mut Value, made: &Value) -> bool {
     is_declined
 }
 
-/// Removes the flag, which has no meaning for an existing collection.
-pub(in crate::weaviate) fn forget_declining(value: &mut Value) {
-    match value {
-        Value::Object(members) => {
-            members.remove(DECLINES);
-            members.values_mut().for_each(forget_declining);
-        }
-        Value::Array(list) => list.iter_mut().for_each(forget_declining),
-        _ => {}
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

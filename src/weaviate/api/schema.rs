@@ -6,23 +6,8 @@ use serde_json::{Map, Value};
 
 use crate::error::{Error, Kind, Result};
 use crate::model::{Definition, is_same_setting, set_member};
-use crate::weaviate::api::quantization::forget_declining;
-
-/// Members that the server adds to the definitions it returns. On creation they are refused or have no meaning.
-const DERIVED: [&str; 3] = [
-    "bucketGeneration",
-    "searchableBlockmax",
-    "trackDefaultQuantization",
-];
-
-/// Settings that the server leaves out of a definition if they are false.
-const OMITTED_IF_FALSE: [&str; 5] = [
-    "/indexNullState",
-    "/indexPropertyLength",
-    "/indexTimestamps",
-    "/usingBlockMaxWAND",
-    "/asciiFold",
-];
+use crate::weaviate::api::settings::{self, REPAIR_FLAG};
+use crate::weaviate::capabilities::Release;
 
 /// The requests that create a collection with the same definition.
 #[derive(Clone, Debug, PartialEq)]
@@ -54,31 +39,10 @@ fn convert(
 ) -> Result<Creatable> {
     let mut value = definition.value()?;
     let mut left_out = Vec::new();
-    remove_derived(&mut value);
-    let Some(class) = value.as_object_mut() else {
-        return Err(Error::new(
-            Kind::Incompatible,
-            "the definition is not a JSON object",
-        ));
-    };
-    // Without both, the server takes the default vectorizer of its own configuration.
-    if !class.contains_key("vectorizer") && !class.contains_key("vectorConfig") {
-        class.insert("vectorizer".to_owned(), "none".into());
-    }
-    if class
-        .get("multiTenancyConfig")
-        .and_then(|config| config.get("enabled"))
-        == Some(&Value::Bool(true))
-    {
-        // The server returns zeros here, and refuses them: "cannot have both shardingConfig and multiTenancyConfig".
-        class.remove("shardingConfig");
+    settings::remove_unsent(&mut value);
+    let class = with_vectorizer(&mut value)?;
+    if definition.has_tenants()? {
         with_tenants(class);
-    }
-    if let Some(replication) = class
-        .get_mut("replicationConfig")
-        .and_then(Value::as_object_mut)
-    {
-        replication.remove("asyncEnabled");
     }
     drop_dropped_vectors(class, &mut left_out);
     let then_update = split_vectors(class);
@@ -87,6 +51,17 @@ fn convert(
         then_update,
         left_out,
     })
+}
+
+/// The members of a class, with the vectorizer `none` if it names neither one nor named vectors. The server would take the
+/// default of its own configuration.
+fn with_vectorizer(class: &mut Value) -> Result<&mut Map<String, Value>> {
+    let no_object = || Error::new(Kind::Incompatible, "the definition is not a JSON object");
+    let class = class.as_object_mut().ok_or_else(no_object)?;
+    if !class.contains_key("vectorizer") && !class.contains_key("vectorConfig") {
+        class.insert("vectorizer".to_owned(), "none".into());
+    }
+    Ok(class)
 }
 
 fn pin_automation(class: &mut Map<String, Value>) {
@@ -99,19 +74,6 @@ fn pin_automation(class: &mut Map<String, Value>) {
                 config.insert(flag.to_owned(), Value::Bool(false));
             }
         }
-    }
-}
-
-fn remove_derived(value: &mut Value) {
-    match value {
-        Value::Object(map) => {
-            DERIVED.iter().for_each(|name| {
-                map.remove(*name);
-            });
-            map.values_mut().for_each(remove_derived);
-        }
-        Value::Array(list) => list.iter_mut().for_each(remove_derived),
-        _ => {}
     }
 }
 
@@ -237,6 +199,27 @@ pub struct SettingDifference {
 }
 
 impl SettingDifference {
+    /// The difference in whether the replicas of two replicated collections are repaired in the background, if the servers of
+    /// all these releases leave that to the definition. [`definitions_match`] does not report it, so that it stops no job.
+    pub(crate) fn in_repair(
+        one: &Definition,
+        two: &Definition,
+        releases: &[Release],
+    ) -> Result<Option<SettingDifference>> {
+        if one.replicas()?.min(two.replicas()?) < 2
+            || !settings::is_stored_by(REPAIR_FLAG, releases)
+        {
+            return Ok(None);
+        }
+        let [one, two] = [one.value()?, two.value()?].map(|it| it.pointer(REPAIR_FLAG).cloned());
+        let differing = one.zip(two).filter(|(one, two)| one != two);
+        Ok(differing.map(|(one, two)| SettingDifference {
+            path: REPAIR_FLAG.to_owned(),
+            one,
+            two,
+        }))
+    }
+
     /// The property that only the second definition has. The name of a nested one is its path, such as `meta.source`.
     pub(crate) fn added_property(&self) -> Option<String> {
         let path = self
@@ -244,6 +227,30 @@ impl SettingDifference {
             .strip_prefix("/properties/")?
             .replace("/nestedProperties/", ".");
         (self.one.is_null() && !path.contains('/')).then_some(path)
+    }
+
+    /// True if a collection with the second value takes the same objects and gives them the same meaning: it differs in
+    /// replication, sharding, the tuning of an index, a description, or a module that only serves queries.
+    pub(crate) fn is_operational(&self) -> bool {
+        let names = Vec::from_iter(self.path.split('/').skip(1));
+        let is_candidate = match names[..] {
+            ["vectorIndexConfig", ref within @ ..]
+            | ["vectorConfig", _, "vectorIndexConfig", ref within @ ..] => !matches!(
+                within,
+                [] | ["multivector"] | ["multivector", "aggregation"]
+            ),
+            ["replicationConfig" | "shardingConfig" | "description", ..] => true,
+            ["invertedIndexConfig", setting, ..] => {
+                setting.starts_with("index")
+                    || ["bm25", "cleanupIntervalSeconds", "stopwords"].contains(&setting)
+            }
+            ["moduleConfig", module, ..] => {
+                module.starts_with("generative-") || module.starts_with("reranker-")
+            }
+            ["properties", _, setting] => setting == "description" || setting.starts_with("index"),
+            _ => false,
+        };
+        is_candidate && !self.changes_results_for_good()
     }
 
     /// True if queries get other results with the second value, and the server does not allow changing it later.
@@ -281,8 +288,8 @@ impl fmt::Display for SettingDifference {
     }
 }
 
-/// The settings that differ between two definitions; empty if they match. Members added by the server, the order of
-/// members, and the automation flags of tenants are ignored.
+/// The settings that differ between two definitions; empty if they match. The order of members is ignored, and so are
+/// the settings that only describe the server's internal state or that a job changes.
 pub fn definitions_match(one: &Definition, two: &Definition) -> Result<Vec<SettingDifference>> {
     let mut differences = Vec::new();
     compare(
@@ -310,9 +317,10 @@ pub fn definition_holds(asked: &Definition, made: &Definition) -> Result<Vec<Set
 }
 
 fn comparable(definition: &Definition) -> Result<Value> {
-    let creatable = creatable(definition)?;
-    let mut value = creatable.then_update.unwrap_or(creatable.create);
-    forget_declining(&mut value);
+    let mut value = definition.value()?;
+    settings::remove_uncompared(&mut value);
+    // Callers report a dropped vector through `Creatable::left_out`.
+    drop_dropped_vectors(with_vectorizer(&mut value)?, &mut Vec::new());
     sort_by_name(value.get_mut("properties"));
     Ok(value)
 }
@@ -381,7 +389,7 @@ fn compare(
         }
         _ if is_same_setting(one, two) || (is_void(one) && is_void(two)) => {}
         (Value::Bool(false), Value::Null) | (Value::Null, Value::Bool(false))
-            if OMITTED_IF_FALSE.iter().any(|name| path.ends_with(name)) => {}
+            if settings::is_false_if_absent(path) => {}
         // A class with only named vectors has no member `vectorizer`, which means the same as no module.
         _ if path == "/vectorizer" && is_no_module(one) && is_no_module(two) => {}
         _ => differences.push(SettingDifference {
@@ -458,12 +466,82 @@ mod tests {
     #[test]
     fn for_a_multi_tenant_class_sharding_is_removed_and_automation_disabled() {
         let read = definition(
-            r#"{"class":"A","shardingConfig":{"desiredCount":0},"multiTenancyConfig":{"enabled":true,"autoTenantCreation":true},"replicationConfig":{"factor":1,"asyncEnabled":false}}"#,
+            r#"{"class":"A","shardingConfig":{"desiredCount":0},"multiTenancyConfig":{"enabled":true,"autoTenantCreation":true},"replicationConfig":{"factor":3,"asyncEnabled":true}}"#,
         );
         let made = creatable(&read).unwrap().create;
         assert!(made.get("shardingConfig").is_none());
         assert_eq!(made["multiTenancyConfig"]["autoTenantCreation"], false);
-        assert_eq!(made["replicationConfig"], serde_json::json!({"factor": 1}));
+        assert_eq!(
+            made["replicationConfig"],
+            read.value().unwrap()["replicationConfig"]
+        );
+    }
+
+    #[test]
+    fn the_repair_flag_is_compared_only_where_both_servers_store_it() {
+        let of = |flag: bool| {
+            definition(&format!(
+                r#"{{"class":"A","replicationConfig":{{"factor":3,"asyncEnabled":{flag}}}}}"#
+            ))
+        };
+        assert!(definitions_match(&of(true), &of(false)).unwrap().is_empty());
+        for (other, is_compared) in [("1.37.14", true), ("1.38.0", false), ("unknown", false)] {
+            let found = SettingDifference::in_repair(
+                &of(true),
+                &of(false),
+                &["1.28.16".into(), other.into()],
+            );
+            assert_eq!(found.unwrap().is_some(), is_compared, "{other}");
+        }
+    }
+
+    #[test]
+    fn a_collection_from_before_the_new_keyword_index_equals_its_copy() {
+        let old =
+            definition(r#"{"class":"A","invertedIndexConfig":{"cleanupIntervalSeconds":60}}"#);
+        let new = old.text().replace("60", r#"60,"usingBlockMaxWAND":true"#);
+        assert!(
+            definitions_match(&old, &definition(&new))
+                .unwrap()
+                .is_empty()
+        );
+    }
+
+    #[test]
+    fn only_settings_that_keep_the_meaning_of_objects_are_operational() {
+        for (path, is_operational) in [
+            ("/replicationConfig/factor", true),
+            ("/shardingConfig/desiredCount", true),
+            ("/vectorIndexConfig/ef", true),
+            ("/vectorIndexConfig/hnsw/rq/enabled", true),
+            ("/vectorConfig/a/vectorIndexConfig/maxConnections", true),
+            ("/invertedIndexConfig/bm25/b", true),
+            ("/moduleConfig/generative-openai", true),
+            ("/properties/a/description", true),
+            ("/vectorIndexConfig/distance", false),
+            ("/vectorIndexConfig/skip", false),
+            (
+                "/vectorConfig/a/vectorIndexConfig/multivector/enabled",
+                false,
+            ),
+            ("/vectorConfig/a/vectorizer/text2vec-x/model", false),
+            ("/vectorConfig/description", false),
+            ("/vectorIndexType", false),
+            ("/moduleConfig/text2vec-x/model", false),
+            ("/invertedIndexConfig/tokenizerUserDict", false),
+            ("/objectTtlConfig/defaultTtl", false),
+            ("/properties/description", false),
+            ("/properties/a/dataType/0", false),
+            ("/properties/a/tokenization", false),
+            ("/properties/a/indexFilterable", false),
+        ] {
+            let difference = SettingDifference {
+                path: path.to_owned(),
+                one: true.into(),
+                two: false.into(),
+            };
+            assert_eq!(difference.is_operational(), is_operational, "{path}");
+        }
     }
 
     #[test]

@@ -43,6 +43,9 @@ impl Client {
 
     /// True if the key may read every alias of the collection, as far as the server reports its permissions.
     pub async fn sees_aliases(&self, name: &CollectionName) -> Result<bool> {
+        if !self.has_aliases().await? {
+            return Ok(true);
+        }
         let known = &self.answers;
         if self.is_successor && known.has_no_roles.load(Relaxed) && !known.are_doubted.load(Relaxed)
         {

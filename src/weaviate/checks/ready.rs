@@ -10,19 +10,28 @@
 //! collections are loaded, with the same flags as in `ready` (1.40). Nodes that cannot be reached do not answer our
 //! requests either.
 //!
+//! Behind a load balancer, the node that says it is ready need not be the one that has refused. So a refusal that a loading
+//! node may have caused also needs the statistics of all nodes. They may be hidden from the key, or come a moment too late;
+//! so a missing index is also transient for as long as the cluster has the definition of its collection.
+//!
 //! A gateway may answer 404 to everything while the server restarts, with any body. So "not found" counts only while the
 //! server itself is found.
 
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use reqwest::{Method, StatusCode};
 
 use serde::Deserialize;
 
 use crate::error::{Error, Kind, Reaction, Result};
+use crate::model::CollectionName;
 use crate::sync::erased;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
+
+/// No node restarts and answers again within this time.
+const SHORTEST_RESTART: Duration = Duration::from_secs(1);
 
 impl Client {
     /// Fails with a transient error while the server reports that it is not ready.
@@ -48,6 +57,67 @@ impl Client {
         }
     }
 
+    /// Fails with a transient error if a refusal with these words may come from a node that is still loading.
+    pub(in crate::weaviate) async fn expect_all_ready(&self, said: &str) -> Result<()> {
+        erased(async move {
+            self.expect_ready().await?;
+            if !self.lacks_index_of_collection(said).await? && !self.has_loading_node().await {
+                return Ok(());
+            }
+            self.is_known_ready.store(false, Ordering::Relaxed);
+            Err(Error::transient(format!(
+                "a node of {} is not ready; its collections may still be loading",
+                self.address()
+            )))
+        })
+        .await
+    }
+
+    /// True if a node has said that it lacks the index of a collection which the cluster's leader knows.
+    async fn lacks_index_of_collection(&self, said: &str) -> Result<bool> {
+        let Some(name) = collection_without_index(said) else {
+            return Ok(false);
+        };
+        let path = format!("schema/{name}");
+        let reply = self.exchange(&Method::GET, &path, None, Patience::Read);
+        let reply = reply.await?;
+        Ok(reply.status == StatusCode::OK || reply.status.is_server_error())
+    }
+
+    /// True if the server has several nodes, and one of them answers and is not ready.
+    async fn has_loading_node(&self) -> bool {
+        let known = &self.shared.readiness;
+        let is_recent = known
+            .all_ready
+            .lock()
+            .is_some_and(|it| it.elapsed() < SHORTEST_RESTART);
+        if is_recent || known.is_untold.load(Ordering::Relaxed) {
+            return false;
+        }
+        let asked = Instant::now();
+        let Some(found) = self.statistics().await else {
+            return false;
+        };
+        if found.statistics.iter().all(|node| node.ready) {
+            *known.all_ready.lock() = Some(asked);
+        }
+        found.statistics.len() > 1 && found.reachable().any(|node| !node.ready)
+    }
+
+    /// The states of the nodes. The key may lack the permission, or the server may not support the request.
+    async fn statistics(&self) -> Option<Statistics> {
+        let asked = self.exchange(&Method::GET, "cluster/statistics", None, Patience::Read);
+        let reply = asked.await.ok()?;
+        if reply.status == StatusCode::FORBIDDEN {
+            self.shared
+                .readiness
+                .is_untold
+                .store(true, Ordering::Relaxed);
+        }
+        let body = (reply.status == StatusCode::OK).then_some(&reply.body)?;
+        serde_json::from_slice(body).ok()
+    }
+
     /// A gateway need not pass on the request for readiness, but every command has asked for the version.
     async fn expect_routed(&self) -> Result<()> {
         let asked = self.exchange(&Method::GET, "meta", None, Patience::Read);
@@ -60,16 +130,9 @@ impl Client {
         Err(self.no_weaviate(&reply))
     }
 
-    /// True if all nodes report that their collections are loaded. The key may lack the permission, or the server may
-    /// not support the request.
+    /// True if all nodes report that their collections are loaded.
     async fn has_loaded(&self) -> bool {
-        let asked = self.exchange(&Method::GET, "cluster/statistics", None, Patience::Read);
-        match asked.await {
-            Ok(reply) if reply.status == StatusCode::OK => {
-                serde_json::from_slice(&reply.body).is_ok_and(|found: Statistics| found.is_loaded())
-            }
-            _ => false,
-        }
+        self.statistics().await.is_some_and(|it| it.is_loaded())
     }
 
     /// Evaluates an error. After a transient error the server may have been restarted. A refusal counts only if the
@@ -89,10 +152,18 @@ impl Client {
             if error.kind() == Kind::Unauthorised {
                 return self.unless_key_expired(error).await;
             }
-            self.expect_ready().await.err().unwrap_or(error)
+            let ready = self.expect_all_ready(error.message()).await;
+            ready.err().unwrap_or(error)
         })
         .await
     }
+}
+
+/// The collection in the words with which a node says that it has not opened its index (1.27 to 1.39).
+fn collection_without_index(said: &str) -> Option<CollectionName> {
+    let (_, rest) = said.split_once("non-existing index for ")?;
+    let is_of_name = |it: char| it.is_ascii_alphanumeric() || it == '_';
+    CollectionName::parse(rest.split(|it| !is_of_name(it)).next()?).ok()
 }
 
 #[derive(Deserialize)]
@@ -111,12 +182,16 @@ struct Node {
 }
 
 impl Statistics {
-    fn is_loaded(&self) -> bool {
+    fn reachable(&self) -> impl Iterator<Item = &Node> {
         let is_there = |node: &&Node| match node.status.as_deref() {
             Some("UNAVAILABLE" | "TIMEOUT") => false,
             Some(_) | None => true,
         };
-        let mut there = self.statistics.iter().filter(is_there).peekable();
+        self.statistics.iter().filter(is_there)
+    }
+
+    fn is_loaded(&self) -> bool {
+        let mut there = self.reachable().peekable();
         there.peek().is_some() && there.all(|node| node.ready && node.db_loaded)
     }
 }

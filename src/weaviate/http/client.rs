@@ -431,7 +431,16 @@ impl Client {
             if let Ok(reply) = &answer
                 && reply.status.is_client_error()
             {
-                self.expect_ready().await?;
+                // Each node has its own objects and shards, but asks the leader for the schema.
+                let is_of_node = ["objects", "batch", "graphql"]
+                    .iter()
+                    .any(|it| path.starts_with(it))
+                    || path.contains("/shards");
+                if is_of_node {
+                    self.expect_all_ready(&reply.words()).await?;
+                } else {
+                    self.expect_ready().await?;
+                }
                 if reply.is_unconfirmed_absence() {
                     match absence::written_object(path, patience) {
                         Some(object) => erased(self.expect_absent(&object)).await?,

@@ -353,7 +353,7 @@ impl CollectionSink {
         let postponed = postponed(&outcomes);
         if accepted < outcomes.len() && postponed.is_none() {
             // The server may also refuse an object because the class is not loaded yet.
-            let ready = self.client.expect_ready().await;
+            let ready = self.client.expect_all_ready("").await;
             ready.inspect_err(|_| batch.doubt_range(range.clone()))?;
         }
         self.accepted.fetch_add(accepted as u64, Ordering::Relaxed);

@@ -54,6 +54,8 @@ fn settings(one: &Seen, two: &Seen, names: &Renames) -> Result<Vec<Difference>> 
         _ => definitions_match(ours, theirs)?,
     };
     differences.extend(automation(ours, theirs)?);
+    let releases = [one, two].map(|it| it.version.as_str().into());
+    differences.extend(SettingDifference::in_repair(ours, theirs, &releases)?);
     let mut details: Vec<String> = differences.iter().map(sentence).collect();
     let (left, right) = (creatable(ours)?.left_out, creatable(theirs)?.left_out);
     details.extend(left.iter().filter(|it| !right.contains(it)).cloned());

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
+use crate::sync::Mutex;
 use crate::weaviate::grpc::Method;
 use crate::weaviate::http::abandoned::Abandoned;
 use crate::weaviate::http::throttle::Throttle;
@@ -21,8 +22,18 @@ pub(crate) struct SharedFacts {
     pub(in crate::weaviate) throttle: Arc<Throttle>,
     pub(in crate::weaviate) abandoned: Arc<Abandoned>,
     pub(in crate::weaviate) routes: Routes,
+    pub(in crate::weaviate) readiness: Readiness,
     /// True if a node has refused gRPC's check of health because of its operational mode.
     pub(in crate::weaviate) has_refused_health: AtomicBool,
+}
+
+/// What the statistics of the cluster have said about nodes that are loading.
+#[derive(Default)]
+pub(in crate::weaviate) struct Readiness {
+    /// When every node was last known to be ready.
+    pub all_ready: Mutex<Option<Instant>>,
+    /// True if the key may not read the statistics.
+    pub is_untold: AtomicBool,
 }
 
 /// The routes on which the server has answered. A gateway that no longer knows one of them has lost the server for a while.
