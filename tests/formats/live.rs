@@ -72,6 +72,20 @@ async fn every_kind_of_collection_comes_back_equal_by_every_layout() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a server: set ELYSIACTL_TEST_URL"]
+async fn every_kind_of_collection_comes_back_equal_by_one_layout() {
+    let step = support::matrix::archives().len();
+    let bad = support::matrix::table(
+        &server(),
+        step,
+        "ElysiactlLiveOnce",
+        session_for_real_server,
+    )
+    .await;
+    assert!(bad.is_empty(), "{}", bad.join("\n"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a server: set ELYSIACTL_TEST_URL"]
 async fn every_kind_of_collection_is_the_same_but_empty_after_a_clear_by_each_method() {
     let bad =
         support::matrix::clears::table(&server(), "ElysiactlLiveClear", session_for_real_server)

@@ -90,6 +90,10 @@ class Cluster:
     def grpc_url(self, node):
         return f"http://127.0.0.1:{self.port(node) + 1}"
 
+    def command(self, _node, _variables):
+        """The words that start a node, without the server's flags."""
+        return [self.binary]
+
     def launch(self, node):
         port = self.port(node)
         settings = {
@@ -103,6 +107,8 @@ class Cluster:
             "ASYNC_REPLICATION_DISABLED": str(not self.background_repair).lower(),
             "CLUSTER_HOSTNAME": f"node{node}",
             "CLUSTER_ADVERTISE_ADDR": "127.0.0.1",
+            # Older versions would advertise the default port.
+            "CLUSTER_ADVERTISE_PORT": port + 2,
             "CLUSTER_IN_LOCALHOST": "true",
             # With the node itself, because 1.32 exits if none of these answers.
             "CLUSTER_JOIN": ",".join(f"127.0.0.1:{self.port(n) + 2}" for n in self.nodes if len(self.nodes) > 1),
@@ -114,8 +120,9 @@ class Cluster:
             "RAFT_PORT": port + 4,
             "RAFT_INTERNAL_RPC_PORT": port + 5,
         }
-        env = {"PATH": os.environ["PATH"]} | {name: str(value) for name, value in (settings | self.settings).items()}
-        command = [self.binary, "--scheme", "http", "--host", "127.0.0.1", "--port", str(port)]
+        variables = {name: str(value) for name, value in (settings | self.settings).items()}
+        env = {"PATH": os.environ["PATH"]} | variables
+        command = [*self.command(node, variables), "--scheme", "http", "--host", "127.0.0.1", "--port", str(port)]
         with (self.folder / f"node{node}.log").open("a") as log:
             self.processes[node] = subprocess.Popen(command, env=env, stdout=log, stderr=log)
 

@@ -199,6 +199,12 @@ fn one_of<T: Copy>(random: &mut Rng, all: &[T]) -> T {
 }
 
 impl Draw {
+    /// The same task without its alias, for a server that has none; `None` if the task is to switch one.
+    pub fn for_server(mut self, has_aliases: bool) -> Option<Self> {
+        self.schema.has_alias &= has_aliases;
+        (has_aliases || !self.verb.switches_alias()).then_some(self)
+    }
+
     pub fn new(seed: u64) -> Self {
         let random = &mut Rng::with_seed(seed);
         let (verb, schema) = (one_of(random, &VERBS), Schema::random(random));

@@ -24,6 +24,7 @@ use support::program::World;
 use support::sample;
 
 use draw::{Draw, VERBS};
+use server::Server;
 
 /// The number of seeds that run at the same time. Each has its own collections.
 const AT_ONCE: usize = 4;
@@ -66,7 +67,11 @@ fn seeds(usual_count: u64) -> Range<u64> {
 fn assert_no_failure(seeds: Range<u64>, real: Option<&Connection>) {
     let only = std::env::var("ELYSIACTL_TEST_COMMAND").unwrap_or_default();
     let is_wanted = |it: &Draw| format!("{:?}", it.verb).to_lowercase().starts_with(&only);
-    let draws = Mutex::new(seeds.map(Draw::new).filter(is_wanted));
+    let has_aliases = real.is_none_or(|it| Server::new(&Draw::new(0), &it.url).has_aliases());
+    let possible = |seed| Draw::new(seed).for_server(has_aliases);
+    let count = seeds.clone().count();
+    let draws = (seeds.start..).filter_map(possible).take(count);
+    let draws = Mutex::new(draws.filter(is_wanted));
     let (endings, failed) = (Mutex::new(BTreeMap::new()), Mutex::new(BTreeSet::new()));
     let next = || draws.lock().unwrap().next();
     let work = || {

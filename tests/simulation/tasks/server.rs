@@ -202,6 +202,11 @@ impl<'a> Server<'a> {
         }
     }
 
+    /// False for a version without aliases.
+    pub fn has_aliases(&self) -> bool {
+        !self.get("aliases").is_null()
+    }
+
     /// Everything but the objects of inactive tenants.
     pub fn read_active(&self) -> Model {
         let collection = |name: &str| Some((name.to_owned(), self.read_collection(name)?));

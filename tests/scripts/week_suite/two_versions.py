@@ -1,0 +1,77 @@
+"""The steps from an older version to a newer one. Each starts its own servers."""
+
+import re
+
+from cluster import call
+
+from .application import COLLECTIONS, Application, assert_equal
+from .commands import Machine
+from .one_version import RUNBOOK
+from .servers import servers
+
+# Newer versions keep a property with this ending, but do not create one.
+WEATHER = {"class": "Weather", "properties": [{"name": "max_temp", "dataType": ["number"]}]}
+
+
+def copy(options, folder):
+    """With two servers: a copy from the older one to the newer one."""
+    with (
+        servers(options.server, folder / "older", options.first_port) as older,
+        servers(options.newer, folder / "newer", options.first_port + 50) as newer,
+    ):
+        source = Application(older)
+        source.fill()
+        target = f"--to {newer.url(1)} --target-grpc-url {newer.grpc_url(1)}"
+        machine = Machine(options.program, folder / "home", older)
+        machine.run(f"col copy {' '.join(COLLECTIONS)} {target} --activate-tenants --verify")
+        assert_equal(source.state(), Application(newer).state(), is_newer=True)
+
+
+def upgrade(options, folder):
+    """With two servers: an upgrade in place, and then `status`, a backup, a clear and a restore."""
+    with servers(options.server, folder / "data", options.first_port) as cluster:
+        application = Application(cluster)
+        machine = Machine(options.program, folder / "home", cluster)
+        application.fill()
+        machine.run("config init --output backups")
+        machine.run("col backup")
+        application.must("POST", "schema", WEATHER)
+        application.must("POST", "objects", {"class": "Weather", "properties": {"max_temp": 31.5}})
+        cluster.stop(1)
+    with servers(options.newer, folder / "data", options.first_port) as cluster:
+        application = Application(cluster)
+        restore_reserved_name(application, Machine(options.program, folder / "other-home", cluster))
+        machine.run("status")
+        application.work_for_a_day(1)
+        machine.run("col backup")
+        expected = application.state()
+        machine.run("col restore --latest Author --name Twin --verify")
+        machine.run("col diff Author Twin")
+        application.must("DELETE", "schema/Twin")
+        machine.run("col clear Article --method recreate --force")
+        assert application.count("Article") == 0
+        application.delete_everything()
+        machine.run(RUNBOOK)
+        assert_equal(expected, application.state(), is_newer=True)
+
+
+def restore_reserved_name(application, machine):
+    """If the server no longer creates `Weather`, `status` and the dry run say so, with a patch that works. Deletes the collection."""
+    machine.run("col backup Weather -o weather")
+    status, _ = call(application.port, "POST", "schema", WEATHER | {"class": "Trial"})
+    application.must("DELETE", "schema/Trial")
+    forecast = machine.run("status --from weather", code=13)
+    application.must("DELETE", "schema/Weather")
+    restore = "col restore latest --from weather --verify"
+    if status != 200:
+        patch = re.search("a file that holds (.*)", machine.run(f"{restore} --dry-run", code=14))[1]
+        assert patch in forecast, forecast
+        (machine.home / "patch.json").write_text(patch)
+        restore += " --schema-patch patch.json"
+    machine.run(restore)
+    ((values, _),) = application.objects("Weather").values()
+    assert list(values.values()) == [31.5], values
+    application.must("DELETE", "schema/Weather")
+
+
+STEPS = [copy, upgrade]
