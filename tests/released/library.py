@@ -6,6 +6,7 @@ It names every path, calls every function with its types, builds every struct, m
 trait, and requires the traits of every type without type parameters. It is only compiled.
 """
 
+import contextlib
 import itertools
 import json
 import re
@@ -244,8 +245,12 @@ def trait(key, inner):
     path, required, provided = name(key) + angled(names), [], []
     for item in (ITEMS[it] for it in inner["items"]):
         kind, member = split(item["inner"])
-        if kind == "function":
-            (provided if member["has_body"] else required).append(method(item["name"], member))
+        if kind == "function" and member["has_body"]:
+            # No other crate can override a method whose types it cannot name.
+            with contextlib.suppress(Unnamed):
+                provided.append(method(item["name"], member))
+        elif kind == "function":
+            required.append(method(item["name"], member))
         elif kind == "assoc_type":
             required.append(f"type {item['name']} = X::{item['name']};")
         else:

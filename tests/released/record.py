@@ -226,6 +226,13 @@ STAGED = {
     "standby": staged(f"{COPY} --sync", f"{FILLED} [make-searchable] record-standby [settle] [release] sync"),
 }
 
+# These have files that 089ecc31 did not write: a history, borrowed tenants, and the times of writes without references.
+STAGED_SINCE_089ECC31 = {
+    "replace-inactive": staged(f"{RESTORE} --replace", "[create] [create-tenants] objects", import_notes),
+    "merge-inactive": staged(f"{RESTORE} --merge --on-conflict skip", "objects references", import_notes),
+    "copy-inactive": staged(f"{COPY} --merge", "objects references", copy_and(lambda world, _: import_notes(world))),
+}
+
 # From 91d56b5f on. These are stopped by a signal, or run to their end if they name no request.
 STATES = {
     "backup-run": Job(f"col backup Article Author -o out --cluster-label example {SMALL}", PAGE, 2),
@@ -549,7 +556,7 @@ class World:
                 content = self.without_machine(content)
             is_of_a_job = "state" in path.parts or path.name.endswith((".lease", ".report.json"))
             is_text = is_of_a_job and "journal" not in path.parts and path.name.endswith((".json", ".lease", "lock"))
-            if is_text or path.name == "config.toml":
+            if is_text or path.name == "config.toml" or "unlinked" in path.parts:
                 text = content.decode()
                 for value, placeholder in own.items():
                     text = text.replace(value, placeholder)
@@ -608,7 +615,7 @@ def record_jobs(options, target):
 
 def record_stages(options, target):
     """Kills each job in each stage: at the middle one of its writes, or of its reads if it writes nothing."""
-    for name, job in STAGED.items():
+    for name, job in (STAGED_SINCE_089ECC31 if options.commit == "9f697fac" else STAGED).items():
         with World(options) as world:
             set_up(world, job)
             world.job = job
@@ -674,6 +681,30 @@ def record_nights(options, target):
             remove(path)
         world.save(world.root, target / "nights/files")
         (target / "nights/server.json").write_text(world.collections())
+
+
+def record_recovery(options, target):
+    """A restore of everything that has left the inactive tenant of `Note` in an older archive, and printed its merge."""
+    with World(options) as world:
+        link_notes(world)
+        world.output("config init --output vault --cluster-label example")
+        world.output("col backup")
+        profile = world.root / ".config/elysiactl/config.toml"
+        profile.write_text(profile.read_text().replace("activate_tenants", "skip_inactive"))
+        for _ in range(2):
+            time.sleep(1)
+            world.output("col backup")
+        (target / "recovery").mkdir()
+        (target / "recovery/saved.json").write_text(world.collections())
+        lose_everything(world)
+        world.request("DELETE", "/v1/schema/Article")
+        remove(world.root / "state")
+        ended, code = world.run("col restore --all --verify --resume")
+        assert code == 3, (code, ended)
+        for path in [*world.root.glob("vault/.*.report.html"), *world.root.glob("state/**/report.html")]:
+            remove(path)
+        world.save(world.root, target / "recovery/files")
+        (target / "recovery/server.json").write_text(world.collections())
 
 
 def earlier_lines(target, name):
@@ -832,6 +863,7 @@ def main():
         "states": record_states,
         "differentials": record_differentials,
         "nights": record_nights,
+        "recovery": record_recovery,
         "metrics": record_metrics,
         "output": record_output,
         "commands": record_commands,
