@@ -21,6 +21,7 @@ mod index;
 mod layout;
 mod open;
 mod reseal;
+mod restore_point;
 mod salvage;
 mod tenants;
 #[cfg(test)]
@@ -49,6 +50,7 @@ pub(crate) use layout::foreign::{ColumnOptions, Told};
 pub use layout::foreign::{Foreign, Reading};
 pub use open::Archive;
 pub use reseal::reseal;
+pub(crate) use restore_point::{HeldTenants, open_holder};
 pub use salvage::{Salvaged, salvage};
 pub(crate) use tenants::SKIPPED;
 pub use tenants::tenants_hash;

@@ -1,6 +1,8 @@
 //! What a destination holds: its archives with their marks, and the records of its runs. Every decision about them
 //! starts here, and needs no further reading.
 
+pub(super) mod histories;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -102,6 +104,10 @@ pub(crate) struct Holdings {
     pub runs: Vec<RunRecord>,
     pub timeline: Timeline,
     pub losses: Losses,
+    /// The losses that show if the holders of left-out tenants are not counted. Empty if no archive has left any out.
+    pub losses_in_read_tenants: Losses,
+    /// For each archive: the number of objects in its restore point, if the counts of its holders are visible.
+    point_objects: Vec<Option<u64>>,
     now: Timestamp,
 }
 
@@ -116,19 +122,31 @@ impl Holdings {
         let mut places = Vec::from_iter(0..archives.len());
         places.retain(|at| archives[*at].is_opened() && !timeline.is_misdated(*at));
         places.sort_by_key(|at| timeline.order(*at));
-        let losses = Losses::among(places.into_iter().map(|place| Step {
+        let point_objects = histories::objects_in_points(&archives, &timeline);
+        let step = |&place: &usize| Step {
             place,
             entry: &archives[place].entry,
             traits: &archives[place].traits,
             tenants: &archives[place].tenants,
+            point_objects: point_objects[place],
             is_good: archives[place].condition == Condition::Good,
             is_accepted: archives[place].is_accepted,
-        }));
+        };
+        let losses = Losses::among(places.iter().map(step));
+        let mut losses_in_read_tenants = Losses::default();
+        if archives.iter().any(|it| it.entry.lacks_tenants()) {
+            losses_in_read_tenants = Losses::among(places.iter().map(|place| Step {
+                point_objects: None,
+                ..step(place)
+            }));
+        }
         Holdings {
             archives,
             runs,
             timeline,
             losses,
+            losses_in_read_tenants,
+            point_objects,
             now,
         }
     }
@@ -147,6 +165,19 @@ impl Holdings {
 
     pub fn entry(&self, place: usize) -> &Entry {
         &self.archives[place].entry
+    }
+
+    /// The number of objects in the restore point of an archive. If its holders hide their counts, only its own count.
+    pub fn objects(&self, place: usize) -> u64 {
+        self.point_objects[place].unwrap_or(self.entry(place).object_count)
+    }
+
+    /// The entry of an archive, with the number of objects in its restore point.
+    pub fn entry_of_point(&self, place: usize) -> Entry {
+        Entry {
+            object_count: self.objects(place),
+            ..self.entry(place).clone()
+        }
     }
 
     /// The labels or addresses of the servers that have archives. If no archive names its server, that is "".

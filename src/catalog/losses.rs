@@ -20,13 +20,19 @@ pub(super) struct Step<'a> {
     pub entry: &'a Entry,
     pub traits: &'a [String],
     pub tenants: &'a Tenants,
+    /// The number of objects in its restore point, if that is known.
+    pub point_objects: Option<u64>,
     pub is_good: bool,
     pub is_accepted: bool,
 }
 
 impl Step<'_> {
-    /// A tenant that the `later` archive has left out is taken to have kept its objects.
+    /// Compares the restore points. Without their counts, a tenant that the `later` archive has left out is taken to have
+    /// kept its objects.
     fn is_lost_in(&self, later: &Step<'_>) -> bool {
+        if let Some((before, after)) = self.point_objects.zip(later.point_objects) {
+            return is_loss(before, after);
+        }
         let (before, after) = (self.entry.object_count, later.entry.object_count);
         let is_gone = |left_out: u64| is_loss(before, after.saturating_add(left_out));
         is_gone(0)
@@ -57,7 +63,8 @@ struct History {
 impl History {
     fn of(steps: &[Step<'_>]) -> Self {
         let good = Vec::from_iter(steps.iter().filter(|it| it.is_good));
-        let counts = Vec::from_iter(good.iter().map(|it| it.entry.object_count));
+        let count = |it: &&Step<'_>| it.point_objects.unwrap_or(it.entry.object_count);
+        let counts = Vec::from_iter(good.iter().map(count));
         // An accepted archive can still be the one that shows an earlier loss.
         let mut open = losses(good.len(), |before, after| {
             good[before].is_lost_in(good[after])

@@ -6,6 +6,7 @@
 //! | `.NAME.verified.json` | when an archive was verified, and the result |
 //! | `.NAME.drilled.json` | when an archive was drilled, and the result |
 //! | `.NAME.accepted` | that somebody has accepted the loss of what only this archive holds |
+//! | `.NAME.awaited` | which tenants a restore of this archive has left missing |
 //! | `.readers/NAME/READER` | that a run reads an archive, which must not be deleted |
 //! | `.readers/NAME/prune-…` | that a prune is about to delete an archive, which must not be read |
 //! | `.runs/…` | which collections a run was to save, and its archives |
@@ -17,6 +18,7 @@
 //!
 //! This module opens no archives. Nothing here decides by the cache.
 
+mod awaited;
 mod cache;
 mod choice;
 mod drill;
@@ -29,14 +31,15 @@ mod mark;
 mod naming;
 mod readers;
 mod removal;
+mod restore_point;
 mod retention;
 mod runs;
 mod sources;
-mod tenant_copies;
 mod tenants;
 mod timeline;
 mod verification;
 
+pub(crate) use awaited::AwaitedMark;
 pub use cache::{FILE, cached, remember};
 pub(crate) use choice::{
     Absence, Choice, Chosen, MOST_SECONDS_BACK, Obstacle, choose, choose_each,
@@ -46,6 +49,7 @@ pub(crate) use entry::{
     ALIAS_TAG, HALF_FILLED_TAG, is_differential, is_in_future, split_name, twin_of, without_tenants,
 };
 pub use entry::{Entry, Group};
+pub(crate) use holdings::histories::TenantCounts;
 pub(crate) use holdings::{Condition, Holding, Holdings, Links};
 pub(crate) use losses::{OpenLoss, is_loss};
 pub(crate) use mark::is_there;
@@ -55,6 +59,7 @@ pub(crate) use naming::{find, latest};
 pub use readers::{Reading, reader_of, used};
 pub(crate) use removal::{REPEATED, abandon, accepted_key, locked_until};
 pub use removal::{Removal, remove, remove_rest};
+pub(crate) use restore_point::PointRole;
 pub use retention::{Candidate, Policy, Reason};
 pub(crate) use runs::{RunEnd, RunFiles, RunMember, RunRecord, current};
 pub(crate) use sources::Sources;

@@ -77,9 +77,7 @@ pub(crate) fn latest<'c, 'a>(
     if known.iter().all(|it| it.1.archives.is_empty()) {
         return Err(missing(format!("there is no archive of `{name}`")));
     }
-    let with_latest = known
-        .iter()
-        .flat_map(|it| Some((it.0, it.1, it.1.latest()?)));
+    let with_latest = known.iter().flat_map(|it| Some((it.0, it.1, it.1.newest?)));
     let mut found = Vec::from_iter(with_latest);
     found.sort_by_key(|it| it.0.holdings.timeline.order(it.2));
     let Some(last) = found.pop() else {

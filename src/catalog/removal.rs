@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::awaited::AwaitedMark;
 use super::mark::{Mark, STALE, is_there};
 use super::readers::{Announcement, forget_all, reader_of};
 use super::verification::Verification;
@@ -182,6 +183,7 @@ fn remove_all(storage: &dyn Storage, archive: &str) -> Result<()> {
     }
     storage.remove_file(&Verification::key(archive))?;
     storage.remove_file(&accepted_key(archive))?;
+    storage.remove_file(&AwaitedMark::key(archive))?;
     forget_all(storage, archive)?;
     storage.remove_file(&Mark::key(archive))
 }

@@ -1,7 +1,4 @@
-//! Which tenants each archive holds, and which older archives hold the tenants that a backup has left out.
-//!
-//! A backup leaves out offloaded tenants, and with `--skip-inactive` all inactive ones. A tenant may stay so for years, and
-//! an old archive is then its only copy.
+//! What an archive shows of its tenants, and the search for the tenants that a backup has left out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -40,14 +37,16 @@ pub(crate) struct Tenants {
 }
 
 impl Tenants {
+    /// False if the archive is known not to have read this tenant.
     pub fn may_hold(&self, tenant: &TenantHash) -> bool {
-        self.held.as_ref().is_none_or(|it| it.contains_key(tenant))
+        match &self.held {
+            Some(held) => held.contains_key(tenant),
+            None => !self.leaves_out(tenant),
+        }
     }
 
-    /// False if this archive is known to hold none of the tenants that the `later` one has left out.
-    pub(super) fn may_complete(&self, later: &Tenants) -> bool {
-        let left_out = later.left_out.as_ref();
-        left_out.is_none_or(|all| all.iter().any(|it| self.may_hold(it)))
+    fn leaves_out(&self, tenant: &TenantHash) -> bool {
+        self.left_out.as_ref().is_some_and(|it| it.contains(tenant))
     }
 
     /// The number of objects by which its tenants have shrunk in the `later` archive, if that is known. The growth of one
@@ -74,30 +73,39 @@ impl Tenants {
     }
 }
 
-/// Looks for the last copies of some tenants. It is shown the archives of their collection, newest first.
+/// The tenants whose holders are still wanted. The search is shown the earlier archives, newest first.
+#[derive(Default)]
 pub(crate) struct TenantSearch(BTreeSet<TenantHash>);
 
+/// The wanted tenants that an archive has not left out.
+pub(crate) struct MetTenants {
+    /// The archive may have read these. The caller decides whether it can be their holder.
+    pub held: Vec<TenantHash>,
+    /// These did not exist at the time of the archive, so their search is over.
+    pub unlisted: Vec<TenantHash>,
+}
+
 impl TenantSearch {
-    /// A search for the tenants that this archive has left out.
-    pub fn after(archive: &Tenants) -> Self {
-        TenantSearch(archive.left_out.clone().unwrap_or_default())
+    pub fn add(&mut self, tenants: impl IntoIterator<Item = TenantHash>) {
+        self.0.extend(tenants);
     }
 
     /// True if the archive is known to have left out every tenant that is still wanted.
     pub fn passes(&self, archive: &Tenants) -> bool {
-        let left_out = archive.left_out.as_ref();
-        self.0.is_empty() || left_out.is_some_and(|it| self.0.is_subset(it))
+        self.0.iter().all(|it| archive.leaves_out(it))
     }
 
-    /// The wanted tenants that this archive may hold. The search ends for a tenant that the archive neither holds nor
-    /// has left out: older archives can only have a deleted tenant of the same name.
-    pub fn visit(&mut self, archive: &Tenants) -> Vec<TenantHash> {
-        let Some(left_out) = &archive.left_out else {
-            return Vec::new();
-        };
-        let settled = self.0.difference(left_out).copied();
-        let found = settled.filter(|it| archive.may_hold(it)).collect();
-        self.0.retain(|it| left_out.contains(it));
-        found
+    /// Looks for the wanted tenants in the next older archive.
+    pub fn visit(&mut self, archive: &Tenants) -> MetTenants {
+        let met = self.0.iter().filter(|it| !archive.leaves_out(it));
+        let (held, unlisted): (Vec<_>, Vec<_>) = met.copied().partition(|it| archive.may_hold(it));
+        self.end_for(&unlisted);
+        MetTenants { held, unlisted }
+    }
+
+    pub fn end_for(&mut self, tenants: &[TenantHash]) {
+        for tenant in tenants {
+            self.0.remove(tenant);
+        }
     }
 }

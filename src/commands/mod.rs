@@ -50,9 +50,10 @@ pub(crate) use driver::checkpoint::{fetch, use_index_key};
 pub(crate) use driver::partitioned::{
     add_up_shares, delete_empty_logs, log_of_whole, logs_of_wholes,
 };
+pub(crate) use driver::starts_over;
 pub(crate) use inventory::{
     ArchiveChoice, CheckedCollection, CheckedScope, ChosenArchives, ListedRun, Remains,
-    RestorePoint, SAME_COMMAND, SAME_SERVER, check_collections, choose_archives, list_drills,
+    SAME_COMMAND, SAME_SERVER, WantedState, check_collections, choose_archives, list_drills,
     list_runs, minute, plan_retirement, quoted, replace_archives,
 };
 pub use inventory::{
@@ -77,7 +78,8 @@ pub use released::{
 pub use request::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels, Retry};
 pub(crate) use restore::RestoreOperation;
 pub(crate) use restore::drill::{DrillResult, drill_groups};
-pub(crate) use restore::everything::{EarlierRestore, Triage};
+pub(crate) use restore::earlier_options::EarlierRestore;
+pub(crate) use restore::everything::{Triage, Triaged};
 pub(crate) use restore::opening::{OpenedArchives, Wishes};
 pub(crate) use restore::{has_waiting_restore, use_other_archives};
 pub(crate) use run::jobs::{

@@ -38,7 +38,6 @@ mod stamp;
 mod standbys;
 mod state;
 mod state_dir;
-mod unlinked;
 
 mod store;
 #[cfg(test)]

@@ -2,16 +2,20 @@
 //! brings back what the last backups saved. Otherwise its fixes lose nothing, and lead there.
 //!
 //! A history may have several accidents, jobs that nobody finishes, and an earlier loss of the server during whose recovery
-//! an application wrote. Every third one is encrypted, and `status` has no key.
+//! an application wrote. Every third one is encrypted, and `status` has no key. The tenants of `Users` wake, change, sleep and
+//! are deleted, and the backups skip the inactive ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use elysiactl::sandbox::{Settings, Store, sample_id};
-use serde_json::Value;
+use elysiactl::sandbox::{Activity, Dumped, Settings, Store, sample_definition, sample_id};
+use serde_json::{Value, json};
 use support::program::{Ended, Moment, World, start};
 use support::sample;
 
 const NAMES: [&str; 4] = ["Big", "Small", "V1", "V2"];
+
+const USERS: &str = "Users";
+const TENANTS: [&str; 4] = ["a", "b", "c", "d"];
 
 /// The objects and the aliases of a collection.
 type Saved = (String, Vec<String>);
@@ -28,6 +32,17 @@ struct Site {
     key: Option<String>,
     /// The objects that accidents have taken after a backup had saved them. The fixes must bring them back.
     owed: BTreeSet<String>,
+    /// The tenants of the last archive of `Users`, with what was last read of each.
+    tenants: BTreeMap<String, SavedTenant>,
+    /// Changes the tenants. Its own dice leave the other events of a seed as they are.
+    tenant_dice: fastrand::Rng,
+}
+
+#[derive(Default)]
+struct SavedTenant {
+    objects: Vec<Dumped>,
+    /// The archives that have read it since it was created.
+    copies: Vec<String>,
 }
 
 fn state(world: &World, name: &str) -> Saved {
@@ -64,10 +79,19 @@ impl Site {
             world.store().fill(name, count, 4, 0);
         }
         world.store().add_alias("Shop", "V1");
+        let mut users = sample_definition(USERS);
+        users["multiTenancyConfig"] = json!({"enabled": true});
+        world.store().create(&users).unwrap();
+        for tenant in TENANTS {
+            world.store().add_tenant(USERS, tenant, Activity::Hot);
+        }
+        world.store().fill(USERS, 8, 4, 0);
         let key = (seed % 3 == 1).then(|| world.run("key new key").with(0).stdout);
         let mut site = Site {
             key,
             owed: BTreeSet::new(),
+            tenants: BTreeMap::new(),
+            tenant_dice: fastrand::Rng::with_seed(!seed),
             world,
             dice: fastrand::Rng::with_seed(seed),
             saved: BTreeMap::new(),
@@ -91,7 +115,7 @@ impl Site {
                 .map(|it| format!("encrypt_to = ['{}']\n", it.trim())),
         );
         let text = format!(
-            "[profile.default]\nurl = '{url}'\n{key}[profile.default.backup]\noutput = '{out}'\nverify = true\nresume = true\nkeep_last = 1\n{list}"
+            "[profile.default]\nurl = '{url}'\n{key}[profile.default.backup]\noutput = '{out}'\nverify = true\nresume = true\nskip_inactive = true\nkeep_last = 1\n{list}"
         );
         std::fs::create_dir_all(self.world.at("config/elysiactl")).unwrap();
         std::fs::write(self.world.at("config/elysiactl/config.toml"), text).unwrap();
@@ -105,6 +129,9 @@ impl Site {
         self.story.push(format!("{words}: {:?}", ended.code));
         let mut new = self.world.archives("out");
         new.retain(|it| !before.contains(it));
+        if let Some(archive) = new.iter().find(|it| it.starts_with(USERS)) {
+            self.note_tenants(archive);
+        }
         for name in NAMES {
             if new.iter().any(|it| it.starts_with(name))
                 && !ended
@@ -117,6 +144,61 @@ impl Site {
             }
         }
         ended
+    }
+
+    fn note_tenants(&mut self, archive: &str) {
+        let store = self.world.store();
+        let states = store.tenants(USERS);
+        self.tenants.retain(|name, _| states.contains_key(name));
+        for (name, state) in states {
+            let saved = self.tenants.entry(name.clone()).or_default();
+            if state == Activity::Hot {
+                saved.objects = store.dump(USERS);
+                saved.objects.retain(|it| it.tenant == name);
+                saved.copies.push(archive.to_owned());
+            }
+        }
+    }
+
+    /// Notes a backup that has read every tenant.
+    fn note_all_tenants(&mut self) {
+        let mut archives = self.world.archives("out");
+        archives.retain(|it| it.starts_with(USERS));
+        for (name, saved) in &mut self.tenants {
+            saved.objects = self.world.store().dump(USERS);
+            saved.objects.retain(|it| it.tenant == *name);
+            saved.copies.extend(archives.last().cloned());
+        }
+    }
+
+    /// Wakes some tenants and writes to them, and lets the others sleep. At most one tenant is ever deleted.
+    fn use_tenants(&mut self, day: u64) {
+        let store = self.world.store().clone();
+        for name in store.tenants(USERS).into_keys() {
+            match self.tenant_dice.u8(..8) {
+                0 | 1 => {
+                    store.set_activity(USERS, &name, Activity::Hot);
+                    let model = store.dump(USERS).remove(0);
+                    let object = store.object(USERS, &model.tenant, model.id).unwrap();
+                    store.put(
+                        USERS,
+                        &name,
+                        sample_id(&name, day, 0),
+                        Some((*object).clone()),
+                    );
+                }
+                2 if name == "d" => store.remove_tenant(USERS, &name),
+                _ => store.set_activity(USERS, &name, Activity::Cold),
+            }
+        }
+    }
+
+    /// The objects that the last backups have saved of `Users`.
+    fn saved_users(&self) -> Vec<Dumped> {
+        self.tenants
+            .values()
+            .flat_map(|it| it.objects.clone())
+            .collect()
     }
 
     /// Gives a restore the private key.
@@ -134,7 +216,8 @@ impl Site {
         self.write_profile();
         self.world.store().fill("Big", 120, 4, 100);
         self.world.store().fill("Small", 6, 4, 100);
-        self.run("col backup");
+        self.run("col backup --activate-tenants");
+        self.note_all_tenants();
         self.recover();
         self.owed = ids(&self.world);
         let first = self.dice.u8(..4);
@@ -187,6 +270,7 @@ impl Site {
         let store = self.world.store().clone();
         let behind = store.aliases()["Shop"].clone();
         self.story.push(format!("event {kind} of {name}"));
+        self.use_tenants(number);
         match kind {
             0 | 1 if self.has(name) => store.fill(name, 2, 4, number),
             2 if self.has(name) => {
@@ -303,6 +387,10 @@ fn status_predicts_the_restore_of_everything() {
                 .is_some_and(|it| site.saved[it].1 == ["Shop"]),
             "{story}"
         );
+        // The server has lost `Users` in some histories, and a collection this small counts as deleted on purpose.
+        if site.has(USERS) {
+            assert_eq!(new.store().dump(USERS), site.saved_users(), "{story}");
+        }
         for (name, (objects, aliases)) in &site.saved {
             // A switch has left it behind, and the restore names it.
             let is_left = !aliases.is_empty() && behind.as_ref() != Some(name);
@@ -311,4 +399,71 @@ fn status_predicts_the_restore_of_everything() {
             }
         }
     }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn no_lost_record_or_archive_lets_a_restore_succeed_without_a_tenant() {
+    const RUNBOOK: &str = "col restore --all --verify --resume --batch-size 2 --workers 1";
+    let (mut refused, mut completed) = (0, 0);
+    for seed in 0..sample::size(6, 60) {
+        let mut site = Site::new(seed);
+        for day in 1..site.dice.u64(3..7) {
+            site.use_tenants(day);
+            site.run("col backup");
+        }
+        let mut archives = site.world.archives("out");
+        archives.retain(|it| it.starts_with(USERS));
+        let mut sleeping = site.tenants.values();
+        let sleeping = sleeping.find(|it| it.copies.last() != archives.last());
+        let loses_copies = seed % 2 == 0 && sleeping.is_some();
+        for archive in sleeping
+            .iter()
+            .filter(|_| loses_copies)
+            .flat_map(|it| &it.copies)
+        {
+            // A lifecycle rule removes the hidden files, too.
+            for entry in std::fs::read_dir(site.world.at("out")).unwrap() {
+                let path = entry.unwrap().path();
+                let name = path.file_name().unwrap().to_string_lossy().into_owned();
+                if name == *archive || name.starts_with(&format!(".{archive}.")) {
+                    std::fs::remove_dir_all(&path)
+                        .or_else(|_| std::fs::remove_file(&path))
+                        .unwrap();
+                }
+            }
+        }
+        site.world.store().restore(&Store::new().snapshot());
+        if !loses_copies {
+            let (words, request) = (site.with_key(RUNBOOK), site.dice.u64(1..8));
+            site.world.run_killed(
+                &words,
+                request,
+                ("POST", "/v1/batch/objects"),
+                Moment::After,
+            );
+            std::fs::remove_dir_all(site.world.state_dir()).unwrap();
+        }
+        // The operator runs the runbook, and then the restores that each attempt prints.
+        let mut commands = vec![RUNBOOK.to_owned()];
+        for _ in 0..4 {
+            let Some(command) = commands.pop() else { break };
+            let ended = site.run(&command);
+            let is_whole = site.has(USERS) && site.world.store().dump(USERS) == site.saved_users();
+            assert!(
+                is_whole || ended.code != Some(0),
+                "{:#?}\n{ended:#?}",
+                site.story
+            );
+            let printed = ended
+                .stderr
+                .split('`')
+                .filter_map(|it| it.strip_prefix("elysiactl "));
+            let mut printed = printed.filter(|it| it.contains(USERS) && it.contains("--merge"));
+            commands.extend(printed.next_back().map(|it| format!("{it} --force")));
+            refused += usize::from(!is_whole);
+            completed += usize::from(is_whole);
+        }
+    }
+    assert!(refused > 0 && completed > 0, "{refused} {completed}");
 }

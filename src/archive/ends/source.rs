@@ -162,7 +162,11 @@ impl ArchiveSource {
         {
             self.archive.read_whole.lock().insert(at.0);
         }
-        let page = page(taken, end, end.0 >= to);
+        let mut page = page(taken, end, end.0 >= to);
+        if let Some(shown) = self.archive.units.shown(at.0) {
+            page = shown.of(page)?;
+            page.unselected.clear();
+        }
         self.view.show(self.stamps.hide_in(page), &self.selection)
     }
 

@@ -33,7 +33,7 @@ use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
 use crate::job::{LaneId, Place, Receipt};
 use crate::model::Key;
-use crate::pipe::{Budget, Reject, Visit, Walk};
+use crate::pipe::{Budget, Reject, Selection, Visit, Walk};
 use crate::storage::Storage;
 
 /// The disk space that a backup leaves free.
@@ -260,6 +260,16 @@ pub(crate) trait Units: Send + Sync {
     /// Why a file of another program is not restored whole even if its objects are not wanted.
     fn doubt_beside_objects(&self) -> Option<&str> {
         None
+    }
+
+    /// The tenants that a unit of a restore point supplies; `None` if all its objects count.
+    fn shown(&self, _index: u64) -> Option<&Arc<Selection>> {
+        None
+    }
+
+    /// The names of the older archives in a restore point.
+    fn holder_names(&self) -> Vec<&str> {
+        Vec::new()
     }
 
     /// What an archive of version 2.0 shows without a key.

@@ -62,9 +62,7 @@ impl Choice<'_> {
         });
         let holdings = self.holdings;
         for chosen in self.collections.values_mut() {
-            let has_objects = chosen
-                .archive
-                .is_some_and(|at| holdings.entry(at).object_count > 0);
+            let has_objects = chosen.archive.is_some_and(|at| holdings.objects(at) > 0);
             if let Some(Absence::Deleted { run, is_loss }) = &mut chosen.absence {
                 *is_loss = has_objects && lost.contains_key(run);
             }
@@ -107,7 +105,7 @@ impl Choice<'_> {
                 .filter(|at| holdings.timeline.is_before(*at, rank));
             let saved = member.archive.as_ref().map(|it| it.objects);
             saved
-                .max(intact.map(|at| holdings.entry(at).object_count))?
+                .max(intact.map(|at| holdings.objects(at)))?
                 .checked_sub(left)
         });
         lost.fold(0, u64::saturating_add)
@@ -119,8 +117,7 @@ impl Choice<'_> {
     }
 
     pub(super) fn objects(&self, chosen: &Chosen<'_>) -> u64 {
-        let archive = chosen.archive.map(|at| self.holdings.entry(at));
-        archive.map_or(0, |it| it.object_count)
+        chosen.archive.map_or(0, |at| self.holdings.objects(at))
     }
 
     /// What the run has saved, and the collections that it has left out or failed to save.
@@ -138,7 +135,12 @@ impl Choice<'_> {
                 && (it.meant_by.contains(&rank) || !run.selector.selects(it.collection))
         };
         let others = self.collections.values().filter(was_there);
-        let saved = saved.flat_map(|it| &it.archive).map(|it| it.objects);
+        // The record of a run does not count the tenants that it has left out.
+        let saved = saved.filter_map(|member| {
+            let archive = member.archive.as_ref()?;
+            let chosen = self.named(&member.name).filter(|_| archive.lacks_tenants);
+            Some(archive.objects.max(chosen.map_or(0, |it| self.objects(it))))
+        });
         let all = saved.chain(others.map(|it| self.objects(it)));
         all.fold(0, u64::saturating_add)
     }

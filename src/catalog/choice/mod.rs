@@ -21,7 +21,7 @@ use super::holdings::{Condition, Holdings};
 use super::runs::{RunRecord, current};
 use crate::model::{Selector, is_meant};
 
-/// How much older an archive may be that is taken because it is better: one night, even if the next one is late.
+/// How much older an archive may be that is taken to keep references consistent: one night, even if the next one is late.
 pub(crate) const MOST_SECONDS_BACK: i64 = 36 * 3600;
 
 /// What can be restored of one server. Archives and runs are places in the `holdings`.
@@ -47,12 +47,8 @@ pub(crate) struct Chosen<'a> {
     pub archives: Vec<usize>,
     /// The one that a restore of everything takes.
     pub archive: Option<usize>,
-    /// The one that it would take if there were no other collections.
+    /// The newest good one. `latest` means it, and a restore of everything takes it if there are no other collections.
     pub newest: Option<usize>,
-    /// The newest good one, even if it has left tenants out. It tells when the collection was last backed up.
-    pub last_usable: Option<usize>,
-    /// The newest one that has the inactive tenants, too.
-    pub last_whole: Option<usize>,
     /// The runs of whole collections that were to save it, oldest first.
     pub meant_by: Vec<usize>,
     /// Set if it has no archive, although this run, which still counts, was to save it.
@@ -122,11 +118,6 @@ impl Chosen<'_> {
     pub fn is_restored(&self) -> bool {
         self.absence.is_none() || self.needed_by.is_some()
     }
-
-    /// The archive that `latest` means.
-    pub fn latest(&self) -> Option<usize> {
-        self.last_whole.or(self.newest)
-    }
 }
 
 impl<'a> Choice<'a> {
@@ -145,23 +136,8 @@ impl<'a> Choice<'a> {
             }
         }
         for chosen in self.collections.values_mut() {
-            let own = || chosen.archives.iter().rev().copied();
-            let mut usable = own().filter(|at| archives[*at].is_usable());
-            let (newest, previous) = (usable.next(), usable.next());
-            // One backup that leaves tenants out does not hide those that the backup before it has saved.
-            let is_better = |whole: &usize| {
-                newest.is_some_and(|it| {
-                    !archives[it].is_whole()
-                        && archives[*whole].tenants.may_complete(&archives[it].tenants)
-                        && timeline.seconds_between(*whole, it) <= MOST_SECONDS_BACK
-                })
-            };
-            chosen.last_usable = newest;
-            chosen.last_whole = own().find(|at| archives[*at].is_whole());
-            let better = chosen.last_whole.filter(is_better);
-            chosen.newest = better.filter(|it| previous == Some(*it)).or(newest);
-            // Without the archive between them, the choice would go back to the one with all tenants.
-            self.possible.extend(better.and(previous));
+            let mut own = chosen.archives.iter().copied();
+            chosen.newest = own.rfind(|at| archives[*at].is_usable());
             chosen.archive = chosen.newest;
         }
     }
@@ -312,23 +288,9 @@ impl<'a> Choice<'a> {
         all
     }
 
-    /// The usable archives of the same collection before this one, newest first.
-    pub fn usable_before(&self, place: usize) -> impl Iterator<Item = usize> {
-        let chosen = self
-            .collections
-            .get(self.holdings.entry(place).collection.as_str());
-        let own = chosen
-            .into_iter()
-            .flat_map(|it| &it.archives)
-            .rev()
-            .copied();
-        let older = own.skip_while(move |at| *at != place).skip(1);
-        older.filter(|at| self.holdings.archives[*at].is_usable())
-    }
-
     /// The name of the last archive that a run has made after all usable ones, and that is not at the destination.
     pub fn missing(&self, chosen: &Chosen<'_>) -> Option<&'a str> {
-        let (holdings, last) = (self.holdings, chosen.last_usable?);
+        let (holdings, last) = (self.holdings, chosen.newest?);
         let later = chosen
             .meant_by
             .iter()
@@ -355,17 +317,17 @@ impl<'a> Choice<'a> {
         all.max_by_key(|at| self.holdings.timeline.order_across(*at))
     }
 
-    /// The archives that some form of restore would take, or that decide what it takes. A prune keeps them.
+    /// The archives that some form of restore would take, or that decide what it takes, and the last one of each collection
+    /// that needs no holder. A prune keeps them.
     pub fn held(&self) -> impl Iterator<Item = usize> {
         let is_replaced = |it: &&Chosen<'_>| matches!(it.absence, Some(Absence::Replaced { .. }));
         let all = self.collections.values();
         let counting = all.filter(move |it| it.is_restored() || !is_replaced(it));
-        let restored = counting.clone().filter_map(|it| it.archive);
-        let merged = restored.flat_map(|at| self.holdings.holders(at, self.usable_before(at)));
-        let taken = counting.flat_map(|it| [it.archive, it.newest, it.last_whole, it.last_usable]);
-        taken
-            .flatten()
-            .chain(merged)
-            .chain(self.possible.iter().copied())
+        let last_whole = |chosen: &Chosen<'_>| {
+            let mut own = chosen.archives.iter().copied();
+            own.rfind(|at| self.holdings.archives[*at].is_whole())
+        };
+        let taken = counting.flat_map(move |it| [it.archive, it.newest, last_whole(it)]);
+        taken.flatten().chain(self.possible.iter().copied())
     }
 }

@@ -1,5 +1,5 @@
-//! Generated histories of a collection whose tenants are deactivated, offloaded and deleted, and whose archives go missing.
-//! A model that knows what each backup has read judges the choice and the strictest prune.
+//! Generated weeks of a collection whose tenants wake, sleep, are deleted and are created again. A model that knows what each
+//! backup has read judges the restore points and retention.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,12 +9,11 @@ use jiff::Timestamp;
 use super::choose;
 use crate::catalog::entry::tests::entry;
 use crate::catalog::{
-    Condition, Holding, Holdings, RunEnd, RunMember, RunRecord, TenantHash, Tenants,
+    Candidate, Condition, Holding, Holdings, Policy, TenantHash, TenantSearch, Tenants,
     without_tenants,
 };
-use crate::model::Selector;
 
-const NAMES: [&str; 4] = ["a", "b", "c", "d"];
+const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const HOUR: i64 = 3_600;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -44,158 +43,212 @@ fn archive(second: i64, read: &[(&str, u64)], left_out: &[&str], is_encrypted: b
     }
 }
 
+/// For each tenant that a restore brings back, the seal of the archive that its objects come from.
+type Restored = BTreeMap<&'static str, String>;
+
 #[derive(Default)]
 struct History {
-    second: i64,
-    /// Each tenant with its state, and the seals of the good archives that have read it since it was created.
-    tenants: BTreeMap<&'static str, (State, Vec<String>)>,
+    is_encrypted: bool,
+    /// Each tenant with its state, and the seal of the last archive that has read it since it was created.
+    tenants: BTreeMap<&'static str, (State, Option<String>)>,
     archives: Vec<Holding>,
-    verified: BTreeSet<String>,
-    runs: Vec<RunRecord>,
-    /// The last archive that went missing after the last good one.
-    missing: Option<String>,
+    /// For the seal of each archive, what was last saved of its tenants when it was made.
+    expected: BTreeMap<String, Restored>,
 }
 
 impl History {
+    /// A tenant that is created again may be inactive at once, so that no backup reads it.
     fn change_tenants(&mut self, dice: &mut fastrand::Rng) {
         for name in NAMES {
-            let state = match dice.u8(..14) {
+            let state = match dice.u8(..24) {
                 0..3 => State::Active,
-                3 | 4 => State::Inactive,
-                5 => State::Offloaded,
-                6 => {
+                3..11 => State::Inactive,
+                11 => State::Offloaded,
+                12 | 13 => {
                     self.tenants.remove(name);
                     continue;
                 }
                 _ => continue,
             };
-            self.tenants.entry(name).or_insert((state, Vec::new())).0 = state;
+            self.tenants.entry(name).or_insert((state, None)).0 = state;
         }
     }
 
-    fn back_up(&mut self, dice: &mut fastrand::Rng, is_encrypted: bool) {
-        self.second += HOUR * dice.choice([1, 24, 24, 720]).unwrap();
-        let activates = dice.u8(..5) == 0;
+    fn back_up(&mut self, day: i64, activates: bool, dice: &mut fastrand::Rng) {
         let (read, left_out): (Vec<&str>, Vec<&str>) =
             self.tenants.keys().copied().partition(|name| {
                 let state = self.tenants[name].0;
                 state == State::Active || activates && state == State::Inactive
             });
-        let mut made = archive(
-            self.second,
-            &Vec::from_iter(read.iter().map(|it| (*it, 10))),
-            &left_out,
-            is_encrypted,
-        );
+        let counts = Vec::from_iter(read.iter().map(|it| (*it, 10)));
+        let mut made = archive(day * 24 * HOUR, &counts, &left_out, self.is_encrypted);
         // The deletion of tenants is intended.
-        (made.is_verified, made.is_accepted) = (dice.u8(..4) > 0, true);
-        let (time, seal) = (made.entry.timestamp, made.entry.seal.clone());
-        let mut run = RunRecord::new(&seal, time, "x", Selector::default());
-        run.end = Some(RunEnd { time, exit_code: 0 });
-        run.collections.push(RunMember {
-            name: "A".to_owned(),
-            exit_code: Some(0),
-            archive: Some(made.entry.clone().into()),
-        });
-        self.runs.push(run);
-        if dice.u8(..8) == 0 && !self.archives.is_empty() {
-            self.missing = Some(made.entry.file);
-            return;
-        }
+        (made.is_verified, made.is_accepted) = (dice.u8(..6) > 0, true);
         for name in read {
-            self.tenants.get_mut(name).unwrap().1.push(seal.clone());
+            self.tenants.get_mut(name).unwrap().1 = Some(made.entry.seal.clone());
         }
-        self.verified.extend(made.is_verified.then_some(seal));
+        let saved = self.tenants.iter();
+        let saved = saved.filter_map(|(name, it)| Some((*name, it.1.clone()?)));
+        self.expected
+            .insert(made.entry.seal.clone(), saved.collect());
         self.archives.push(made);
-        self.missing = None;
     }
 
     fn holdings(&self) -> Holdings {
-        Holdings::new(self.archives.clone(), self.runs.clone(), Timestamp::MAX)
+        Holdings::new(self.archives.clone(), Vec::new(), Timestamp::MAX)
     }
 
-    /// Keeps what is protected, and the last and the last verified archive of each group.
-    fn prune(&mut self) {
+    /// Prunes the group of the newest archive, as a backup does. Returns the seals of its archives that the policy keeps.
+    fn prune(&mut self, policy: &Policy) -> Vec<String> {
         let holdings = self.holdings();
-        let mut kept = holdings.last_copies_of_tenants();
+        let group = self.archives.last().unwrap().entry.group();
+        let all = 0..self.archives.len();
+        let (own, others): (Vec<usize>, Vec<usize>) =
+            all.partition(|at| holdings.entry(*at).group() == group);
+        let candidates = own.iter().map(|at| Candidate {
+            started: holdings.entry(*at).timestamp,
+            tags: Vec::new(),
+            is_complete: true,
+            is_verified: self.archives[*at].is_verified,
+        });
+        let reasons = policy.reasons(&Vec::from_iter(candidates));
+        let by_policy = own.iter().zip(reasons).filter(|it| !it.1.is_empty());
+        let by_policy = Vec::from_iter(by_policy.map(|it| *it.0));
+        let mut kept = BTreeSet::from_iter(by_policy.iter().copied().chain(others));
         kept.extend(choose(&holdings, "x").held());
-        let all = self.archives.iter().enumerate();
-        kept.extend(
-            BTreeMap::from_iter(all.map(|(at, it)| ((it.entry.group(), it.is_verified), at)))
-                .into_values(),
-        );
+        kept.extend(holdings.parts_of_points(&kept).into_keys());
         self.archives = kept.iter().map(|at| self.archives[*at].clone()).collect();
-    }
-
-    /// The seals of the archive that a restore of everything takes, and of those that it offers to merge.
-    fn restored(&self) -> Vec<String> {
-        let holdings = self.holdings();
-        let choice = choose(&holdings, "x");
-        let chosen = &choice.collections["A"];
-        assert_eq!(choice.missing(chosen), self.missing.as_deref());
-        let (taken, last) = (chosen.archive.unwrap(), self.archives.len() - 1);
-        let is_near = holdings.timeline.seconds_between(taken, last) <= 36 * HOUR;
-        assert!(taken == last || taken + 1 == last && is_near && self.archives[taken].is_whole());
-        let all = [
-            vec![taken],
-            holdings.holders(taken, choice.usable_before(taken)),
-        ]
-        .concat();
-        all.iter()
+        by_policy
+            .iter()
             .map(|at| holdings.entry(*at).seal.clone())
             .collect()
+    }
+
+    /// What a restore with the key brings back of the archive with this seal.
+    fn restore(&self, seal: &str) -> Restored {
+        let holdings = self.holdings();
+        let place = self.archives.iter().position(|it| it.entry.seal == seal);
+        let place = place.unwrap();
+        let mut search = TenantSearch::default();
+        search.add(NAMES.map(TenantHash::of));
+        let mut restored = Restored::new();
+        for at in [place].into_iter().chain(holdings.searched_before(place)) {
+            let Holding { entry, tenants, .. } = &self.archives[at];
+            let held = search.visit(tenants).held;
+            search.end_for(&held);
+            // Only the key shows whether an encrypted archive has read a tenant that it has not left out.
+            let read = self.expected[&entry.seal].iter();
+            let read =
+                read.filter(|it| *it.1 == entry.seal && held.contains(&TenantHash::of(it.0)));
+            restored.extend(read.map(|it| (*it.0, entry.seal.clone())));
+        }
+        restored
     }
 }
 
 #[test]
-fn a_prune_keeps_the_newest_archive_of_each_tenant_and_the_restore_finds_it() {
-    let (mut merged, mut stepped_back, mut missing) = (0, 0, 0);
-    for seed in 0..60 {
-        let (mut dice, mut history) = (fastrand::Rng::with_seed(seed), History::default());
-        for _ in 0..25 {
+fn each_archive_that_the_policy_keeps_restores_the_same_after_a_prune() {
+    let (mut from_holders, mut most_archives) = (0, 0);
+    for seed in 0..24 {
+        let mut dice = fastrand::Rng::with_seed(seed);
+        let mut history = History {
+            is_encrypted: seed % 2 == 1,
+            ..History::default()
+        };
+        let policy = Policy {
+            last: dice.u32(..3),
+            daily: dice.u32(..4),
+            weekly: dice.u32(..3),
+            monthly: dice.u32(..3),
+            ..Policy::default()
+        };
+        // The archives that the policy has kept at the last prune of their group.
+        let mut kept = BTreeMap::new();
+        for day in 1..=70 {
             history.change_tenants(&mut dice);
-            history.back_up(&mut dice, seed % 2 == 1);
-            let restored = history.restored();
-            history.prune();
-            assert_eq!(history.restored()[0], restored[0], "seed {seed}");
-            let seals = Vec::from_iter(history.archives.iter().map(|it| &it.entry.seal));
-            let is_newest = seals.last() == Some(&&restored[0]);
-            for (name, (_, read_by)) in &history.tenants {
-                let verified = read_by.iter().rfind(|it| history.verified.contains(*it));
-                let mut needed = read_by.last().into_iter().chain(verified);
-                assert!(needed.all(|it| seals.contains(&it)), "seed {seed}: {name}");
-                assert!(
-                    !is_newest || read_by.last().is_none_or(|it| restored.contains(it)),
-                    "seed {seed}: {name}"
-                );
+            history.back_up(day, day % 7 == 0 && seed % 3 > 0, &mut dice);
+            let group = history.archives.last().unwrap().entry.group();
+            let still_kept = history.prune(&policy);
+            // A policy that has let an archive go does not promise it again, even if it is still there as a holder.
+            let is_new = |seal: &String| *seal == (day * 24 * HOUR).to_string();
+            let before: Vec<String> = kept.remove(&group).unwrap_or_default();
+            let still_kept = still_kept
+                .into_iter()
+                .filter(|it| is_new(it) || before.contains(it));
+            kept.insert(group, still_kept.collect());
+            for seal in kept.values().flatten() {
+                let restored = history.restore(seal);
+                assert_eq!(restored, history.expected[seal], "seed {seed}, day {day}");
+                from_holders += usize::from(restored.values().any(|it| it != seal));
             }
-            assert!(seals.len() <= 5 + 2 * NAMES.len(), "seed {seed}");
-            merged += usize::from(restored.len() > 1);
-            stepped_back += usize::from(!is_newest);
-            missing += usize::from(history.missing.is_some());
+            most_archives = most_archives.max(history.archives.len());
         }
     }
+    assert!(from_holders > 1_000, "{from_holders}");
     assert!(
-        merged.min(stepped_back).min(missing) > 20,
-        "{merged} {stepped_back} {missing}"
+        most_archives < 45,
+        "{most_archives} of 70 archives are kept"
     );
 }
 
 #[test]
-fn a_loss_is_told_from_tenants_that_were_left_out_or_else_its_archive_is_kept() {
-    for (left, is_encrypted, is_loss, is_kept) in [
-        (30, false, false, false),
-        (0, false, true, false),
-        (0, true, false, true),
+fn the_archive_that_ends_a_search_stays_while_an_older_one_has_the_tenant() {
+    let night =
+        |hour, read: &[(&str, u64)], left_out: &[&str]| archive(hour * HOUR, read, left_out, false);
+    let archives = vec![
+        night(1, &[("a", 5), ("b", 50)], &[]),
+        night(2, &[("b", 50)], &[]),
+        night(3, &[("b", 50)], &["a"]),
+    ];
+    let parts = |archives: &[Holding]| {
+        let holdings = Holdings::new(archives.to_vec(), Vec::new(), Timestamp::MAX);
+        Vec::from_iter(
+            holdings
+                .parts_of_points(&[archives.len() - 1].into())
+                .into_keys(),
+        )
+    };
+    assert_eq!(parts(&archives), [1]);
+    assert_eq!(parts(&archives[1..]), [0; 0]);
+}
+
+#[test]
+fn a_damaged_holder_stays_with_the_one_that_takes_its_place() {
+    let night =
+        |hour, read: &[(&str, u64)], left_out: &[&str]| archive(hour * HOUR, read, left_out, false);
+    let mut archives = Vec::from_iter((1..=3).map(|hour| night(hour, &[("a", 5)], &[])));
+    archives[2].condition = Condition::Damaged;
+    archives.push(night(4, &[], &["a"]));
+    let holdings = Holdings::new(archives, Vec::new(), Timestamp::MAX);
+    let parts = holdings.parts_of_points(&[3].into());
+    assert_eq!(Vec::from_iter(parts.into_keys()), [1, 2]);
+}
+
+#[test]
+fn a_loss_compares_restore_points_or_else_its_archive_is_kept() {
+    let all = ["a", "b", "c"];
+    // The objects of `a` and the tenants that are left out in the last archive; the archive before the loss; whether the
+    // second archive is kept without an alarm.
+    for (of_a, left_out, is_encrypted, intact, is_kept) in [
+        (100, &all[1..], false, None, false),
+        (100, &all[..0], false, Some(1), false),
+        (0, &all[1..], false, None, true),
+        (100, &all[..0], true, Some(0), false),
     ] {
         let archives = vec![
-            archive(HOUR, &[("a", 100), ("b", 60)], &["c"], is_encrypted),
-            archive(2 * HOUR, &[("a", left), ("b", 60)], &["d"], is_encrypted),
-            archive(3 * HOUR, &[("a", left)], &["b"], is_encrypted),
+            archive(HOUR, &[("b", 100), ("c", 100)], &["a"], is_encrypted),
+            archive(2 * HOUR, &[("a", 100)], &all[1..], is_encrypted),
+            archive(3 * HOUR, &[("a", of_a)], left_out, is_encrypted),
         ];
         let holdings = Holdings::new(archives, Vec::new(), Timestamp::MAX);
-        assert_eq!(holdings.losses.last_intact(2), is_loss.then_some(0));
-        assert_eq!(holdings.last_copies_of_tenants().contains(&0), is_kept);
+        let case = format!("{of_a} {left_out:?} {is_encrypted}");
+        assert_eq!(holdings.losses.last_intact(2), intact, "{case}");
+        assert_eq!(
+            holdings.before_possible_losses().contains(&1),
+            is_kept,
+            "{case}"
+        );
+        assert_eq!(holdings.objects(1), if is_encrypted { 100 } else { 300 });
     }
 }
 

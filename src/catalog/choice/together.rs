@@ -92,9 +92,7 @@ impl<'a> Choice<'a> {
 
     /// The archive before the newest one, if it may take its place.
     fn step_back(&self, chosen: &Chosen<'_>) -> Option<usize> {
-        let (newest, previous) = (chosen.newest?, self.within_reach(chosen).pop()?);
-        let is_whole = |at: usize| self.holdings.archives[at].is_whole();
-        (is_whole(previous) || !is_whole(newest)).then_some(previous)
+        self.within_reach(chosen).pop()
     }
 
     /// The archive before the newest one, if the choice could go back to an older run once that is deleted.

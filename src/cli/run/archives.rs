@@ -9,7 +9,7 @@ use crate::cli::flags::backups::destination;
 use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::restore::{ChoiceFlags, USUAL_FOLDER, is_latest, is_path};
 use crate::cli::flags::values::expand_list;
-use crate::commands::{self, ArchiveChoice, ChosenArchives, RestorePoint, Scope, apart};
+use crate::commands::{self, ArchiveChoice, ChosenArchives, Scope, WantedState, apart};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
 use crate::journal::StateDir;
@@ -93,10 +93,10 @@ impl Run {
         Ok(ArchiveChoice {
             replacements: self.replacements(&args.use_archive, Some(from)).await?,
             point: match (args.run.clone(), args.at) {
-                (_, time) if args.all => RestorePoint::Everything(time),
-                (Some(id), _) => RestorePoint::Run(id),
-                (None, Some(time)) => RestorePoint::At(time),
-                (None, None) => RestorePoint::Latest,
+                (_, time) if args.all => WantedState::Everything(time),
+                (Some(id), _) => WantedState::Run(id),
+                (None, Some(time)) => WantedState::At(time),
+                (None, None) => WantedState::Latest,
             },
             scope: Scope {
                 collections: names.to_vec(),

@@ -17,9 +17,6 @@ use crate::model::{CollectionName, Definition};
 use crate::storage::Destination;
 
 pub(super) async fn run(run: &Run, command: &ColCommand) -> Result<Done> {
-    if let ColCommand::Restore(args) = command {
-        Box::pin(super::same_selection::mention_newer(run, args)).await;
-    }
     match command {
         ColCommand::Ls(args) => list(run, args).await,
         ColCommand::Show(args) => show(run, args).await,

@@ -1,5 +1,6 @@
 //! `col restore`.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
@@ -11,7 +12,7 @@ use crate::api::{Limits, Request, RestoreOptions};
 use crate::archive::Reading;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::receiver::DefinitionFlags;
-use crate::cli::flags::restore::{ChoiceFlags, RestoreArgs, renames};
+use crate::cli::flags::restore::{ChoiceFlags, RestoreArgs, is_latest, renames};
 use crate::cli::flags::values::expand_list;
 use crate::cli::numbers;
 use crate::cli::run::access::refuse_piped_access;
@@ -48,7 +49,27 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
 }
 
 async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
-    let of_job = same_selection::archives_of_job(run, args)?;
+    let asks = args.changes_existing();
+    let connect = || -> Result<(Connections, Session)> {
+        let purpose = if asks {
+            Purpose::Destroy
+        } else {
+            Purpose::Write
+        };
+        let ends = Connections::to(run.connect(purpose)?);
+        let mut session = run.session(&args.job.tuning, &args.resume)?;
+        run.look_first(&mut session, args.force || !asks || args.resume.resume);
+        Ok((ends, session))
+    };
+    let earlier = same_selection::unfinished_job(run, args)?;
+    // Without such a job, a mistake in the names of the archives is reported before anything else.
+    let connected = earlier.as_ref().map(|_| connect()).transpose()?;
+    let mut of_job = None;
+    if let Some((earlier, (ends, session))) = earlier.as_ref().zip(connected.as_ref())
+        && args.resume.resume
+    {
+        of_job = same_selection::archives_of_job(run, args, session, ends, earlier).await?;
+    }
     let is_continued = of_job.is_some();
     let (mut chosen, left_out) = of_job.unwrap_or_default();
     match &args.choice.from {
@@ -56,7 +77,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
         Some(from) if args.choice.is_by_collection() => {
             chosen = run.choose_archives(&args.files, &args.choice, from).await?;
         }
-        _ => chosen.paths = named_paths(run, &args.files, &args.choice).await?,
+        _ => chosen = named_archives(run, &args.files, &args.choice).await?,
     }
     // A merge is asked about as a whole.
     if let Some((_, error)) = chosen.held.drain(..).next() {
@@ -64,15 +85,10 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     }
     args.check_names(chosen.paths.len())?;
     backup_first(run, args)?;
-    let asks = args.changes_existing();
-    let purpose = if asks {
-        Purpose::Destroy
-    } else {
-        Purpose::Write
-    };
-    let ends = Connections::to(run.connect(purpose)?);
-    let mut session = run.session(&args.job.tuning, &args.resume)?;
-    run.look_first(&mut session, args.force || !asks || args.resume.resume);
+    let (ends, session) = connected.map_or_else(connect, Ok)?;
+    if let Some(earlier) = earlier.filter(|_| args.resume.restart) {
+        same_selection::hand_over_to_restart(&session, &earlier, &chosen)?;
+    }
     let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
     let server = &ends.servers().main;
     opened.leave_out_dependents(&session, server).await?;
@@ -194,8 +210,12 @@ fn backup_first(run: &Run, args: &RestoreArgs) -> Result<BackupFirst> {
     BackupFirst::of(run, folder, args.append_only)
 }
 
-/// The paths of archives that are named one by one.
-async fn named_paths(run: &Run, words: &[String], flags: &ChoiceFlags) -> Result<Vec<PathBuf>> {
+/// The archives that are named one by one. Only `latest` and `--use-archive` mean a restore point.
+async fn named_archives(
+    run: &Run,
+    words: &[String],
+    flags: &ChoiceFlags,
+) -> Result<ChosenArchives> {
     let from = flags.from.as_deref();
     // The variable narrows a choice. An archive that is named needs none.
     let is_typed = !run.line.globals.variables.contains_key("cluster-label");
@@ -207,7 +227,11 @@ async fn named_paths(run: &Run, words: &[String], flags: &ChoiceFlags) -> Result
     }
     let found = run.find_archives(words, from).await?;
     let mut paths: Vec<PathBuf> = found.into_iter().map(PathBuf::from).collect();
+    let latest = words.iter().zip(&paths);
+    let latest = latest.filter(|it| is_latest(it.0) && from.is_some());
+    let mut points = BTreeSet::from_iter(latest.map(|it| it.1.clone()));
     let replacements = run.replacements(&flags.use_archive, from).await?;
+    points.extend(replacements.iter().cloned());
     if !replacements.is_empty() {
         commands::replace_archives(
             &run.looking_session()?,
@@ -215,7 +239,11 @@ async fn named_paths(run: &Run, words: &[String], flags: &ChoiceFlags) -> Result
             &replacements,
         )?;
     }
-    Ok(paths)
+    Ok(ChosenArchives {
+        paths,
+        points,
+        ..ChosenArchives::default()
+    })
 }
 
 /// How a file of another program is to be read.

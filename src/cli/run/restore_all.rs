@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::request::Connections;
 use super::restore::{request_of, requests_for};
-use super::{Done, Run};
+use super::{Done, Run, same_selection};
 use crate::api::RestoreOptions;
 use crate::cli::config::Purpose;
 use crate::cli::exit::ExitCode;
@@ -15,7 +15,7 @@ use crate::cli::flags::values::expand_list;
 use crate::commands::request::{Everything, LeftOut};
 use crate::commands::{
     self, ChosenArchives, EarlierRestore, OpenedArchives, RestoreOperation, SAME_SERVER, Session,
-    Triage, Unfinished, quoted,
+    Triage, Triaged, Unfinished,
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
@@ -31,9 +31,15 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
 async fn restore(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let from = args.choice.from.as_deref().unwrap_or_default();
     let ends = Connections::to(run.connect(Purpose::Write)?);
-    let session = run.session(&args.job.tuning, &args.resume)?;
+    let mut session = run.session(&args.job.tuning, &args.resume)?;
+    run.screen.names.set_server(run.typed_server());
     let everything = everything(run, args, from)?;
     let mut earlier = EarlierRestore::unfinished(&session, &everything)?;
+    if let Some(earlier) = earlier.as_ref().filter(|_| args.resume.resume)
+        && !same_selection::is_continued(run, args, &session, &ends, earlier).await?
+    {
+        session.unfinished = Unfinished::Restart;
+    }
     let restarted = earlier.take_if(|_| session.unfinished == Unfinished::Restart);
     let chosen = match &earlier {
         Some(earlier) => archives_of(run, args, from, earlier).await?,
@@ -45,7 +51,6 @@ async fn restore(run: &Run, args: &RestoreArgs) -> Result<Done> {
     }
     for request in &mut requests {
         request.everything = Some(everything.clone());
-        request.await_merges(&chosen.tenant_merges);
     }
     let mut lacks_tenants = false;
     if let Some(earlier) = earlier {
@@ -111,22 +116,9 @@ async fn archives_of(
 ) -> Result<ChosenArchives> {
     let mut paths = Vec::from_iter(earlier.archives().map(|it| it.0.clone()));
     let mut replacements = Vec::new();
-    let mut tenant_merges = Vec::from_iter(
-        earlier
-            .options
-            .iter()
-            .flat_map(|it| it.tenant_merges.clone()),
-    );
     if earlier.archives().any(|it| it.2) {
         let now = run.choose_archives(&[], &args.choice, from).await?;
         let damaged = BTreeSet::from_iter(earlier.archives().filter(|it| it.2).map(|it| it.1));
-        let is_of_damaged = |name: &String| damaged.contains(name.as_str());
-        tenant_merges.retain(|it| !it.archives.keys().any(is_of_damaged));
-        tenant_merges.extend(
-            now.tenant_merges
-                .into_iter()
-                .filter(|it| it.archives.keys().any(is_of_damaged)),
-        );
         let named = now.collections.iter().zip(now.paths);
         replacements.extend(
             named
@@ -145,11 +137,9 @@ async fn archives_of(
     })?;
     let moved = earlier.options.iter().map(|it| it.moved_aliases.clone());
     let moved_aliases: BTreeMap<PathBuf, Vec<String>> = paths.iter().cloned().zip(moved).collect();
-    tenant_merges.sort();
-    tenant_merges.dedup();
     Ok(ChosenArchives {
+        points: paths.iter().cloned().collect(),
         paths,
-        tenant_merges,
         moved_aliases,
         ..ChosenArchives::default()
     })
@@ -170,18 +160,18 @@ async fn triage(
     }
     let operation = RestoreOperation::open(session, &ends.servers().main, requests.clone())?;
     let names = held.iter().map(|it| it.0.clone()).collect();
-    let results = Box::pin(operation.triage(names, restarted)).await?;
-    let lacks_tenants = results.iter().any(|it| matches!(it, Triage::LacksTenants));
+    let Triaged {
+        results,
+        lacks_tenants,
+    } = Box::pin(operation.triage(names, restarted)).await?;
     let (mut kept, mut waiting, mut without_access) = (Vec::new(), Vec::new(), None);
     for (mut request, result) in requests.into_iter().zip(results) {
         let name = request
             .opened
             .as_ref()
             .map(|it| it.header().collection.to_string());
-        let (name, path) = (
-            name.unwrap_or_default(),
-            quoted(&request.archive.to_string_lossy()),
-        );
+        let name = name.unwrap_or_default();
+        let path = request.archive_words();
         match result {
             Triage::Create => kept.push(request),
             Triage::Fill => {
@@ -198,9 +188,6 @@ async fn triage(
                 )));
                 without_access = without_access.or((!earlier.has_access).then_some(path));
             }
-            Triage::LacksTenants => run.screen.event(&Event::Warning(&format!(
-                "`{name}` is restored already, but still lacks tenants that other archives hold"
-            ))),
             Triage::Held(error) if error.kind() == Kind::Declined => waiting.push((name, error)),
             Triage::Held(error) => held.push((name, error)),
         }

@@ -1,42 +1,105 @@
 //! A repeated restore continues its unfinished job, although `--latest` may mean another archive by now.
+//!
+//! That would be wrong for a job whose collections are gone, and may be wrong for one that has rested for long.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::restore::RestoreArgs;
+use crate::cli::run::request::Connections;
 use crate::cli::run::surroundings::{Surroundings, selection_of};
 use crate::cli::run::{Run, unfinished};
 use crate::commands::request::{LeftOut, Work};
-use crate::commands::{self, ChosenArchives, EarlierRestore, Recorded, apart};
-use crate::error::Result;
+use crate::commands::{self, ChosenArchives, EarlierRestore, Recorded, Session, apart};
+use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _, Silent};
 
-/// The archives of the unfinished job that has the selection and the server of this command, and what it has left out.
-pub(super) fn archives_of_job(
+/// Decides whether `--resume` continues the `earlier` job; otherwise a new one starts. Refuses to guess about an old job.
+pub(super) async fn is_continued(
     run: &Run,
     args: &RestoreArgs,
+    session: &Session,
+    ends: &Connections,
+    earlier: &EarlierRestore,
+) -> Result<bool> {
+    let job = &earlier.job;
+    if earlier
+        .has_lost_targets(session, &ends.servers().main)
+        .await?
+    {
+        run.screen.event(&Event::Note(&commands::starts_over(job)));
+        return Ok(false);
+    }
+    if !unfinished::is_recent(job) {
+        let (id, target) = (&job.job, &job.spec.identity.target);
+        let message = format!(
+            "job {id} is unfinished and restores `{target}`, but was last active over a week ago"
+        );
+        let hint = format!(
+            "to finish it with the archives of that time, run `elysiactl jobs resume {id}`; to start over with today's, pass --restart in the place of --resume"
+        );
+        return Err(Error::new(Kind::Mismatch, message)
+            .with_kept("nothing was changed")
+            .with_hint(hint));
+    }
+    Box::pin(mention_newer(run, args, earlier)).await;
+    Ok(true)
+}
+
+/// The archives of the `earlier` job and what it has left out, if `--resume` continues it. Otherwise it is cancelled, because
+/// a new job with other archives would not take its place.
+pub(super) async fn archives_of_job(
+    run: &Run,
+    args: &RestoreArgs,
+    session: &Session,
+    ends: &Connections,
+    earlier: &EarlierRestore,
 ) -> Result<Option<(ChosenArchives, Vec<LeftOut>)>> {
-    let Some(earlier) = unfinished_job(run, args)? else {
+    if !is_continued(run, args, session, ends, earlier).await? {
+        if !session.is_dry_run {
+            let quiet = Session {
+                reporter: Arc::new(Silent),
+                ..session.clone()
+            };
+            commands::cancel(&quiet, &ends.servers(), &earlier.job.job, true).await?;
+        }
         return Ok(None);
-    };
+    }
     let mut chosen = ChosenArchives::default();
     for options in &earlier.options {
-        chosen.paths.push(options.archive.clone());
+        let path = &options.archive;
+        chosen.paths.push(path.clone());
+        chosen.points.insert(path.clone());
         chosen
             .moved_aliases
-            .insert(options.archive.clone(), options.moved_aliases.clone());
+            .insert(path.clone(), options.moved_aliases.clone());
     }
-    Ok(Some((chosen, earlier.left_out)))
+    Ok(Some((chosen, earlier.left_out.clone())))
+}
+
+/// Gives the `earlier` job the archives that are `chosen` today, so that `--restart` finds and replaces it.
+pub(super) fn hand_over_to_restart(
+    session: &Session,
+    earlier: &EarlierRestore,
+    chosen: &ChosenArchives,
+) -> Result<()> {
+    let names = |path: &PathBuf| path.file_name().map(ToOwned::to_owned);
+    let has_it = |path: &PathBuf| earlier.archives().any(|it| names(it.0) == names(path));
+    if session.is_dry_run
+        || chosen.paths.len() != earlier.options.len()
+        || chosen.paths.iter().all(has_it)
+    {
+        return Ok(());
+    }
+    let mut request = Recorded::of_job(&session.state, &earlier.job)?.request;
+    commands::use_other_archives(session, &earlier.job.job, &mut request, &chosen.paths)
 }
 
 /// Names the archives that a new job would take in the place of those of the unfinished one. That job does not depend on
 /// them, so a failure is ignored.
-pub(super) async fn mention_newer(run: &Run, args: &RestoreArgs) {
-    let Ok(Some(earlier)) = unfinished_job(run, args) else {
-        return;
-    };
-    let today = choose_silently(run, args, &earlier)
+async fn mention_newer(run: &Run, args: &RestoreArgs, earlier: &EarlierRestore) {
+    let today = choose_silently(run, args, earlier)
         .await
         .unwrap_or_default();
     for name in today.iter().filter_map(|it| it.file_name()) {
@@ -51,8 +114,10 @@ pub(super) async fn mention_newer(run: &Run, args: &RestoreArgs) {
     }
 }
 
-fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<EarlierRestore>> {
-    let Some(selection) = selection_of(&run.line).filter(|_| args.resume.resume) else {
+/// The unfinished job that has the selection and the server of this command, if the command says what to do with it.
+pub(super) fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<EarlierRestore>> {
+    let is_decided = args.resume.resume || args.resume.restart;
+    let Some(selection) = selection_of(&run.line).filter(|_| is_decided) else {
         return Ok(None);
     };
     let (jobs, server) = (

@@ -35,6 +35,8 @@ pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
         from: from.into(),
         label: args.scope.cluster_label.clone(),
         is_of_profile: run.from_profile.table.is_some(),
+        skips_inactive: (run.from_profile.table.as_ref())
+            .is_some_and(|it| it.is_on("skip_inactive")),
         is_narrowed: is_narrowed(run, &selector),
         selector,
         max_age: args.max_age,

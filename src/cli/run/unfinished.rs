@@ -229,16 +229,18 @@ fn is_at(job: &State, server: &Address) -> bool {
     url.is_some_and(|it| Address::parse(it).is_ok_and(|it| it.is_same_server(server)))
 }
 
+/// False for a job that has rested for so long that only its id continues it.
+pub(super) fn is_recent(job: &State) -> bool {
+    let updated = job.updated.parse();
+    updated.is_ok_and(|it| Timestamp::now().duration_since(it) <= RECENT)
+}
+
 /// Why only its id continues a job.
 fn objection(jobs: &StateDir, job: &State) -> Option<&'static str> {
     if job.spec.identity.kind == JobKind::Clear {
         return Some("deletes objects");
     }
-    if !job
-        .updated
-        .parse()
-        .is_ok_and(|it| Timestamp::now().duration_since(it) <= RECENT)
-    {
+    if !is_recent(job) {
         return Some("was last active over a week ago");
     }
     let is_own = Recorded::of_job(jobs, job).is_ok_and(|it| it.is_trusted);

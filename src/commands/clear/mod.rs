@@ -173,6 +173,12 @@ impl Operation for ClearOperation<'_> {
             None => {
                 let plan = plan_clear(self.session, &self.client, self.request, earlier).await?;
                 self.session.show_plan(&plan.plan);
+                if plan.clears_inactive_tenants {
+                    self.session.warn(&format!(
+                        "backups with --skip-inactive do not see that inactive tenants of `{}` are empty, so a restore brings their objects back until a backup with --activate-tenants has read them",
+                        self.request.collection
+                    ));
+                }
                 if plan.method == ClearMethod::Recreate
                     && !self.request.delete_schema
                     && plan.found.is_there

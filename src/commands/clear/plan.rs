@@ -44,6 +44,8 @@ pub struct ClearPlan {
     pub(super) tenants: Vec<TenantState>,
     /// Inactive tenants that are activated to delete their objects by id.
     pub(super) to_activate: BTreeSet<Tenant>,
+    /// True if inactive tenants lose objects and stay, which a backup that skips them does not see.
+    pub(super) clears_inactive_tenants: bool,
     pub(super) counts: Vec<(Tenant, u64)>,
     pub(super) client: Arc<Client>,
     pub(super) incarnation: Incarnation,
@@ -182,6 +184,9 @@ pub(in crate::commands) async fn plan_clear(
         method,
         tenants,
         to_activate,
+        clears_inactive_tenants: !inactive.is_empty()
+            && request.inactive != ClearInactive::Skip
+            && !request.delete_schema,
         counts,
         client,
         incarnation,

@@ -230,8 +230,4 @@ impl TargetFacts for MemberFacts {
     fn shared_mut(&mut self) -> &mut Shared {
         &mut self.shared
     }
-
-    fn dangling(&self) -> u64 {
-        self.dangling.len() as u64
-    }
 }

@@ -197,6 +197,14 @@ impl Operation for CopyOperation<'_> {
         check_address(self.session, &as_source(job)?, &self.servers()?.source)
     }
 
+    async fn has_lost_targets(&self, job: &State) -> Result<bool> {
+        // A sync and a live migration have changed more than their targets, so their user decides.
+        let request = first(&self.requests)?;
+        Ok(request.sync.is_none()
+            && request.block_writes.is_none()
+            && receiver::has_lost_targets(self.session, &self.servers()?.target, job).await?)
+    }
+
     async fn restart_questions(&self, earlier: &Earlier) -> Result<Vec<Question>> {
         receiver::restart_questions(self.session, &self.servers()?.target, earlier).await
     }

@@ -21,7 +21,7 @@ use crate::commands::session::question::{Confirm, Question, Risk};
 use crate::commands::session::shares::{PLANNED, RUN_ID, SHARES};
 use crate::commands::session::{Claimed, Outcome, Session, Unfinished, denies_writes, describe};
 use crate::error::{Error, Kind, Result};
-use crate::event::Notice;
+use crate::event::{Event, Notice};
 use crate::job::{Identity, JobId, JobKind, Spec};
 use crate::journal::checkpoint::Hold;
 use crate::journal::{JobFolder, Obligation, State};
@@ -40,6 +40,11 @@ pub(super) trait Operation {
     /// Refuses a job that only `jobs resume` may take over from a process that may be alive.
     fn check_takeover(&self, _: &State) -> Result<()> {
         Ok(())
+    }
+
+    /// True if all that an unfinished job has written is gone. A repeated command then starts over.
+    async fn has_lost_targets(&self, _: &State) -> Result<bool> {
+        Ok(false)
     }
 
     /// What must be confirmed before the earlier job is undone at the user's request.
@@ -209,6 +214,15 @@ impl<'a> Driver<'a> {
         let session = self.session;
         if let Some(earlier) = earlier.as_mut().filter(|it| !it.is_refused()) {
             operation.check_addresses(&earlier.state)?;
+            if earlier.continues()
+                && !self.is_by_id
+                && Box::pin(operation.has_lost_targets(&earlier.state)).await?
+            {
+                session
+                    .reporter
+                    .event(&Event::Note(&starts_over(&earlier.state)));
+                earlier.fate = Fate::Restarts;
+            }
             if !session.is_dry_run {
                 if earlier.continues() {
                     let attempts = RESUMED.of(&earlier.state)?.unwrap_or(0).saturating_add(1);
@@ -519,6 +533,12 @@ impl NewJob<'_> {
             is_resumed: false,
         })
     }
+}
+
+/// The note for an unfinished job whose targets are gone.
+pub(crate) fn starts_over(job: &State) -> String {
+    let (id, target) = (&job.job, &job.spec.identity.target);
+    format!("job {id} is not continued, because `{target}` no longer exists; a new job starts")
 }
 
 /// The folder of a job that nothing else in this process uses any more.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use crate::catalog::{self, Absence, Choice, RunMember, RunRecord, current};
 use crate::commands::inventory::chooser::{
-    Chooser, ChosenArchives, Paths, RestorePoint, choose_cluster, nothing_selected,
+    Chooser, ChosenArchives, Paths, WantedState, choose_cluster, nothing_selected,
 };
 use crate::commands::inventory::runs::{BySeal, Remains};
 use crate::commands::inventory::{SAME_COMMAND, describe, minute, quoted, use_archive};
@@ -16,14 +16,14 @@ use crate::model::is_meant;
 
 impl<'a> Chooser<'a> {
     /// The run that is meant; `None` if the last archive of each collection is.
-    pub(super) fn run_at(&self, point: &RestorePoint) -> Result<Option<&'a RunRecord>> {
+    pub(super) fn run_at(&self, point: &WantedState) -> Result<Option<&'a RunRecord>> {
         Ok(match point {
-            RestorePoint::Run(id) if id == "latest" => {
+            WantedState::Run(id) if id == "latest" => {
                 Some(self.last_run()?.ok_or_else(|| self.no_run())?)
             }
-            RestorePoint::Run(id) => Some(self.run_with(id)?),
-            RestorePoint::At(_) => self.last_run()?.filter(|run| !self.has_later_backup(run)),
-            RestorePoint::Latest | RestorePoint::Everything(_) => None,
+            WantedState::Run(id) => Some(self.run_with(id)?),
+            WantedState::At(_) => self.last_run()?.filter(|run| !self.has_later_backup(run)),
+            WantedState::Latest | WantedState::Everything(_) => None,
         })
     }
 
@@ -135,7 +135,7 @@ impl<'a> Chooser<'a> {
             return false;
         };
         let selected = self.choice_of(run).map(|it| it.selected(&self.selector));
-        let last = selected.and_then(|it| it.first()?.1.last_whole);
+        let last = selected.and_then(|it| it.first()?.1.newest);
         last.is_some_and(|at| {
             self.holdings.timeline.run_of(at).is_none()
                 && self.holdings.entry(at).timestamp > run.started
@@ -264,7 +264,7 @@ impl<'a> Chooser<'a> {
     }
 }
 
-/// The last whole archive of a collection up to the end of the run, or else the first one after it.
+/// The last good archive of a collection up to the end of the run, or else the first one after it.
 fn nearest(choice: &Choice<'_>, run: &RunRecord, name: &str) -> Option<usize> {
     let holdings = choice.holdings;
     let next = holdings
@@ -277,11 +277,11 @@ fn nearest(choice: &Choice<'_>, run: &RunRecord, name: &str) -> Option<usize> {
             && next.is_none_or(|next| holdings.timeline.is_before(*at, next))
     };
     let all = choice.archives_named(name);
-    let mut whole = all
+    let mut usable = all
         .iter()
         .copied()
-        .filter(|at| holdings.archives[*at].is_whole());
-    whole.clone().rfind(is_in_time).or(whole.next())
+        .filter(|at| holdings.archives[*at].is_usable());
+    usable.clone().rfind(is_in_time).or(usable.next())
 }
 
 fn several_clusters(last: &str, other: &str) -> Error {

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use crate::catalog::{self, Absence, Choice, Chosen, RunMember};
 use crate::commands::inventory::chooser::{
-    ArchiveChoice, Chooser, ChosenArchives, Paths, RestorePoint, choose_cluster, nothing_selected,
+    ArchiveChoice, Chooser, ChosenArchives, Paths, WantedState, choose_cluster, nothing_selected,
 };
 use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::none_at;
@@ -41,9 +41,9 @@ pub(crate) fn choose_archives(
         with_references: false,
     };
     let until = match wanted.point {
-        RestorePoint::At(time) => Some(time),
-        RestorePoint::Everything(time) => time,
-        RestorePoint::Latest | RestorePoint::Run(_) => None,
+        WantedState::At(time) => Some(time),
+        WantedState::Everything(time) => time,
+        WantedState::Latest | WantedState::Run(_) => None,
     };
     let mut stock = Stock::read(session, from)?;
     stock.listing.warn(session);
@@ -75,13 +75,13 @@ pub(crate) fn choose_archives(
         },
         server,
         selector,
-        replacements: Replacement::all(session, &wanted.replacements)?,
+        replacements: Replacement::at(session, &stock, &wanted.replacements)?,
     };
     chooser.warn_of_idle_patterns();
     chooser.warn_of_same_minute();
     let mut chosen = ChosenArchives::default();
     let paths = match &wanted.point {
-        RestorePoint::Everything(_) => chooser.everything(&mut chosen)?,
+        WantedState::Everything(_) => chooser.everything(&mut chosen)?,
         point => match chooser.run_at(point)? {
             Some(run) => chooser.archives_of(run, &mut chosen)?,
             None => chooser.last_archives()?,
@@ -103,8 +103,9 @@ pub(crate) fn choose_archives(
             group.warn_of_sources(session);
         }
     }
-    let is_everything = matches!(wanted.point, RestorePoint::Everything(_));
-    chooser.remark_on(&mut chosen, is_everything)?;
+    let is_everything = matches!(wanted.point, WantedState::Everything(_));
+    chooser.remark_on(&mut chosen, is_everything);
+    chosen.points.extend(chosen.paths.iter().cloned());
     Ok(chosen)
 }
 
@@ -246,7 +247,7 @@ impl Chooser<'_> {
 
     /// Names the flags that help if a collection has no single last archive.
     fn with_remedy(&self, error: Error, name: &str) -> Error {
-        let with_last = |it: &Choice<'_>| it.named(name)?.latest();
+        let with_last = |it: &Choice<'_>| it.named(name)?.newest;
         let mut last = Vec::from_iter(self.choices.iter().filter_map(with_last));
         last.sort_by_key(|at| self.holdings.timeline.order(*at));
         let cluster = |at: usize| &self.holdings.entry(at).cluster;

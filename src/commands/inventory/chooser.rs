@@ -1,6 +1,6 @@
 //! What all forms of a restore by collection share: the question, the catalogue's choice, and the answer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use jiff::Timestamp;
@@ -9,7 +9,7 @@ use crate::catalog::{Choice, Holdings};
 use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::replacement::Replacement;
 use crate::commands::inventory::stock::Stock;
-use crate::commands::inventory::{SAME_COMMAND, Scope, TenantMerge, quoted};
+use crate::commands::inventory::{SAME_COMMAND, Scope, quoted};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind};
 use crate::event::Event;
@@ -17,7 +17,7 @@ use crate::model::Selector;
 
 /// Which state is wanted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum RestorePoint {
+pub(crate) enum WantedState {
     /// The last complete archive of each collection.
     #[default]
     Latest,
@@ -32,7 +32,7 @@ pub(crate) enum RestorePoint {
 /// Which archives at a destination are wanted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ArchiveChoice {
-    pub point: RestorePoint,
+    pub point: WantedState,
     pub scope: Scope,
     /// The server that is meant if `scope` names none and this one has archives.
     pub own_server: Option<String>,
@@ -51,8 +51,8 @@ pub(crate) struct ChosenArchives {
     pub collections: Vec<String>,
     /// The aliases of each archive that belong to another collection by now.
     pub moved_aliases: BTreeMap<PathBuf, Vec<String>>,
-    /// The tenants that the archives lack and older ones hold.
-    pub tenant_merges: Vec<TenantMerge>,
+    /// The archives that stand for their restore points. The user has named the others by path or id.
+    pub points: BTreeSet<PathBuf>,
     /// The archives without objects that come after a loss.
     pub emptied: Vec<Shrinkage>,
     /// The collections that wait for a decision.

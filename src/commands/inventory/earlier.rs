@@ -103,15 +103,19 @@ impl Folder {
         self.names.contains(&report)
     }
 
-    /// Those of them that can replace `later`.
-    fn of_group_before(&self, later: &Entry, most: usize) -> impl Iterator<Item = Entry> + use<'_> {
+    /// Those of them that have the collection, the cluster and the selection of `later`, whichever tenants they have left out.
+    fn of_history_before(
+        &self,
+        later: &Entry,
+        most: usize,
+    ) -> impl Iterator<Item = Entry> + use<'_> {
         let (start, later) = (stamp(later.timestamp), later.clone());
         let own = stamp_of(&later.file, &later.collection).unwrap_or(&start);
         let earlier = self.before(&later.collection, own, most);
         earlier.filter(move |entry| {
             (&entry.collection, &entry.cluster, &entry.contents)
                 == (&later.collection, &later.cluster, &later.contents)
-                && entry.selects_like(&later)
+                && entry.chosen_part() == later.chosen_part()
         })
     }
 }
@@ -131,7 +135,8 @@ pub(in crate::commands) fn compare_with_previous(
                 .known(path)
                 .is_none_or(|later| folder.may_warn_of(&later))
             && let Ok(later) = new.entry_at(&folder.storage, path)
-            && let Some(earlier) = folder.of_group_before(&later, MOST_OPENED).next()
+            && let Some(earlier) =
+                (folder.of_history_before(&later, MOST_OPENED)).find(|it| it.selects_like(&later))
         {
             if folder.is_encrypted(&earlier) && !folder.is_encrypted(&later) {
                 session.warn(&format!(
@@ -150,13 +155,14 @@ pub(in crate::commands) fn compare_with_previous(
 pub(in crate::commands) fn next_older(session: &Session, path: &Path) -> Option<(Entry, PathBuf)> {
     let folder = Folder::read(session, folder_of(path)).ok()?;
     let older = match entry_at(&folder.storage, path) {
-        Ok(later) => folder.of_group_before(&later, usize::MAX).next()?,
+        Ok(later) => folder.of_history_before(&later, usize::MAX).next()?,
         // Only its name tells what it has held, and perhaps its header where that came from.
         Err(_) => {
             let name = path.file_name()?.to_str()?;
             let (collection, _) = split_name(name)?;
             let earlier = folder.before(collection, stamp_of(name, collection)?, usize::MAX);
-            let mut earlier = earlier.filter(Entry::is_of_everything);
+            let mut earlier =
+                earlier.filter(|it| it.contents == "full" && it.chosen_part().is_empty());
             match Archive::cluster_of_damaged(&folder.storage, name) {
                 Some(cluster) => earlier.find(|it| it.cluster == cluster)?,
                 None => {

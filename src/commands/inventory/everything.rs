@@ -165,7 +165,7 @@ impl<'a> Chooser<'a> {
                     let entry = holdings.entry(at);
                     format!(
                         "the {} of {}",
-                        counted(entry.object_count, "object"),
+                        counted(holdings.objects(at), "object"),
                         minute(entry.timestamp)
                     )
                 });

@@ -203,12 +203,10 @@ pub(super) fn judge_collections(
         let meant = chosen.meant_by.iter().rfind(|it| over.contains(it));
         let missed = meant.filter(|run| {
             chosen
-                .last_usable
+                .newest
                 .is_none_or(|at| holdings.timeline.is_before(at, **run))
         });
-        let last = chosen
-            .last_usable
-            .map(|at| stock.listing.archives[at].clone());
+        let last = chosen.newest.map(|at| stock.listing.archives[at].clone());
         let names_server =
             !chosen.meant_by.is_empty() || entries().any(|it| !it.cluster.is_empty());
         CheckedCollection {

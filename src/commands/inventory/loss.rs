@@ -17,7 +17,7 @@ use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::storage::{self, Storage};
 
-/// An archive with at most half of the objects of an earlier one.
+/// An archive with at most half of the objects of an earlier one. The entries count the objects of their restore points.
 #[derive(Clone, Debug)]
 pub(crate) struct Shrinkage {
     pub later: Entry,
@@ -27,15 +27,14 @@ pub(crate) struct Shrinkage {
 impl Shrinkage {
     pub(in crate::commands) fn of(holdings: &Holdings, loss: OpenLoss) -> Self {
         Shrinkage {
-            later: holdings.entry(loss.proof).clone(),
-            earlier: holdings.entry(loss.before).clone(),
+            later: holdings.entry_of_point(loss.proof),
+            earlier: holdings.entry_of_point(loss.before),
         }
     }
 
     /// Shown by the archive `taken`, unless the collection has grown again.
     pub(super) fn before(holdings: &Holdings, mut loss: OpenLoss, taken: usize) -> Self {
-        let count = |at: usize| holdings.entry(at).object_count;
-        if is_loss(count(loss.before), count(taken)) {
+        if is_loss(holdings.objects(loss.before), holdings.objects(taken)) {
             loss.proof = taken;
         }
         Shrinkage::of(holdings, loss)
@@ -133,6 +132,7 @@ pub(crate) fn accept_losses(
     for file in &files {
         let named = catalog::find(holdings, file)?;
         let mut places = holdings.losses.substitutes(named);
+        places.extend(holdings.losses_in_read_tenants.substitutes(named));
         places.extend(choices.iter().flat_map(|it| it.lost_with(named)));
         let mut all = choices.iter().flat_map(|it| it.collections.values());
         if all.any(|it| it.newest == Some(named) && it.absence.is_none()) {

@@ -17,6 +17,7 @@ pub(super) mod listing;
 mod loss;
 pub(super) mod new_archives;
 mod overview;
+pub(super) mod points;
 mod protected;
 mod prune;
 pub(super) mod reading;
@@ -26,7 +27,6 @@ mod remarks;
 mod replacement;
 pub(super) mod runs;
 mod stock;
-mod tenant_merges;
 mod tenants;
 
 use std::path::Path;
@@ -42,7 +42,7 @@ use crate::storage::{self, Storage};
 pub use archived::{Archived, Status};
 pub(crate) use choice::choose_archives;
 pub use choice::latest_archives;
-pub(crate) use chooser::{ArchiveChoice, ChosenArchives, RestorePoint};
+pub(crate) use chooser::{ArchiveChoice, ChosenArchives, WantedState};
 pub(crate) use details::{details_at, outline_at};
 pub(super) use earlier::{compare_with_previous, next_older};
 pub(super) use fresh::is_recent;
@@ -59,9 +59,7 @@ pub(crate) use replacement::replace_archives;
 pub(crate) use runs::{ListedRun, Remains, list_runs};
 pub(super) use stock::Stock;
 pub use stock::{find_archives, find_exactly, show_archive};
-pub(super) use tenant_merges::TenantGaps;
-pub(crate) use tenant_merges::TenantMerge;
-pub(super) use tenants::note_of_left_out;
+pub(super) use tenants::{left_out, note_of_left_out, shows_names};
 
 /// Stands in a hint for the command as it was typed. The command line fills it in.
 pub(crate) const SAME_COMMAND: &str = "elysiactl …";

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 
 use crate::catalog::{self, DrillMark};
 use crate::commands::inventory::fresh::{CheckedCollection, judge_collections};
+use crate::commands::inventory::points::AwaitedTenants;
 use crate::commands::inventory::stock::Stock;
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
@@ -18,6 +19,7 @@ pub(in crate::commands) struct Overview {
     pub collections: Vec<CheckedCollection>,
     /// Oldest first.
     pub drills: Vec<DrillMark>,
+    pub awaited: Vec<AwaitedTenants>,
 }
 
 impl Overview {
@@ -43,6 +45,7 @@ impl Overview {
         let selected = choice.selected(selector);
         Ok(Some(Overview {
             collections: judge_collections(session, &stock, &choice, &selected, max_age, now)?,
+            awaited: stock.awaited_tenants(&session.state)?,
             stock,
             drills,
         }))

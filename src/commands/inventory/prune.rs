@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use crate::catalog::{self, Candidate, Group, Policy, Reason, Removal};
+use crate::catalog::{self, Candidate, Group, Holdings, PointRole, Policy, Reason, Removal};
 use crate::commands::inventory::archived::{Archived, Status};
 use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::{Listing, in_parallel};
@@ -121,14 +121,12 @@ pub(crate) fn plan_removal(
             .with_kept("nothing was deleted")
             .with_hint(hint));
     }
-    let (file, needed) = (
-        stock.find(session, wanted)?.entry.file.clone(),
-        stock.needed(),
-    );
+    let file = stock.find(session, wanted)?.entry.file.clone();
+    let needed = stock.needed(session)?;
     let Stock {
         storage,
         mut listing,
-        ..
+        holdings,
     } = stock;
     listing.file_under_aliases(&[]);
     let named = listing
@@ -156,6 +154,7 @@ pub(crate) fn plan_removal(
             *fate = Fate::Deleted;
         }
     }
+    keep_restore_points(&holdings, &listing, &mut fates);
     let verdicts = keep_needed(session, &*storage, request, fates, listing, now)?;
     let why = match verdicts
         .iter()
@@ -185,7 +184,7 @@ fn plan(
     now: Timestamp,
 ) -> Result<PrunePlan> {
     let stock = Stock::read(session, &request.from)?;
-    let needed = stock.needed();
+    let needed = stock.needed(session)?;
     if let Some(others) = request
         .scope
         .cluster
@@ -197,7 +196,7 @@ fn plan(
     let Stock {
         storage,
         mut listing,
-        ..
+        holdings,
     } = stock;
     listing.warn(session);
     listing.warn_if_empty(session, &*storage);
@@ -227,7 +226,8 @@ fn plan(
             session.warn(&format!("--keep-tag `{tag}` matches no archive"));
         }
     }
-    let fates = by_policy(session, &*storage, policy, (&listing, &needed), now);
+    let mut fates = by_policy(session, &*storage, policy, (&listing, &needed), now);
+    keep_restore_points(&holdings, &listing, &mut fates);
     let verdicts = keep_needed(session, &*storage, request, fates, listing, now)?;
     if verdicts.iter().any(|verdict| verdict.fate == Fate::Deleted) {
         storage.check_permitted()?;
@@ -282,6 +282,24 @@ fn by_policy(
         }
     }
     fates
+}
+
+/// Keeps the holders of the archives that stay so far. Those that are not in the `listing` are not judged, and so they stay.
+fn keep_restore_points(holdings: &Holdings, listing: &Listing, fates: &mut [Fate]) {
+    let judged = listing.archives.iter().zip(fates);
+    let deleted = judged.filter(|it| *it.1 == Fate::Deleted);
+    let mut deleted = BTreeMap::from_iter(deleted.map(|(it, fate)| (&it.entry.file, fate)));
+    let all = 0..holdings.archives.len();
+    let kept = all.filter(|at| !deleted.contains_key(&holdings.entry(*at).file));
+    for (place, role) in holdings.parts_of_points(&kept.collect()) {
+        let why = match role {
+            PointRole::Holder => "newer archives have left out some of its tenants",
+            PointRole::EndsSearch => "it shows that a tenant of an older archive was deleted",
+        };
+        if let Some(fate) = deleted.get_mut(&holdings.entry(place).file) {
+            **fate = Fate::Needed(why.to_owned());
+        }
+    }
 }
 
 /// Also keeps what is in use, locked, or the base of an archive that stays.

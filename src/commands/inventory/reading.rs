@@ -75,14 +75,20 @@ impl ArchivesInUse {
         };
         // No prune deletes the files of other programs.
         for archive in archives.into_iter().filter(|archive| archive.is_ours()) {
-            let (storage, name) = archive.place();
-            match Reading::begin(storage, name, reader, kept) {
-                Ok(reading) => in_use.readings.push(reading),
-                Err(error) if error.kind() == Kind::NotFound => return Err(error),
-                Err(error) => in_use.warnings.push(format!(
-                    "cannot protect `{}` from `backups prune`: {error}",
-                    archive.path().display()
-                )),
+            let (storage, own) = archive.place();
+            for name in [own].into_iter().chain(archive.holder_names()) {
+                match Reading::begin(storage, name, reader, kept) {
+                    Ok(reading) => in_use.readings.push(reading),
+                    Err(error) if error.kind() == Kind::NotFound => return Err(error),
+                    Err(error) => {
+                        in_use.warnings.push(format!(
+                            "cannot protect `{}` from `backups prune`: {error}",
+                            storage.path(name).display()
+                        ));
+                        // The holders lie at the same destination.
+                        break;
+                    }
+                }
             }
         }
         Ok(in_use)

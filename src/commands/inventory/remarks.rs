@@ -7,12 +7,10 @@ use jiff::Timestamp;
 use crate::catalog::{Absence, Choice, Chosen, MOST_SECONDS_BACK};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives};
 use crate::commands::inventory::loss::{Shrinkage, warn_before};
+use crate::commands::inventory::points::point_words;
 use crate::commands::inventory::stock::passed_over;
-use crate::commands::inventory::{
-    SAME_SERVER, TenantGaps, TenantMerge, minute, quoted, quoted_path,
-};
+use crate::commands::inventory::{SAME_SERVER, minute, quoted, quoted_path};
 use crate::count::{counted, grouped, some_of};
-use crate::error::Result;
 
 /// The number of collections whose newer archives get a warning each.
 const MOST_NAMED: usize = 10;
@@ -20,7 +18,7 @@ const MOST_NAMED: usize = 10;
 impl Chooser<'_> {
     /// Warns, and adds what the restore must know. An alias that has moved is withheld if its new collection is
     /// restored, too; with `is_everything` and from a deleted collection, in any case.
-    pub(super) fn remark_on(&self, result: &mut ChosenArchives, is_everything: bool) -> Result<()> {
+    pub(super) fn remark_on(&self, result: &mut ChosenArchives, is_everything: bool) {
         let (holdings, paths) = (self.holdings, BTreeSet::from_iter(&result.paths));
         let files = BTreeSet::from_iter(paths.iter().filter_map(|it| it.file_name()?.to_str()));
         let mut taken = BTreeMap::new();
@@ -29,7 +27,7 @@ impl Chooser<'_> {
                 taken.insert(it.entry.collection.as_str(), place);
             }
         }
-        let (mut passed, mut gaps) = (Vec::new(), TenantGaps::default());
+        let mut passed = Vec::new();
         for (&name, &place) in &taken {
             let (entry, path) = (holdings.entry(place), self.path(place));
             let own = self
@@ -45,16 +43,15 @@ impl Chooser<'_> {
                 taken.contains_key(it)
             }));
             warn_before(self.session, &*self.stock.storage, holdings, place);
-            gaps.add(self.stock, choice, place, None)?;
             let is_typed = self.replacements.iter().any(|it| it.path == path);
             if let Some(intact) = holdings
                 .losses
                 .last_intact(place)
-                .filter(|_| entry.object_count == 0)
+                .filter(|_| holdings.objects(place) == 0)
             {
                 result.emptied.push(Shrinkage {
                     later: entry.clone(),
-                    earlier: holdings.entry(intact).clone(),
+                    earlier: holdings.entry_of_point(intact),
                 });
             }
             let mut moved = choice.moved_aliases(place);
@@ -79,29 +76,9 @@ impl Chooser<'_> {
             ));
         }
         self.warn_of_mixed(&taken);
-        self.warn_of_tenants(&gaps, result);
         if is_everything {
             self.warn_of_old(&taken);
             self.warn_of_missing_records(&taken);
-        }
-        Ok(())
-    }
-
-    fn warn_of_tenants(&self, gaps: &TenantGaps, result: &mut ChosenArchives) {
-        for (place, tenants) in &gaps.lacking {
-            let names = some_of(&Vec::from_iter(tenants.iter().map(String::as_str)));
-            let colon = if names.is_empty() { "" } else { ": " };
-            self.session.warn(&format!(
-                "`{}` lacks the tenants that were inactive during its backup{colon}{names}",
-                self.holdings.entry(*place).file
-            ));
-        }
-        result.tenant_merges = gaps.merges(|_, _| true);
-        if !result.tenant_merges.is_empty() {
-            let commands = TenantMerge::commands(&result.tenant_merges);
-            result.warnings.push(format!(
-                "some tenants are only in other archives; to add them after this restore, run {commands}"
-            ));
         }
     }
 
@@ -166,12 +143,12 @@ impl Chooser<'_> {
     ) -> Option<String> {
         let all = Vec::from_iter(all.iter().filter_map(|it| Some((*it, it.archive?))));
         let described = Vec::from_iter(all.iter().map(|(chosen, at)| {
-            let objects = counted(self.holdings.entry(*at).object_count, "object");
+            let objects = counted(self.holdings.objects(*at), "object");
             format!("`{}` ({objects})", chosen.collection)
         }));
         let is_latest = |(chosen, at): &(&Chosen<'_>, usize)| {
             let named = choice.named(chosen.collection);
-            self.until.is_none() && named.and_then(Chosen::latest) == Some(*at)
+            self.until.is_none() && named.and_then(|it| it.newest) == Some(*at)
         };
         let words: String = if all.iter().all(is_latest) {
             let names: String = all
@@ -185,6 +162,14 @@ impl Chooser<'_> {
                 " --latest{names} --from {from}{}",
                 label.unwrap_or_default()
             )
+        } else if all
+            .iter()
+            .any(|it| self.holdings.entry(it.1).lacks_tenants())
+        {
+            let paths = Vec::from_iter(all.iter().map(|it| self.path(it.1)));
+            let points = all.iter().zip(&paths);
+            let points = points.map(|(it, path)| (it.0.collection, path.as_path()));
+            format!(" {}", point_words(&Vec::from_iter(points)))
         } else {
             all.iter()
                 .map(|it| format!(" {}", quoted_path(&self.path(it.1))))

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use crate::catalog::Entry;
 use crate::commands::inventory::archived::{entry_at, stamp_of};
 use crate::commands::inventory::folder_of;
+use crate::commands::inventory::stock::Stock;
+use crate::commands::live::lookup::absolute;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::storage;
@@ -23,6 +25,18 @@ impl Replacement {
             all.retain(|it| it.entry.collection != entry.collection);
             let path = path.clone();
             all.push(Replacement { entry, path });
+        }
+        Ok(all)
+    }
+
+    /// Like [`Replacement::all`]. An archive of this destination gets its path there, however it was typed.
+    pub fn at(session: &Session, stock: &Stock, paths: &[PathBuf]) -> Result<Vec<Self>> {
+        let mut all = Replacement::all(session, paths)?;
+        for it in &mut all {
+            let there = stock.storage.path(&it.entry.file);
+            if absolute(&there)? == absolute(&it.path)? {
+                it.path = there;
+            }
         }
         Ok(all)
     }

@@ -38,6 +38,31 @@ impl Stock {
         Ok(Stock::of(storage, listing, runs))
     }
 
+    /// Reads only the archives that may belong to the restore points of these ones. They lie at one destination.
+    pub fn around<'a>(
+        session: &Session,
+        archives: impl Iterator<Item = &'a Archive> + Clone,
+    ) -> Result<Self> {
+        let Some(storage) = archives.clone().next().map(|it| it.place().0.clone()) else {
+            return Err(Error::new(Kind::Usage, "no archive was named"));
+        };
+        let files = BTreeSet::from_iter(archives.clone().map(|it| it.place().1));
+        let collections = archives.map(|it| short_name(it.header().collection.as_str()));
+        let collections = BTreeSet::from_iter(collections);
+        let is_related = |name: &str| {
+            files.contains(name) || split_name(name).is_none_or(|it| collections.contains(it.0))
+        };
+        let Runs(runs) = Runs::read(session, &*storage, None)?;
+        let listing = Listing::with(&storage, &[], is_related)?;
+        Ok(Stock::of(storage, listing, runs))
+    }
+
+    /// The place of an archive in the holdings, if it lies at this destination.
+    pub fn place_of(&self, archive: &Archive) -> Option<usize> {
+        let mut all = self.holdings.archives.iter();
+        all.position(|it| it.entry.file == archive.place().1 && it.entry.seal == archive.hash())
+    }
+
     pub(super) fn of(storage: Arc<dyn Storage>, listing: Listing, runs: Vec<RunRecord>) -> Self {
         let mut archives = Vec::from_iter(listing.archives.iter().map(|it| holding(&listing, it)));
         archives.extend(attributed(unreadable(&listing), &runs));
@@ -119,7 +144,7 @@ impl Stock {
             .missing(chosen)
             .filter(|it| !self.listing.names.contains_key(*it));
         let missing =
-            recorded.or_else(|| self.reported_after(choice.holdings.entry(chosen.last_usable?)))?;
+            recorded.or_else(|| self.reported_after(choice.holdings.entry(chosen.newest?)))?;
         let file = &choice.holdings.entry(taken).file;
         Some(format!(
             "`{file}` is used, because the newer `{missing}` is missing"
@@ -128,55 +153,60 @@ impl Stock {
 
     /// The last archive after this one of which only the report is left. A backup of one collection leaves no other trace.
     fn reported_after(&self, entry: &Entry) -> Option<&str> {
-        let (names, start) = (
-            &self.listing.names,
-            format!(".{}_", short_name(&entry.collection)),
-        );
         let own = stamp_of(&entry.file, &entry.collection)?;
-        let hidden = names
-            .range(start.clone()..)
-            .map(|it| it.0)
-            .take_while(|it| it.starts_with(&start));
-        let reported = hidden.filter_map(|it| {
-            it[1..]
-                .trim_end_matches(".age")
-                .strip_suffix(".report.json")
-        });
-        let missing = reported.filter(|it| !names.contains_key(*it) && split_name(it).is_some());
-        let (stamp, file) = missing
+        let (stamp, file) = self
+            .only_reported(&entry.collection)
             .filter_map(|it| Some((stamp_of(it, &entry.collection)?, it)))
             .max()?;
         // A report does not show its server.
         (stamp > own && self.holdings.servers().len() == 1).then_some(file)
     }
 
-    /// The archives that a restore needs, each with the reason: what it would take, and what shows a loss.
-    pub(super) fn needed(&self) -> BTreeMap<String, String> {
+    /// The names of the archives with objects of which only the report is left. They begin like those of this collection.
+    pub(super) fn only_reported(&self, collection: &str) -> impl Iterator<Item = &str> + use<'_> {
+        let names = &self.listing.names;
+        let start = format!(".{}_", short_name(collection));
+        let hidden = names
+            .range(start.clone()..)
+            .map(|it| it.0)
+            .take_while(move |it| it.starts_with(&start));
+        let reported = hidden.filter_map(|it| {
+            it[1..]
+                .trim_end_matches(".age")
+                .strip_suffix(".report.json")
+        });
+        reported.filter(|it| !names.contains_key(*it) && split_name(it).is_some())
+    }
+
+    /// The archives that a restore needs, each with the reason: what it would take, what shows a loss, and what has tenants
+    /// that a server still awaits. Their restore points are not included.
+    pub(super) fn needed(&self, session: &Session) -> Result<BTreeMap<String, String>> {
         let (holdings, mut needed) = (&self.holdings, BTreeMap::new());
         let file = |at: usize| holdings.entry(at).file.clone();
         for choice in catalog::choose_each(holdings) {
             let why = "a restore needs it";
             needed.extend(choice.held().map(|at| (file(at), why.to_owned())));
         }
-        for place in holdings.last_copies_of_tenants() {
-            needed.insert(
-                file(place),
-                "newer archives have left out some of its tenants".to_owned(),
-            );
+        let until_accepted = |at: usize, why: &str| {
+            let accept = accept_command(&*self.storage, [holdings.entry(at)]);
+            (file(at), format!("{why}; to let it go, run `{accept}`"))
+        };
+        let why =
+            "newer archives lack tenants, and may have lost half of the objects that it has read";
+        let before_losses = holdings.before_possible_losses().into_iter();
+        needed.extend(before_losses.map(|at| until_accepted(at, why)));
+        for awaited in self.awaited_tenants(&session.state)? {
+            let why = "a restore has left some of its tenants missing";
+            needed.extend([until_accepted(awaited.place, why)]);
         }
         let losses = holdings.losses.all();
         for loss in &losses {
             let why = format!("it shows the loss since `{}`", file(loss.before));
             needed.insert(file(loss.proof), why);
         }
-        for loss in &losses {
-            let accept = accept_command(&*self.storage, [holdings.entry(loss.before)]);
-            let why = format!(
-                "half of its objects or more were lost after it; to let it go, run `{accept}`"
-            );
-            needed.insert(file(loss.before), why);
-        }
-        needed
+        let why = "half of its objects or more were lost after it";
+        needed.extend(losses.iter().map(|it| until_accepted(it.before, why)));
+        Ok(needed)
     }
 
     /// Names the servers besides `own` that have archives here.
@@ -365,7 +395,7 @@ fn why_passed_over(holdings: &Holdings, taken: usize, place: usize) -> String {
         _ if holdings.timeline.is_misdated(place) => {
             "is dated in the future; a clock is wrong".to_owned()
         }
-        _ if !newer.is_whole() => format!("holds only a part: {}", newer.entry.selection),
+        _ if !newer.is_of_collection() => format!("holds only a part: {}", newer.entry.selection),
         _ => {
             return format!("`{file}` is used, although `{}` is newer", newer.entry.file);
         }

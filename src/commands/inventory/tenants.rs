@@ -19,7 +19,7 @@ fn unread<'a>(skipped: &'a [String], states: &'a [TenantState]) -> Vec<&'a str> 
 }
 
 /// The tenants whose objects are not in the archive. Without its key, an encrypted archive has no true names.
-pub(super) fn left_out(archive: &Archive) -> Vec<&str> {
+pub(in crate::commands) fn left_out(archive: &Archive) -> Vec<&str> {
     let header = archive.header();
     match header.contents {
         Contents::SchemaOnly => Vec::new(),
@@ -44,7 +44,7 @@ pub(super) fn noted(archive: &Archive) -> Option<BTreeSet<TenantHash>> {
     words.split(' ').map(TenantHash::parse).collect()
 }
 
-pub(super) fn shows_names(archive: &Archive) -> bool {
+pub(in crate::commands) fn shows_names(archive: &Archive) -> bool {
     archive.is_readable() || !archive.is_encrypted()
 }
 

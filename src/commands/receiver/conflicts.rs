@@ -121,7 +121,7 @@ fn add_decision(applied: &mut Applied, key: Key, decision: Decision) {
     match decision {
         Decision::Leave | Decision::Adopt => receipt.conflicts.equal += 1,
         Decision::Complete | Decision::Overwrite => receipt.conflicts.overwritten += 1,
-        Decision::Keep | Decision::KeepUnlinked => receipt.conflicts.kept += 1,
+        Decision::Keep => receipt.conflicts.kept += 1,
         Decision::Later => {}
         Decision::Reject(reason) => {
             receipt.accepted = receipt.accepted.saturating_sub(1);

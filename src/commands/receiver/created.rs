@@ -192,7 +192,6 @@ pub(super) async fn remove_all(
         let note = format!("collection `{name}`, which the job created, is deleted");
         session.reporter.event(&Event::Note(&note));
         session.at(client).delete(name).await?;
-        session.state.unlinked(name.as_str()).forget(&state.job);
     }
     Ok(has_bare)
 }

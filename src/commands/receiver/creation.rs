@@ -264,11 +264,6 @@ impl Target<'_> {
         let (folder, client, state) = (&self.folder, &self.client, self.folder.state()?);
         if self.rules.merge && (self.indexing.mender.has_stored() || RESUMED.is_in(&state)) {
             folder.update_state(|state| STORED.set(state))?;
-        } else if state.tally.accepted == 0 {
-            self.session
-                .state
-                .unlinked(self.name.as_str())
-                .forget(&state.job);
         }
         self.take_back(refused).await?;
         if self.rules.merge {

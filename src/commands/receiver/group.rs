@@ -160,10 +160,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         Box::pin(self.find_inactive_tenants(job, facts)).await?;
         let mut open = self.open(job, facts);
         for (member, _) in &open {
-            member
-                .target()
-                .begin_writing(member.has_references())
-                .await?;
+            member.target().note_uptime().await?;
         }
         if pass == Pass::References {
             let doing = "write the references";
@@ -237,7 +234,6 @@ impl<'a, M: Supplier> Receiver<'a, M> {
                 target.settle(facts.made()?, member.tenants(facts)?).await?;
             }
             Stage::Release => {
-                target.end_writing(job, facts.dangling())?;
                 target.hand_over().await?;
                 facts.shared_mut().is_released = true;
             }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::identity::{Guard, check_address};
+use crate::commands::live::identity::{Guard, Marks, check_address};
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::live::tenants::undo;
 use crate::commands::live::tenants::writes::OwnWrites;
@@ -21,6 +21,7 @@ use crate::commands::session::cancel::{forget, remove};
 use crate::commands::session::notes::RECORDS_WRITES;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::Server;
+use crate::commands::session::shares::SHARES;
 use crate::commands::session::{Claimed, Session};
 use crate::error::Result;
 use crate::event::{Event, Plan};
@@ -111,13 +112,34 @@ pub(in crate::commands) async fn make_room(
             .check_writable(session, earlier.map(|it| &it.state.job))
             .await?;
     }
-    earlier.map_or(Ok(()), |it| stop_writing(session, &it.state))?;
     Ok(Vec::new())
 }
 
-fn stop_writing(session: &Session, state: &State) -> Result<()> {
-    let mut names = state.spec.identity.targets();
-    names.try_for_each(|name| session.state.unlinked(name).end(&state.job))
+/// True if an unfinished job has written to collections, and none of its targets exists any more at its own address.
+pub(in crate::commands) async fn has_lost_targets(
+    session: &Session,
+    client: &Client,
+    job: &State,
+) -> Result<bool> {
+    let identity = &job.spec.identity;
+    if job.address.as_deref() != Some(client.address()) || SHARES.is_in(job) {
+        return Ok(false);
+    }
+    let mut has_written = false;
+    for name in identity.targets() {
+        let name = CollectionName::parse(name)?;
+        if !matches!(
+            session.at(client).collection(&name).await?,
+            Collection::Missing
+        ) {
+            return Ok(false);
+        }
+        let key = Marks::key(identity, &name);
+        if let Some(text) = session.state.identity_of(&job.job, key.as_deref())? {
+            has_written |= Marks::parse(&text)?.know_anything();
+        }
+    }
+    Ok(has_written)
 }
 
 /// What a new job records about its targets.
@@ -278,7 +300,6 @@ pub(in crate::commands) async fn cancel(
     if !remove_target {
         indexes::warn_of_holes(session, &folder, &missing)?;
     }
-    stop_writing(session, state)?;
     forget(folder, state, |folder| remove(session, folder, state))
 }
 

@@ -87,7 +87,8 @@ pub(super) use group::{Finished, Receiver, Supplier, create_all, subject_of};
 pub(super) use indexing::Indexing;
 pub(super) use left::{is_done_already, repeated_outcome};
 pub(super) use life::{
-    cancel, check_cancel, check_earlier, make_room, notes_of_new_job, put_back, restart_questions,
+    cancel, check_cancel, check_earlier, has_lost_targets, make_room, notes_of_new_job, put_back,
+    restart_questions,
 };
 pub(super) use modules::{lacking_modules, other_modules, without_settings};
 pub(super) use patch_check::{check_distances, check_handwritten};

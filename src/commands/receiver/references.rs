@@ -1,17 +1,16 @@
 //! The references of a target, and the objects that lack theirs.
 //!
 //! A job writes objects first and references later. So an object without its references was either left by a job that was
-//! not finished, or written by an application on purpose. Only the first is a loss.
+//! not finished, or written by an application on purpose. Nothing tells the two apart, so a merge that keeps such an object is
+//! incomplete.
 
 use crate::commands::inventory::quoted;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::Versions;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::creation::Made;
-use crate::commands::session::shares::SHARES;
 use crate::count::counted;
 use crate::error::Result;
-use crate::job::Job;
 use crate::model::{CollectionName, Key, Tenant};
 
 /// The number of tenants for which a warning has a command.
@@ -26,28 +25,6 @@ impl Target<'_> {
     pub fn refers_to(&self, name: &CollectionName) -> bool {
         let mut properties = self.definition.references().into_iter().flatten();
         properties.any(|property| property.targets().contains(name))
-    }
-
-    /// Records that objects may lack their references from now on, and what later shows a restart of the server.
-    pub(super) async fn begin_writing(&self, has_references: bool) -> Result<()> {
-        let unlinked = self.session.state.unlinked(self.name.as_str());
-        let state = self.folder.state()?;
-        let is_lasting = !state.spec.identity.is_drill() && !SHARES.is_in(&state);
-        if has_references && is_lasting && !unlinked.has(&state.job) {
-            let time = self.client.server_time().await?;
-            unlinked.begin(&state.job, self.client.address(), time)?;
-        }
-        self.note_uptime().await
-    }
-
-    /// Keeps that record only if references are missing, beyond the `dangling` ones that no job can write.
-    pub(super) fn end_writing(&self, job: &Job, dangling: u64) -> Result<()> {
-        let unlinked = self.session.state.unlinked(self.name.as_str());
-        let rejected = job.references.get(&self.member).map_or(0, |it| it.rejected);
-        if rejected + job.tally_of(self.member).rejected <= dangling {
-            unlinked.forget(self.folder.id());
-        }
-        unlinked.end(self.folder.id())
     }
 
     /// The objects that the merge has kept although they lack references; `None` if it keeps none.
@@ -98,7 +75,7 @@ impl Target<'_> {
         if count > 0 {
             let (name, objects, commands) =
                 (&self.name, counted(count, "object"), commands.join(" and "));
-            self.session.warn(&format!("kept in `{name}`: {objects} without some references; if that was not intended, add them with {commands}"));
+            self.session.warn(&format!("kept in `{name}`: {objects} without some references. An interrupted job may have left them so, or an application may have rewritten them; unless that was intended, add the references with {commands}"));
         }
         Ok(())
     }

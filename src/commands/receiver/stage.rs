@@ -146,6 +146,4 @@ pub(in crate::commands) trait TargetFacts: Send + Sync {
     fn made(&self) -> Result<&Made>;
     fn shared(&self) -> &Shared;
     fn shared_mut(&mut self) -> &mut Shared;
-    /// The number of rejected objects that lack only references to missing objects.
-    fn dangling(&self) -> u64;
 }

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{Archive, ColumnOptions, Reading, Told};
-use crate::commands::inventory::{Shrinkage, TenantMerge};
+use crate::commands::inventory::points::{TenantSources, archive_words};
+use crate::commands::inventory::{Shrinkage, quoted};
 use crate::commands::receiver::Reshape;
 use crate::commands::request::backup::EncryptTo;
 use crate::commands::session::subset::Subset;
 use crate::job::{ConflictPolicy, JobId};
-use crate::model::{CollectionName, Key, matches_glob};
+use crate::model::{CollectionName, Key};
 
 /// The restore of one archive.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -70,9 +72,12 @@ pub struct RestoreOptions {
     /// Set for `col restore --all`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) everything: Option<Everything>,
-    /// For `col restore --all`: the selected tenants that the archive lacks and older ones hold.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) tenant_merges: Vec<TenantMerge>,
+    /// True to take the tenants that the archive has left out from the older archives beside it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_restore_point: bool,
+    /// Where those tenants come from, once the restore has searched for them. The job records that in a file of its own.
+    #[serde(skip)]
+    pub(crate) tenant_sources: Option<Arc<TenantSources>>,
     /// True if the merge goes into a collection that was found empty, so that nobody has to confirm it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) fills: bool,
@@ -97,22 +102,12 @@ pub(crate) struct Everything {
 }
 
 impl RestoreOptions {
-    /// Records those of these merges that concern the selected tenants of the opened archive.
-    pub(crate) fn await_merges(&mut self, all: &[TenantMerge]) {
-        let name = self
-            .opened
-            .as_ref()
-            .map(|it| it.header().collection.as_str());
-        let is_own = |it: &&TenantMerge| {
-            !self.skip_data && name.is_some_and(|name| it.archives.contains_key(name))
-        };
-        let is_selected = |name: &String| {
-            self.tenants.is_empty() || self.tenants.iter().any(|it| matches_glob(it, name))
-        };
-        let mut own = Vec::from_iter(all.iter().filter(is_own).cloned());
-        own.iter_mut().for_each(|it| it.tenants.retain(is_selected));
-        own.retain(|it| !it.tenants.is_empty());
-        self.tenant_merges = own;
+    /// The words after `col restore` that name its archive in a printed command.
+    pub(crate) fn archive_words(&self) -> String {
+        match &self.opened {
+            Some(archive) => archive_words(archive, &self.archive),
+            None => quoted(&self.archive.to_string_lossy()),
+        }
     }
 
     /// Adds the objects to a collection that exists, and overwrites none.
@@ -146,7 +141,8 @@ impl RestoreOptions {
             columns: ColumnOptions::default(),
             moved_aliases: Vec::new(),
             everything: None,
-            tenant_merges: Vec::new(),
+            is_restore_point: false,
+            tenant_sources: None,
             fills: false,
             emptied: None,
             retry: None,

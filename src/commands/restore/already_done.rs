@@ -8,6 +8,7 @@ use crate::commands::inventory::reading;
 use crate::commands::listing::reconcile;
 use crate::commands::receiver::{is_done_already, repeated_outcome};
 use crate::commands::restore::ArchivePlan;
+use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
 use crate::commands::session::{Outcome, Session, add_to_report, earlier_outcome};
 use crate::error::Result;
 use crate::job::Verdict;
@@ -44,15 +45,30 @@ pub(super) async fn answer_again(
     }
     if !session.is_dry_run {
         // Its run may have been killed before it released them. What is left only keeps them from a prune for a while.
-        let _ = reading::forget(&state.spec.identity, state.archives.iter().map(Path::new));
+        let holders = super::holders::noted_holders(state);
+        let archives = state
+            .archives
+            .iter()
+            .map(Path::new)
+            .chain(holders.iter().map(Path::new));
+        let _ = reading::forget(&state.spec.identity, archives);
     }
     let done = match group {
         [_] => "restored this archive",
         _ => "restored these archives",
     };
     let mut outcome = earlier_outcome(session, state)?;
+    let lacks_tenants = |it: &&ArchivePlan| it.request.tenant_sources.is_some();
     for found in &verified {
         add_comparison(session, found, state, &mut outcome)?;
+    }
+    if Box::pin(warn_of_missing_tenants(
+        session,
+        &Vec::from_iter(group.iter().filter(lacks_tenants)),
+    ))
+    .await?
+    {
+        outcome.exit_code = outcome.exit_code.max(Verdict::Incomplete.exit_code());
     }
     Ok(Some(repeated_outcome(session, state, done, outcome)))
 }

@@ -81,6 +81,9 @@ pub(crate) fn use_other_archives(
     };
     let archives = all.iter_mut().map(|it| &mut it.archive).collect();
     replace_archives(session, archives, replacements)?;
+    for request in all.iter_mut() {
+        request.is_restore_point |= replacements.contains(&request.archive);
+    }
     let folder = session.state.open_job(id)?;
     let (job, mut identity) = (folder.state()?, Group::of(session, all)?.identity);
     if !replaces_only_damaged(&job, &identity) {

@@ -2,24 +2,24 @@
 //! up the others.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 
+use crate::commands::inventory::points::{GapCause, TenantSources, archive_words};
 use crate::commands::inventory::{SAME_COMMAND, SAME_SERVER, quoted};
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::first_witnesses;
 use crate::commands::receiver::{
     Additions, Created, NewModel, check_alias_is_free, check_cost, check_references, vector_names,
 };
-use crate::commands::request::{Everything, LeftOut, Request, RestoreOptions, Work};
+use crate::commands::request::RestoreOptions;
 use crate::commands::restore::already_done::compare;
-use crate::commands::restore::damage::is_damaged;
+use crate::commands::restore::earlier_options::EarlierRestore;
+use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
 use crate::commands::restore::questions::cost;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
-use crate::commands::session::Session;
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::job::{Identity, JobKind, Verdict};
+use crate::job::Verdict;
 use crate::journal::State;
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Collection, SettingDifference, TenantStatus, definition_holds};
@@ -31,69 +31,14 @@ pub(crate) enum Triage {
     Fill,
     /// This job has restored it, and its collection is still there.
     Done(Box<EarlierRestore>),
-    /// The same, but the tenants that only other archives hold are still missing.
-    LacksTenants,
     Held(Error),
 }
 
-/// An earlier job that restores everything from the same source.
-pub(crate) struct EarlierRestore {
-    pub job: State,
-    pub options: Vec<RestoreOptions>,
-    pub left_out: Vec<LeftOut>,
-    pub has_access: bool,
-}
-
-impl EarlierRestore {
-    /// The unfinished one. It keeps its archives, whatever has been backed up since it began.
-    pub fn unfinished(session: &Session, wanted: &Everything) -> Result<Option<Self>> {
-        let identity = Identity {
-            settings: wanted.settings().to_vec(),
-            ..Identity::of(JobKind::Restore, "", "")
-        };
-        if let Some(checkpoint) = session.state.checkpoint() {
-            checkpoint.fetch(&checkpoint.log_of(&identity.key()))?;
-        }
-        let mut jobs = session
-            .state
-            .unsettled_jobs()?
-            .into_iter()
-            .flat_map(|it| it.state);
-        let own = jobs.find(|job| !job.is_done && job.spec.identity.is_about_the_same(&identity));
-        own.map_or(Ok(None), |job| EarlierRestore::of(session, job))
-    }
-
-    fn of(session: &Session, job: State) -> Result<Option<Self>> {
-        let (jobs, id) = (&session.state, &job.job);
-        let request = Request::load(&jobs.folder(id), |name| jobs.read_about(id, name))?;
-        Ok(request.and_then(|request| match request.work {
-            Work::Restore(options) => Some(EarlierRestore {
-                job,
-                options,
-                left_out: request.left_out,
-                has_access: request.access.is_some(),
-            }),
-            _ => None,
-        }))
-    }
-
-    /// Its archives, each with its collection and whether it was found damaged before anything of it was written.
-    pub fn archives(&self) -> impl Iterator<Item = (&PathBuf, &str, bool)> {
-        let names = &self.job.spec.identity.collections;
-        let each = (0..).zip(self.options.iter().zip(names));
-        each.map(|(member, (it, name))| (&it.archive, name.as_str(), is_damaged(&self.job, member)))
-    }
-
-    /// Its options for the collection of this plan, if it has the same archive and has not failed to restore that.
-    fn options_for(&self, planned: &ArchivePlan) -> Option<&RestoreOptions> {
-        let identity = &self.job.spec.identity;
-        let mut pairs = identity.targets().zip(identity.archive_hash.split(", "));
-        let place =
-            pairs.position(|it| it == (planned.target.name.as_str(), planned.archive.hash()))?;
-        let note = HAS_ITS_ARCHIVE.of_member(place.try_into().ok()?);
-        let has_failed = self.job.is_done && note.of(&self.job).ok()? == Some(false);
-        self.options.get(place).filter(|_| !has_failed)
-    }
+/// What becomes of each archive of a restore of everything.
+pub(crate) struct Triaged {
+    pub results: Vec<Triage>,
+    /// True if a collection that exists lacks inactive tenants. The user has been told which.
+    pub lacks_tenants: bool,
 }
 
 impl RestoreOperation<'_> {
@@ -103,7 +48,7 @@ impl RestoreOperation<'_> {
         &self,
         mut held: BTreeSet<String>,
         restarted: Option<&EarlierRestore>,
-    ) -> Result<Vec<Triage>> {
+    ) -> Result<Triaged> {
         let (mut group, mut all) = (self.look().await?, Vec::new());
         let finished = self.finished_jobs()?;
         for planned in &group {
@@ -114,6 +59,7 @@ impl RestoreOperation<'_> {
                 },
             );
         }
+        let lacks_tenants = Box::pin(self.lacks_tenants(&group, &all)).await?;
         loop {
             group.retain(|planned| {
                 let triage = &all[planned.target.member as usize];
@@ -130,7 +76,10 @@ impl RestoreOperation<'_> {
                 waits => waits,
             };
             let Err(error) = checked else {
-                return Ok(all);
+                return Ok(Triaged {
+                    results: all,
+                    lacks_tenants,
+                });
             };
             match error.member() {
                 Some(member) => all[member as usize] = Triage::Held(error),
@@ -211,9 +160,6 @@ impl RestoreOperation<'_> {
                     .is_none()
                 && self.passes_comparison(planned, job).await?
             {
-                if self.lacks_tenants(planned, job)? {
-                    return Ok(Triage::LacksTenants);
-                }
                 return Ok(Triage::Done(Box::new(earlier)));
             }
         }
@@ -223,7 +169,7 @@ impl RestoreOperation<'_> {
         );
         let merge = format!(
             "elysiactl col restore {} --merge --on-conflict newer --verify",
-            quoted(&planned.request.archive.to_string_lossy())
+            archive_words(&planned.stored, &planned.request.archive)
         );
         if let Some(holds) = holds {
             // Another job may be filling it, and then the hint says how to finish that.
@@ -246,33 +192,30 @@ impl RestoreOperation<'_> {
         }
     }
 
-    /// True if tenants are only in other archives, and no job since this one has merged them.
-    fn lacks_tenants(&self, planned: &ArchivePlan, job: &State) -> Result<bool> {
-        let mut merges = planned.request.tenant_merges.clone();
-        if merges.is_empty() {
-            return Ok(false);
-        }
-        for later in self
-            .session
-            .state
-            .jobs()?
-            .into_iter()
-            .flat_map(|it| it.state)
-        {
-            let has_written = [Verdict::Complete, Verdict::Incomplete]
-                .iter()
-                .any(|it| later.exit_code == Some(it.exit_code()));
-            if has_written
-                && later.job != job.job
-                && later.address == job.address
-                && later.started_at().ok() >= job.started_at().ok()
-            {
-                for merge in &mut merges {
-                    merge.subtract(planned.target.name.as_str(), &later.spec.identity);
+    /// True if a collection that this command leaves as it is lacks inactive tenants, or has got outdated ones. Warns of them.
+    async fn lacks_tenants(&self, group: &[ArchivePlan], results: &[Triage]) -> Result<bool> {
+        let mut existing = Vec::new();
+        let mut recorded_gaps = Vec::new();
+        for (planned, result) in group.iter().zip(results) {
+            let name = planned.target.name.as_str();
+            match result {
+                Triage::Done(earlier) => {
+                    let sources = TenantSources::read(&self.session.state, &earlier.job.job, name)?;
+                    let gaps = sources.into_iter().flat_map(|it| it.gaps);
+                    // A later job may have added the tenants of an unusable holder.
+                    let gaps = gaps.filter(|it| !matches!(it.cause, GapCause::UnusableHolder(_)));
+                    recorded_gaps.extend(gaps.map(|it| format!("`{name}`: {}", it.sentence())));
                 }
+                Triage::Held(error) if error.kind() == Kind::TargetRefused => {}
+                _ => continue,
             }
+            existing.push(planned);
         }
-        Ok(merges.iter().any(|it| !it.tenants.is_empty()))
+        if warn_of_missing_tenants(self.session, &existing).await? {
+            return Ok(true);
+        }
+        recorded_gaps.iter().for_each(|it| self.session.warn(it));
+        Ok(!recorded_gaps.is_empty())
     }
 
     /// Refuses vectors that the server would compute. Reads the archive only if its table of contents leaves that open.

@@ -146,10 +146,6 @@ impl TargetFacts for MemberFacts {
     fn shared_mut(&mut self) -> &mut Shared {
         &mut self.shared
     }
-
-    fn dangling(&self) -> u64 {
-        self.dangling
-    }
 }
 
 #[cfg(test)]

@@ -18,6 +18,8 @@ use crate::weaviate::{with_names, with_tenants, without_references};
 /// The opened archives, before any request to the server.
 pub(super) struct Group {
     pub parts: Vec<Part>,
+    /// The archive of each part as it was opened.
+    pub stored: Vec<Archive>,
     pub renames: Renames,
     pub identity: Identity,
 }
@@ -53,6 +55,7 @@ impl Group {
             .with_hint("restore them one after another: the second one under another --name, or with --merge into the same collection"));
         }
         let renames = Renames::of(pairs)?;
+        let stored = archives.iter().map(|it| it.0.clone()).collect();
         let mut parts = Vec::new();
         for (request, (archive, name)) in requests.iter().zip(archives) {
             let mut definition = with_names(archive.last_definition(), &renames)?;
@@ -86,6 +89,7 @@ impl Group {
         Ok(Group {
             identity: identity(requests, &parts)?,
             parts,
+            stored,
             renames,
         })
     }

@@ -7,11 +7,14 @@ mod dangling;
 pub(super) mod drill;
 mod dry_run;
 mod earlier;
+pub(crate) mod earlier_options;
 pub(crate) mod everything;
 mod facts;
 pub(super) mod forecast;
 mod group;
+pub(super) mod holders;
 mod member;
+mod missing_tenants;
 mod omissions;
 pub(super) mod opening;
 mod plan;
@@ -141,7 +144,10 @@ impl RestoreOptions {
 /// What is known about an archive and its target before anything is written.
 pub(super) struct ArchivePlan {
     request: RestoreOptions,
+    /// The archive as the restore reads it.
     archive: Archive,
+    /// The archive that was named, without its holders and without a moved tenant.
+    stored: Archive,
     target: TargetPlan,
     /// True if the key has shown already that it may read the objects.
     is_known_readable: bool,
@@ -288,12 +294,15 @@ pub(super) async fn cancel(
     archives: &[PathBuf],
     remove_target: bool,
 ) -> Result<()> {
-    let identity = folder.state()?.spec.identity;
+    let state = folder.state()?;
+    let holders = holders::noted_holders(&state);
+    let identity = state.spec.identity;
     receiver::cancel(session, server, folder, remove_target).await?;
     if !remove_target && identity.setting("replace").is_some() {
         session.warn("what the job has replaced stays, so the collection may differ from the archive and from its earlier state; to make it equal to the archive, repeat the restore");
     }
-    if let Err(error) = reading::forget(&identity, archives.iter().map(PathBuf::as_path)) {
+    let archives = archives.iter().chain(&holders).map(PathBuf::as_path);
+    if let Err(error) = reading::forget(&identity, archives) {
         session.warn(&format!(
             "`backups prune` will keep the archives of this job for another week: {error}"
         ));
@@ -459,6 +468,7 @@ impl Group {
                     there,
                 },
                 archive: part.archive,
+                stored: self.stored[member as usize].clone(),
                 is_known_readable: readable.is_some(),
             });
         }
@@ -502,6 +512,10 @@ impl Operation for RestoreOperation<'_> {
         check_address(self.session, job, &self.client)
     }
 
+    async fn has_lost_targets(&self, job: &State) -> Result<bool> {
+        Ok(!self.is_retry() && receiver::has_lost_targets(self.session, &self.client, job).await?)
+    }
+
     async fn restart_questions(&self, earlier: &Earlier) -> Result<Vec<Question>> {
         self.check_may_restart(earlier)?;
         receiver::restart_questions(self.session, &self.client, earlier).await
@@ -513,6 +527,7 @@ impl Operation for RestoreOperation<'_> {
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<ArchivePlan>> {
+        Box::pin(self.add_holders(earlier)).await?;
         let mut group = self.look().await?;
         for warning in group.iter().flat_map(|planned| planned.archive.warnings()) {
             self.session.warn(&warning);
@@ -662,6 +677,7 @@ impl Operation for RestoreOperation<'_> {
         let note_targets = receiver::notes_of_new_job(self.session, targets(group)).await?;
         let fill = |folder: &JobFolder| {
             starts.iter().try_for_each(|start| start.save(folder))?;
+            group.iter().try_for_each(|it| it.save_holders(folder))?;
             copied.iter().try_for_each(|copied| copied.save(folder))
         };
         new.create(self.key().clone(), fill, |state| {
@@ -673,6 +689,7 @@ impl Operation for RestoreOperation<'_> {
                 .any(|request| request.subset.selects_objects());
             state.total = is_known.then(|| group.iter().map(ArchivePlan::expected).sum());
             note_targets(state);
+            group.iter().for_each(|it| it.note_holders(state));
             let archives = requests.iter().map(|request| request.archive.display());
             state.archives = archives.map(|archive| archive.to_string()).collect();
             starts.iter().for_each(|start| start.note(state));
@@ -716,6 +733,15 @@ fn verb<'a>(
     claimed: &Claimed,
 ) -> Result<Restore<'a>> {
     group.retain(|planned| planned.request.has_work());
+    // A job that continues may have searched again, because it had not used its holders yet.
+    for planned in group.iter().filter(|_| claimed.is_resumed) {
+        if planned.request.tenant_sources.is_some() {
+            planned.save_holders(&claimed.folder)?;
+            claimed
+                .folder
+                .update_state(|state| planned.note_holders(state))?;
+        }
+    }
     let targets = Target::open_all(session, &targets(&group), claimed)?;
     let members = group
         .into_iter()

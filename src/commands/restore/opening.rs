@@ -60,6 +60,7 @@ impl Wishes<'_> {
                 Ok((name, mut request)) => {
                     let moved = chosen.moved_aliases.get(&request.archive);
                     request.moved_aliases = moved.cloned().unwrap_or_default();
+                    request.is_restore_point = chosen.points.contains(&request.archive);
                     archived.push(name);
                     all.requests.push(request);
                 }

@@ -53,6 +53,14 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
     subset.describe(&mut plan, planned.expected(), selected);
     planned.target.describe_definition(&mut plan);
     plan.typed("tenants", tenants(request, planned), tenant_count(planned));
+    if let Some(sources) = &request.tenant_sources {
+        if let Some(summary) = sources.summary() {
+            plan.words("older archives", summary);
+        }
+        for gap in &sources.gaps {
+            plan.words("incomplete", gap.sentence());
+        }
+    }
     if request.skip_vectors {
         plan.field("vectors of objects", "left out");
     }

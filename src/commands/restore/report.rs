@@ -2,7 +2,6 @@
 
 use crate::archive::Archive;
 use crate::commands::compare::verify::stage;
-use crate::commands::inventory::TenantMerge;
 use crate::commands::live::identity::replicas;
 use crate::commands::receiver::{
     FoundConflicts, STAYS_DELETED, Supplier, TargetFacts, dangling_note,
@@ -25,6 +24,7 @@ impl Member<'_> {
         (tally, references): (Tally, Tally),
         conflicts: FoundConflicts,
         facts: &MemberFacts,
+        group: &[Member<'_>],
         notes: &mut Vec<String>,
     ) -> Result<Verdict> {
         let mut verdict = self.judge_counts(tally, facts, notes)?;
@@ -76,36 +76,26 @@ impl Member<'_> {
         verdict = verdict.max(self.target.judge_searches(notes)?);
         verdict = verdict.max(facts.shared.judge(self.is_to_be_verified()?, notes)?);
         verdict = verdict.max(self.judge_switch(facts, notes)?);
-        self.judge_missing_tenants(verdict, notes)
+        let with_tenants = verdict.max(self.judge_inactive_tenants(group, notes)?);
+        self.note_own_verdict(verdict, with_tenants)?;
+        Ok(with_tenants)
     }
 
-    /// A restore of everything is incomplete while other archives hold tenants that it has left out.
-    fn judge_missing_tenants(
-        &self,
-        of_archive: Verdict,
-        notes: &mut Vec<String>,
-    ) -> Result<Verdict> {
-        let (request, is_complete) = (&self.request, of_archive == Verdict::Complete);
-        let merges = &request.tenant_merges;
+    /// Tells a repeated restore of everything whether the collection lacks more than inactive tenants.
+    fn note_own_verdict(&self, of_objects: Verdict, with_tenants: Verdict) -> Result<()> {
+        let request = &self.request;
         if request.everything.is_none()
             || request.retry.is_some()
-            || is_complete && merges.is_empty()
+            || with_tenants == Verdict::Complete
         {
-            return Ok(of_archive);
+            return Ok(());
         }
         let note = HAS_ITS_ARCHIVE.of_member(self.number);
-        self.target
-            .folder
-            .update_state(|state| note.set(state, &is_complete))?;
-        if !merges.is_empty() {
-            let tenants = merges.iter().flat_map(|it| &it.tenants);
-            let (tenants, commands) = (
-                some_of(&Vec::from_iter(tenants.map(String::as_str))),
-                TenantMerge::commands(merges),
-            );
-            notes.push(format!("these tenants are only in other archives, and are not restored: {tenants}; to add them, run {commands}"));
-        }
-        Ok(of_archive.max(Verdict::Incomplete))
+        let is_complete = of_objects == Verdict::Complete;
+        let folder = &self.target.folder;
+        folder
+            .update_state(|state| note.set(state, &is_complete))
+            .map(drop)
     }
 
     /// Names the objects that have vanished during the job.

@@ -3,7 +3,9 @@
 
 use crate::archive::{Archive, Contents};
 use crate::catalog::Verification;
+use crate::commands::inventory::left_out;
 use crate::commands::request::RestoreOptions;
+use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::job::ConflictPolicy;
 
@@ -104,6 +106,13 @@ pub(super) fn check_archive(request: &RestoreOptions, archive: &Archive) -> Resu
     let (header, (storage, name)) = (archive.header(), archive.place());
     let options = &header.options;
     let mut hint = "choose another archive from `elysiactl backups ls`, or restore this one beside the collection with --name alone";
+    let gaps = match &request.tenant_sources {
+        Some(sources) => Vec::from_iter(sources.gaps.iter().map(|it| it.sentence())),
+        None => {
+            let left_out = left_out(archive);
+            Vec::from_iter((!left_out.is_empty()).then(|| some_of(&left_out)))
+        }
+    };
     let why = if request.replace && !archive.is_ours() {
         "was written by another program, so nothing shows that it is complete"
     } else if header.contents != Contents::Full {
@@ -119,8 +128,11 @@ pub(super) fn check_archive(request: &RestoreOptions, archive: &Archive) -> Resu
     } else if !options.tenants.is_empty() && request.tenants.is_empty() {
         hint = "to replace only these tenants, pass --replace with --tenant '*'";
         "has only selected tenants"
-    } else if !request.replace && !archive.skipped_tenants().is_empty() {
-        "lacks inactive tenants"
+    } else if !request.replace && !request.awaits_holders(archive) && !gaps.is_empty() {
+        if !request.is_restore_point {
+            hint = "to take them from older archives, name the collection with --latest and --from, and this archive with --use-archive";
+        }
+        &format!("lacks inactive tenants ({})", gaps.join("; "))
     } else if Verification::of(&**storage, name, archive.hash())?
         .is_some_and(|it| it.differs_from_source)
     {

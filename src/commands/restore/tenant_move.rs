@@ -36,14 +36,15 @@ pub(super) fn moved(request: &RestoreOptions, archive: Archive) -> Result<Archiv
         names,
         archive.header().collection.as_str(),
     )?;
-    if !archived_tenants(&archive, &Selection::default())?.contains(&moved.from) {
+    let is_read = archived_tenants(&archive, &Selection::default())?.contains(&moved.from);
+    if !is_read && !request.awaits_holders(&archive) {
         let message = format!(
             "the archive lacks the objects of tenant `{}`, which was not active",
             moved.from
         );
         return Err(incompatible(
             message,
-            "choose another archive from `elysiactl backups ls`",
+            "choose another archive from `elysiactl backups ls`; with --latest, the tenant is searched in the older archives",
         ));
     }
     Ok(archive.moved(moved))

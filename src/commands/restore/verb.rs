@@ -7,6 +7,7 @@ use tokio::sync::OnceCell;
 
 use crate::archive::Contents;
 use crate::commands::compare::verify::stage;
+use crate::commands::inventory::points::archive_words;
 use crate::commands::inventory::quoted;
 use crate::commands::receiver::{
     Finished, FoundConflicts, Receiver, Stage, Supplier, Target, TargetFacts, create_all,
@@ -120,6 +121,7 @@ impl Restore<'_> {
     /// Judges the collections that were not set aside, and makes the entries of all for the report.
     fn judge(&self, job: &Job, facts: &RestoreFacts) -> Result<()> {
         let (mut finished, mut judged) = (Vec::new(), Vec::new());
+        let group = &self.receiver.members;
         for (member, facts) in self.receiver.members.iter().zip(&facts.members) {
             let (name, tally) = (member.target.name.clone(), job.tally_of(member.number));
             let references = job
@@ -135,7 +137,7 @@ impl Restore<'_> {
             let conflicts = FoundConflicts::of(job, member.number);
             let verdict = error
                 .is_none()
-                .then(|| member.judge((tally, references), conflicts, facts, &mut notes))
+                .then(|| member.judge((tally, references), conflicts, facts, group, &mut notes))
                 .transpose()?;
             judged.push(json!({
                 "collection": name.as_str(),
@@ -419,10 +421,8 @@ impl Supplier for Member<'_> {
                 .iter()
                 .map(|_| " --schema-patch <FILE>"),
         );
-        let (archive, name) = (
-            quoted(&request.archive.to_string_lossy()),
-            &self.target.name,
-        );
+        let archive = archive_words(&self.archive, &request.archive);
+        let name = &self.target.name;
         format!(
             "elysiactl col restore {archive} --name {name}{flags} --url {} --merge",
             self.target.client.address()
@@ -462,6 +462,7 @@ impl Supplier for Member<'_> {
                     facts.shared.verification = Some(self.verify(facts).await?);
                 }
                 Stage::Settle => {
+                    Box::pin(self.note_awaited_tenants()).await?;
                     let aliases = request.created_aliases(&self.archive);
                     facts.aliases = Some(target.make_aliases(&aliases).await?);
                 }

@@ -113,11 +113,13 @@ impl RunState {
             .max_by_key(|job| !job.is_done)
     }
 
-    /// True for a backup that has reached its end with exit code 3 and did not start a moment ago. The cause may last, and
-    /// must not keep the next backup from saving the other collections.
+    /// True for a backup that has reached its end with a fault that no resume repairs, and did not start a moment ago. The cause
+    /// may last, and must not keep the next backup from saving the other collections.
     pub(super) fn is_outdated(&self) -> bool {
         self.kind == JobKind::Backup
-            && self.exit_code == Some(Verdict::Incomplete.exit_code())
+            && self
+                .exit_code
+                .is_some_and(|code| code != 0 && !is_resumable(code))
             && age(self.started) > RESTARTS_WITHIN
     }
 

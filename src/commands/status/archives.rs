@@ -17,6 +17,7 @@ impl Scene<'_> {
         all.extend(self.lost_collections());
         all.extend(self.open_losses());
         all.extend(self.undecided(&all));
+        all.extend(self.awaited_tenants());
         self.postpone_backups(&mut all);
         let obstacles = [self.obstacles(&expected), self.abandoned(&expected)].concat();
         expected.retain(|it| !self.is_unfinished(it) && !to_restore.contains(it));
@@ -102,7 +103,7 @@ impl Scene<'_> {
         };
         let is_unknown = |name: &str| self.server.is_some_and(|it| !it.has(name));
         let lacks_offloaded = |name: &str| {
-            let last = self.choice.named(name).and_then(|it| it.last_usable);
+            let last = self.choice.named(name).and_then(|it| it.newest);
             last.is_some_and(|at| archives[at].tenants.lacks_offloaded)
         };
         let fault = |name: &str| match checked.get(name).filter(|it| it.freshness.last.is_some()) {
@@ -184,10 +185,9 @@ impl Scene<'_> {
         let place = self.request.from.display();
         let mut all = vec![match last.iter().map(|it| it.timestamp).min() {
             Some(oldest) => {
-                let objects = last
-                    .iter()
-                    .map(|it| it.object_count)
-                    .fold(0, u64::saturating_add);
+                let places = restored.iter().filter_map(|it| it.archive);
+                let objects = places.map(|at| self.choice.holdings.objects(at));
+                let objects = objects.fold(0, u64::saturating_add);
                 let (objects, age) = (counted(objects, "object"), roughly(since(oldest)));
                 let message = format!(
                     "`{place}` can restore {}: {objects}, at most {age} old",

@@ -103,11 +103,7 @@ impl Scene<'_> {
             return Vec::new();
         };
         let is_saved = |name: &str| {
-            let newest = self
-                .choice
-                .collections
-                .get(name)
-                .and_then(|it| it.last_usable);
+            let newest = self.choice.collections.get(name).and_then(|it| it.newest);
             expected.contains(name)
                 || newest.is_some_and(|at| self.request.is_recent(self.entry(at).timestamp))
         };

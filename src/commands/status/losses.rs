@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::finding::{Finding, few};
 use super::scene::Scene;
 use crate::catalog::{Absence, Chosen, Entry, Obstacle, is_loss};
-use crate::commands::inventory::{Shrinkage, TenantGaps, accept_command, quoted};
+use crate::commands::inventory::{Shrinkage, accept_command, quoted};
 use crate::count::{counted, grouped};
 use crate::weaviate::definitions_match;
 
@@ -16,7 +16,8 @@ struct Archived<'a> {
     name: &'a str,
     chosen: &'a Chosen<'a>,
     place: usize,
-    last: &'a Entry,
+    /// The entry of its archive, with the objects of the whole restore point.
+    last: Entry,
 }
 
 impl<'a> Scene<'a> {
@@ -27,7 +28,7 @@ impl<'a> Scene<'a> {
                 name,
                 chosen,
                 place,
-                last: self.entry(place),
+                last: self.choice.holdings.entry_of_point(place),
             })
         };
         let all = self.choice.selected(&self.request.selector).into_iter();
@@ -95,7 +96,7 @@ impl<'a> Scene<'a> {
                 .map(|it| {
                     self.choice
                         .before_loss(it.chosen)
-                        .map_or(0, |at| self.entry(at).object_count)
+                        .map_or(0, |at| self.choice.holdings.objects(at))
                         .max(it.last.object_count)
                 })
                 .fold(0, u64::saturating_add)
@@ -129,7 +130,7 @@ impl<'a> Scene<'a> {
         }
         let mut to_restore = BTreeSet::from_iter(wanted.into_iter().map(str::to_owned));
         for it in there {
-            let (name, last) = (it.name, it.last);
+            let (name, last) = (it.name, &it.last);
             if let Some(Err(error)) = server.counts.get(name) {
                 findings.push(
                     Finding::note("shrunk", format!("`{name}` was not counted: {error}"))
@@ -193,12 +194,16 @@ impl<'a> Scene<'a> {
                 let until = holdings.archives[loss.proof].finished;
                 let [then, now] =
                     [loss.before, loss.proof].map(|at| &holdings.archives[at].tenants);
-                let left = then.shrinkage_in(now).map_or(later.object_count, |it| {
+                // The counts of one archive say nothing about the tenants in its holders.
+                let shrunk_by = then.shrinkage_in(now).filter(|_| !earlier.lacks_tenants());
+                let left = shrunk_by.map_or(later.object_count, |it| {
                     earlier.object_count.saturating_sub(it)
                 });
                 let loss = self.loss(loss.before, left, until);
                 let chosen = self.choice.named(name);
-                let newest = chosen.and_then(|it| it.newest).map(|at| self.entry(at));
+                let newest = chosen.and_then(|it| it.newest);
+                let newest = newest.map(|at| holdings.entry_of_point(at));
+                let newest = newest.as_ref();
                 if self
                     .server
                     .is_some_and(|it| !it.has(name) && !it.has(&later.collection))
@@ -272,8 +277,9 @@ impl<'a> Scene<'a> {
 
     /// The loss since the archive `before`, if `left` objects were left at the time `until`.
     fn loss(&self, before: usize, left: u64, until: Timestamp) -> Loss {
-        let gone = self.entry(before).object_count.saturating_sub(left);
-        let deleted = self.past.deleted_of(self.entry(before), until).min(gone);
+        let point = self.choice.holdings.entry_of_point(before);
+        let gone = point.object_count.saturating_sub(left);
+        let deleted = self.past.deleted_of(&point, until).min(gone);
         Loss {
             before,
             left,
@@ -293,7 +299,7 @@ impl<'a> Scene<'a> {
         })
     }
 
-    /// The commands that add the objects of this archive to its collection, and the tenants that both lack.
+    /// The command that adds the objects of this restore point to its collection.
     pub fn merge_of(&self, place: usize) -> String {
         let (entry, from) = (self.entry(place), &self.request.words.from);
         let (file, flags) = (
@@ -305,21 +311,13 @@ impl<'a> Scene<'a> {
         } else {
             " --force-schema"
         };
-        let mut text = format!(
-            "`elysiactl col restore {file} --merge --on-conflict newer{force}{flags}{from}`"
-        );
-        let present = self.server.and_then(|it| it.tenants.get(&entry.collection));
-        let mut gaps = TenantGaps::default();
-        let found = self
-            .overview
-            .map_or(Ok(()), |it| gaps.add(&it.stock, self.choice, place, None));
-        let merges = gaps.merges(|_, tenant| present.is_none_or(|it| !it.contains_key(tenant)));
-        if found.is_err() || gaps.lacking.values().any(Vec::is_empty) {
-            text += ", with merges of the tenants that it lacks from older archives,";
-        } else if !merges.is_empty() {
-            text += &format!(" with {}", self.recovery.merges(&merges));
-        }
-        text
+        let point = match entry.lacks_tenants() {
+            true => format!("--latest {} --use-archive ", entry.collection),
+            false => String::new(),
+        };
+        format!(
+            "`elysiactl col restore {point}{file} --merge --on-conflict newer{force}{flags}{from}`"
+        )
     }
 
     /// `accept` has the commands for a loss that is intended. No merge is offered that would only bring back what the operator

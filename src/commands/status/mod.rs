@@ -12,6 +12,7 @@ mod past;
 mod recovery;
 mod scene;
 mod server;
+mod tenants;
 mod trial;
 mod undecided;
 
@@ -32,7 +33,7 @@ use jobs::LocalState;
 use past::Past;
 use recovery::{Recovery, of_other_server};
 use scene::Scene;
-use server::ServerState;
+use server::{LastBackup, ServerState};
 pub(crate) use trial::Trial;
 
 /// What counts as safe.
@@ -43,6 +44,8 @@ pub(crate) struct StatusRequest {
     pub label: Option<String>,
     /// True if `from` is the destination of the profile.
     pub is_of_profile: bool,
+    /// True if the profile tells backups to leave inactive tenants out.
+    pub skips_inactive: bool,
     pub selector: Selector,
     /// True if the user asks only about the selected collections. A profile's list leaves the others in a restore.
     pub is_narrowed: bool,
@@ -122,8 +125,8 @@ pub(crate) async fn find_status(
         let choice = catalog::choose(holdings, &cluster);
         if let Ok(server) = &mut server {
             let selected = choice.selected(&request.selector).into_iter();
-            let archived =
-                selected.filter_map(|(name, it)| Some((name, holdings.entry(it.newest?))));
+            let archived = selected
+                .filter_map(|(name, it)| Some((name, LastBackup::of(holdings, it.newest?))));
             let archived = Vec::from_iter(archived);
             let names = archived
                 .iter()
@@ -158,6 +161,7 @@ pub(crate) async fn find_status(
             request,
             overview: overview.as_ref(),
             choice: &choice,
+            address: client.address(),
             server: server.as_ref().ok(),
             unfinished: &local.written,
             past: &Past::read(&session.state, client.address()),

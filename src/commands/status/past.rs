@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use crate::catalog::Entry;
-use crate::commands::inventory::TenantMerge;
 use crate::commands::request::{LeftOut, RestoreOptions, Work};
 use crate::commands::run::is_verdict;
 use crate::commands::run::recorded::Recorded;
@@ -20,8 +19,6 @@ pub(super) struct Past {
     pub switched: Vec<(String, String)>,
     /// The collections that a restore of everything has held back, with its start. No later job has restored them.
     pub held: BTreeMap<String, Timestamp>,
-    /// For each collection: the tenants that such a restore has left in other archives, and that no later job has merged.
-    pub unmerged: BTreeMap<String, Vec<TenantMerge>>,
 }
 
 /// What a restore with `--replace` has done to one collection.
@@ -77,14 +74,6 @@ impl Past {
         let names = identity.collections.iter().zip(identity.targets());
         for (member, (options, (archived, target))) in (0..).zip(all.into_iter().zip(names)) {
             self.held.remove(target);
-            let unmerged = self.unmerged.entry(target.to_owned()).or_default();
-            if options.everything.is_some() {
-                *unmerged = options.tenant_merges;
-            } else {
-                unmerged
-                    .iter_mut()
-                    .for_each(|it| it.subtract(target, identity));
-            }
             let counts =
                 [DELETED_OBJECTS, REPLACING_OBJECTS].map(|it| it.of_member(member).of(job));
             if let [Ok(Some(deleted)), Ok(Some(archived))] = counts {

@@ -1,14 +1,17 @@
 //! Asks the restore what it would do with the chosen archives, and words the commands that it accepts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::finding::{Finding, few};
 use super::server::ServerState;
 use super::{RemedyWords, StatusRequest};
-use crate::catalog::{Choice, Chosen};
+use crate::archive::Archive;
+use crate::catalog::{Choice, Chosen, TenantHash};
 use crate::commands::inventory::listing::in_parallel;
-use crate::commands::inventory::{Stock, TenantGaps, TenantMerge, quoted};
+use crate::commands::inventory::points::{HolderCheck, TenantSources};
+use crate::commands::inventory::{Stock, left_out, quoted, shows_names};
 use crate::commands::restore::forecast::{Forecast, Forecaster};
+use crate::commands::restore::holders::holder_search;
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::weaviate::Client;
@@ -16,15 +19,54 @@ use crate::weaviate::Client;
 /// The number of archives that are open at the same time.
 const OPEN_AT_ONCE: usize = 32;
 
-/// Longer commands for tenants would push the findings off the screen. The restore prints all of them.
-const LONGEST_MERGES: usize = 4_000;
+/// Where a restore would find the tenants that the chosen archive of a collection has left out.
+pub(super) struct CheckedPoint {
+    pub sources: TenantSources,
+    /// False if the key of the archive is missing. The `sources` then have hashes in the place of names.
+    pub shows_names: bool,
+}
+
+impl CheckedPoint {
+    /// `None` if the archive has left out no tenant, or hides even their hashes.
+    fn of(
+        session: &Session,
+        stock: &Stock,
+        place: usize,
+        archive: &Archive,
+    ) -> Result<Option<Self>> {
+        let shows_names = shows_names(archive);
+        let wanted: BTreeMap<TenantHash, String> = if shows_names {
+            let names = left_out(archive).into_iter();
+            names
+                .map(|it| (TenantHash::of(it), it.to_owned()))
+                .collect()
+        } else {
+            let hashes = stock.holdings.archives[place]
+                .tenants
+                .left_out
+                .iter()
+                .flatten();
+            hashes.map(|it| (*it, it.to_string())).collect()
+        };
+        if wanted.is_empty() {
+            return Ok(None);
+        }
+        let (sources, _) =
+            holder_search(session, stock, archive, HolderCheck::Outline).run(&wanted)?;
+        Ok(Some(CheckedPoint {
+            sources,
+            shows_names,
+        }))
+    }
+}
 
 /// The restore of everything that one server has archived.
 pub(super) struct Recovery<'a> {
     request: &'a StatusRequest,
     pub choice: &'a Choice<'a>,
     pub forecast: Forecast,
-    pub gaps: TenantGaps,
+    /// By the names of the collections.
+    pub points: BTreeMap<String, CheckedPoint>,
     /// True if the archives are not those of the server that `status` looks at.
     is_of_another_server: bool,
 }
@@ -36,7 +78,7 @@ impl<'a> Recovery<'a> {
             request,
             choice,
             forecast: Forecast::default(),
-            gaps: TenantGaps::default(),
+            points: BTreeMap::new(),
             is_of_another_server: false,
         }
     }
@@ -66,7 +108,8 @@ impl<'a> Recovery<'a> {
                 let name = &holdings.entry(some[nth]).collection;
                 match archive {
                     Ok(archive) => {
-                        self.gaps.add(stock, choice, some[nth], Some(&archive))?;
+                        let point = CheckedPoint::of(session, stock, some[nth], &archive)?;
+                        self.points.extend(point.map(|it| (name.clone(), it)));
                         forecaster.add(archive, server.schemas.get(name)).await?;
                     }
                     Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
@@ -101,29 +144,29 @@ impl<'a> Recovery<'a> {
         format!("{cost}{profile}{server}")
     }
 
-    /// The commands that restore everything, each between backticks.
+    /// The command that restores everything, between backticks.
     pub fn of_everything(&self) -> String {
-        let all = self.choice.collections.values();
-        let restored = Vec::from_iter(all.filter(|it| it.is_restored()));
-        self.commands("--all --verify --resume", &restored)
+        self.command("--all --verify --resume", &self.restored())
     }
 
-    /// The same for some collections or aliases. They get the archives that a restore of everything would take.
+    /// The same command as a dry run.
+    pub fn dry_run_of_everything(&self) -> String {
+        self.command("--all --dry-run", &self.restored())
+    }
+
+    fn restored(&self) -> Vec<&Chosen<'_>> {
+        let all = self.choice.collections.values();
+        all.filter(|it| it.is_restored()).collect()
+    }
+
+    /// The same for some collections or aliases.
     pub fn of_names(&self, names: &[&str]) -> String {
         let all = Vec::from_iter(names.iter().filter_map(|it| self.choice.named(it)));
-        let mut words = format!("--latest {} --verify", names.join(" "));
-        // `--latest` prefers an archive with all tenants, however old that is.
-        let others = all.iter().filter(|it| it.latest() != it.newest);
-        for place in others.filter_map(|it| it.archive) {
-            words += &format!(
-                " --use-archive {}",
-                quoted(&self.choice.holdings.entry(place).file)
-            );
-        }
-        self.commands(&words, &all)
+        let words = format!("--latest {} --verify", names.join(" "));
+        self.command(&words, &all)
     }
 
-    fn commands(&self, words: &str, restored: &[&Chosen<'_>]) -> String {
+    fn command(&self, words: &str, restored: &[&Chosen<'_>]) -> String {
         let (holdings, server) = (self.choice.holdings, self.choice.server);
         let RemedyWords { from, label, .. } = &self.request.words;
         let is_ambiguous = self.request.label.is_none() && holdings.servers().len() > 1;
@@ -136,26 +179,10 @@ impl<'a> Recovery<'a> {
         let flags = self.flags(names.iter().copied());
         let mut text = format!("`elysiactl col restore {words}{flags}{from}{label}`");
         let mut places = restored.iter().filter_map(|it| it.archive);
-        if places
-            .clone()
-            .any(|at| holdings.archives[at].links.is_none())
-        {
+        if places.any(|at| holdings.archives[at].links.is_none()) {
             text += " with the key of the archives (--decrypt-with or --passphrase-file)";
         }
-        let merges = self.merges(&self.gaps.merges(|name, _| names.contains(name)));
-        let is_hidden = |at: usize| self.gaps.lacking.get(&at).is_some_and(Vec::is_empty);
-        if merges.len() > LONGEST_MERGES || places.any(is_hidden) {
-            text += ", and then the commands that it prints for the tenants in other archives";
-        } else if !merges.is_empty() {
-            text += &format!(", and then, for the tenants in other archives, {merges}");
-        }
         text
-    }
-
-    pub fn merges(&self, all: &[TenantMerge]) -> String {
-        let command =
-            |it: &TenantMerge| it.command(&self.flags(it.archives.keys().map(String::as_str)));
-        Vec::from_iter(all.iter().map(command)).join(" and ")
     }
 }
 

@@ -16,6 +16,8 @@ pub(super) struct Scene<'a> {
     /// `None` if the destination does not exist.
     pub overview: Option<&'a Overview>,
     pub choice: &'a Choice<'a>,
+    /// The address of the server.
+    pub address: &'a str,
     /// `None` if it cannot be reached.
     pub server: Option<&'a ServerState>,
     /// The collections that an unfinished job writes to. What they lack is a symptom.
@@ -107,14 +109,16 @@ impl<'a> Scene<'a> {
 
     /// The flags without which a backup of this server would exit with 3.
     pub fn flags_for_offloaded(&self) -> &str {
-        let mut states = self
-            .server
-            .into_iter()
-            .flat_map(|it| it.tenants.values())
-            .flatten();
-        if states.all(|it| matches!(it.1, TenantStatus::Hot | TenantStatus::Cold)) {
-            return "";
+        if self.has_offloaded_tenants() {
+            self.request.words.offloaded
+        } else {
+            ""
         }
-        self.request.words.offloaded
+    }
+
+    pub fn has_offloaded_tenants(&self) -> bool {
+        let tenants = self.server.into_iter().flat_map(|it| it.tenants.values());
+        let mut states = tenants.flatten();
+        states.any(|it| !matches!(it.1, TenantStatus::Hot | TenantStatus::Cold))
     }
 }

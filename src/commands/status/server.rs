@@ -8,7 +8,7 @@ use futures_util::{StreamExt as _, stream};
 use super::RemedyWords;
 use super::finding::{Finding, few};
 use crate::archive::Archive;
-use crate::catalog::{Entry, is_loss};
+use crate::catalog::{Entry, Holdings, TenantCounts, TenantHash, is_loss};
 use crate::commands::inventory::quoted;
 use crate::commands::live::read_only::{self, ReadOnlyShards};
 use crate::commands::live::{lookup, permissions};
@@ -42,6 +42,23 @@ pub(super) struct ServerState {
     pub counts: BTreeMap<String, Result<Option<u64>>>,
     unhealthy_nodes: Vec<String>,
     read_only: Result<ReadOnlyShards>,
+}
+
+/// The last restore point of a collection, with which the server's count is compared.
+pub(super) struct LastBackup {
+    /// The entry of its archive, with the objects of the whole point.
+    point: Entry,
+    in_holders: TenantCounts,
+}
+
+impl LastBackup {
+    pub fn of(holdings: &Holdings, place: usize) -> Self {
+        let lacks_tenants = holdings.entry(place).lacks_tenants();
+        let in_holders = lacks_tenants.then(|| holdings.counts_in_holders(place));
+        let in_holders = in_holders.flatten().unwrap_or_default();
+        let point = holdings.entry_of_point(place);
+        LastBackup { point, in_holders }
+    }
 }
 
 impl ServerState {
@@ -104,7 +121,12 @@ impl ServerState {
     }
 
     /// Counts those of these collections and aliases that exist. Each has its last archive at `from`.
-    pub async fn add_counts(&mut self, client: &Client, from: &Path, mut all: Vec<(&str, &Entry)>) {
+    pub async fn add_counts(
+        &mut self,
+        client: &Client,
+        from: &Path,
+        mut all: Vec<(&str, LastBackup)>,
+    ) {
         all.retain(|it| self.has(it.0));
         let looks = Vec::from_iter(
             all.iter()
@@ -126,7 +148,7 @@ impl ServerState {
         client: &Client,
         name: &str,
         from: &Path,
-        last: &Entry,
+        last: &LastBackup,
     ) -> Result<(Option<u64>, Option<TenantStates>)> {
         let name = CollectionName::parse(self.aliases.get(name).map_or(name, String::as_str))?;
         let tenants = self.tenants_of(client, &name).await?;
@@ -168,13 +190,13 @@ impl ServerState {
         true
     }
 
-    /// No request activates a tenant. An inactive one is taken to hold what the archive has of it.
+    /// No request activates a tenant. An inactive one is taken to hold what the restore point has of it.
     async fn count_tenants(
         client: &Client,
         name: &CollectionName,
         tenants: &TenantStates,
         from: &Path,
-        last: &Entry,
+        last: &LastBackup,
     ) -> Result<Option<u64>> {
         let (mut active, mut inactive, mut sum) = (Vec::new(), BTreeSet::new(), 0u64);
         for (tenant, status) in tenants {
@@ -186,14 +208,17 @@ impl ServerState {
         for some in active.chunks(TENANTS_AT_ONCE) {
             let counts = client.counts_of(name, some).await?;
             sum = counts.into_iter().fold(sum, u64::saturating_add);
-            if sum > 0 && !is_loss(last.object_count, sum) {
+            if sum > 0 && !is_loss(last.point.object_count, sum) {
                 return Ok(None);
             }
         }
         if inactive.is_empty() {
             return Ok(Some(sum));
         }
-        let path = from.join(&last.file);
+        let hashes = inactive.iter().map(|it| TenantHash::of(it.as_str()));
+        let older = hashes.filter_map(|it| last.in_holders.get(&it).copied());
+        let sum = older.fold(sum, u64::saturating_add);
+        let path = from.join(&last.point.file);
         let Ok(archive) = apart(move || Archive::open(&path)).await else {
             return Ok(None);
         };

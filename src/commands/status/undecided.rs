@@ -36,10 +36,10 @@ impl Scene<'_> {
                 (Some(place), Some(server)) if server.has(name) => {
                     findings.extend(self.created_again(place, storage))
                 }
-                (Some(place), Some(_)) if chosen.last_usable == Some(place) => {
+                (Some(place), Some(_)) if chosen.newest == Some(place) => {
                     gone.push(self.entry(place))
                 }
-                _ => findings.extend(self.unmerged_tenants(name, storage)),
+                _ => {}
             }
         }
         if !gone.is_empty() {
@@ -70,7 +70,7 @@ impl Scene<'_> {
     fn created_again(&self, place: usize, storage: &dyn Storage) -> Option<Finding> {
         let (archives, entry) = (&self.choice.holdings.archives, self.entry(place));
         let (name, traits) = (entry.collection.as_str(), &archives[place].traits);
-        let last = &archives[self.choice.collections.get(name)?.last_usable?];
+        let last = &archives[self.choice.collections.get(name)?.newest?];
         let count = self
             .server?
             .counts
@@ -87,37 +87,5 @@ impl Scene<'_> {
             let remedy = format!("{merge} adds the archived objects; or, to do without them, run `{accept}`");
             Finding::problem("shrunk", message, remedy).about(&[name])
         })
-    }
-
-    fn unmerged_tenants(&self, name: &str, storage: &dyn Storage) -> Option<Finding> {
-        self.server.filter(|it| it.has(name))?;
-        let mut merges = self.past.unmerged.get(name)?.clone();
-        let own = self.choice.collections.get(name)?.archives.iter();
-        let (own, mut holders) = (
-            own.map(|at| &self.choice.holdings.archives[*at]),
-            Vec::new(),
-        );
-        merges.retain_mut(|merge| {
-            let path = merge
-                .archives
-                .get(name)
-                .filter(|_| !merge.tenants.is_empty());
-            let holder = own.clone().find(|it| {
-                !it.is_accepted && path.is_some_and(|path| path.ends_with(&it.entry.file))
-            });
-            holders.extend(holder.map(|it| &it.entry));
-            holder.is_some()
-        });
-        let tenants = Vec::from_iter(merges.iter().flat_map(|it| &it.tenants).map(String::as_str));
-        let message = format!(
-            "a restore of everything has left tenants of `{name}` in other archives: {}",
-            few(&tenants)
-        );
-        let (restore, accept) = (
-            self.recovery.merges(&merges),
-            accept_command(storage, holders),
-        );
-        let remedy = format!("{restore}; or, to do without them, `{accept}`");
-        (!merges.is_empty()).then(|| Finding::problem("shrunk", message, remedy).about(&[name]))
     }
 }

@@ -232,7 +232,7 @@ fn an_archive_without_a_deactivated_tenant_says_so_and_replaces_no_complete_one(
     assert!(
         restored
             .stderr
-            .contains("inactive tenants are not in the archive"),
+            .contains("inactive or offloaded tenants are not in the archive"),
         "{restored:#?}"
     );
     assert_eq!(

@@ -49,12 +49,13 @@ fn only_the_deletion_of_half_the_objects_is_a_problem() {
 
 #[test]
 #[ignore = "thorough"]
-fn a_backup_that_skips_inactive_tenants_is_good() {
+fn a_tenant_that_the_profile_has_always_skipped_is_a_note_and_its_restore_is_incomplete() {
     let world = saved(shop(), "skip_inactive = true");
-    world.run("status").with(0);
+    let status = world.run("status").with(0).stdout;
+    assert!(status.contains("will exit with 3"), "{status}");
     world.run("backups check").with(0);
     let new = new_machine(&world);
-    new.run("col restore --all --from out").with(0);
+    new.run("col restore --all --from out").with(3);
     assert_eq!(counts(&new), "Customer=4 Note=10 Order=4");
 }
 

@@ -217,15 +217,12 @@ pub fn tenanted(tenants: &[&str]) -> World {
     world
 }
 
-/// Requires that `status` has no problem, and runs its commands for a disaster on a new machine.
+/// Requires that `status` has no problem, and runs its only command for a disaster on a new machine.
 #[track_caller]
 pub fn recover_by_status(world: &World) -> World {
     let (printed, new) = (world.run("status").with(0).stdout, new_machine(world));
     write_profiles(&new, &[("default", &new, "")]);
-    let count = printed.matches("`elysiactl ").count();
-    follow(&new, &printed, 0, "").with(if count > 1 { 3 } else { 0 });
-    for number in 1..count {
-        follow(&new, &printed, number, "--force").with(0);
-    }
+    assert_eq!(printed.matches("`elysiactl ").count(), 1, "{printed}");
+    follow(&new, &printed, 0, "").with(0);
     new
 }

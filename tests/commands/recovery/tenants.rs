@@ -5,15 +5,15 @@ use elysiactl::sandbox::Activity::{Cold, Frozen, Hot};
 use support::program::Moment;
 
 use super::shop::{
-    archives, assert_says, counts, fix, follow, lines, new_machine, problems, recover_by_status,
-    saved, shop, tenanted, write_profiles,
+    archives, assert_says, contents, counts, fix, lines, new_machine, recover_by_status, saved,
+    shop, tenanted, write_profiles,
 };
 
 const ALL: &str = "col restore --all --from out --verify --resume";
 
 #[test]
 #[ignore = "thorough"]
-fn an_offloaded_tenant_is_merged_from_the_last_archive_that_holds_it() {
+fn an_offloaded_tenant_is_restored_from_the_last_archive_that_holds_it() {
     let world = saved(
         shop(),
         "activate_tenants = true\nskip_inactive = true\nkeep_last = 1",
@@ -24,22 +24,13 @@ fn an_offloaded_tenant_is_merged_from_the_last_archive_that_holds_it() {
     for _ in 0..3 {
         world.run("col backup").with(0);
     }
-    assert_eq!(archives(&world, "Order").len(), 3);
+    assert_eq!(archives(&world, "Order").len(), 2);
     assert_eq!(counts(&recover_by_status(&world)), counts(&world));
     world.run("col rm Order Customer Note --force").with(0);
-    let restored = world.run(ALL).with(3);
-    assert_says(&restored, "are not restored: west");
-    // A tenant that an application creates again is not restored.
-    for name in ["Customer", "Order"] {
-        world.store().add_tenant(name, "west", Hot);
-    }
-    assert_says(&world.run(ALL).with(3), "still lacks tenants");
-    assert!(
-        problems(&world)[0]["message"]
-            .to_string()
-            .contains("other archives: west")
+    assert_says(
+        &world.run(ALL).with(0),
+        "restored 1 inactive tenant from 1 older archive",
     );
-    follow(&world, &restored.stderr, 0, "--force").with(0);
     assert_eq!(counts(&world), "Customer=8 Note=10 Order=8");
     world.run(ALL).with(0);
     world.run("status").with(0);
@@ -52,20 +43,24 @@ fn an_offloaded_tenant_that_is_not_skipped_leaves_backup_and_restore_incomplete(
     world.store().set_activity("Doc", "b", Cold);
     write_profiles(&world, &[("default", &world, "activate_tenants = true")]);
     assert_says(&world.run("col backup").with(3), "--skip-inactive");
-    let restore = |code| {
+    let restore = || {
         let new = new_machine(&world);
-        assert_says(&new.run(ALL).with(code), "during its backup: a");
+        assert_says(
+            &new.run(ALL).with(3),
+            "in no archive and are not restored: a",
+        );
         assert_eq!(counts(&new), "Doc=20");
     };
-    restore(3);
+    restore();
     fix(&world, "");
-    world.run("status").with(0);
-    restore(0);
+    let status = world.run("status").with(0).stdout;
+    assert!(status.contains("will exit with 3"), "{status}");
+    restore();
 }
 
 #[test]
 #[ignore = "thorough"]
-fn the_first_backup_without_some_tenants_does_not_hide_the_one_before_it() {
+fn the_first_backup_without_some_tenants_is_completed_by_the_one_before_it() {
     let world = saved(
         tenanted(&["a", "b", "c"]),
         "skip_inactive = true\nkeep_last = 1",
@@ -73,12 +68,18 @@ fn the_first_backup_without_some_tenants_does_not_hide_the_one_before_it() {
     for tenant in ["a", "b"] {
         world.store().set_activity("Doc", tenant, Cold);
     }
+    world.store().put(
+        "Doc",
+        "c",
+        world.store().dump("Doc").last().unwrap().id,
+        None,
+    );
     world.run("col backup").with(0);
     world.run("status").with(0);
     world.run("backups check").with(0);
     let new = new_machine(&world);
-    assert_says(&new.run(ALL).with(0), "is used, because the newer");
-    assert_eq!(counts(&new), "Doc=30");
+    assert_says(&new.run(ALL).with(0), "restored 2 inactive tenants");
+    assert_eq!(contents(&new), contents(&world));
 }
 
 #[test]
@@ -102,44 +103,33 @@ fn retention_works_while_other_tenants_are_skipped_each_night() {
         let kept = lines(&world, "backups ls --from out", "backup", 0);
         assert_eq!(kept.len(), 3, "{kept:#?}");
         let new = new_machine(&world);
-        let restored = new
-            .run(&format!("{ALL} --decrypt-with {}", world.at("key")))
-            .with(3);
-        for number in 0..2 {
-            follow(&new, &restored.stderr, number, "--force").with(0);
-        }
+        new.run(&format!("{ALL} --decrypt-with {}", world.at("key")))
+            .with(0);
         assert_eq!(new.store().dump("Doc"), world.store().dump("Doc"));
     }
 }
 
 #[test]
 #[ignore = "thorough"]
-fn a_new_tenant_is_merged_from_the_newer_archive_that_is_passed_over() {
+fn a_new_tenant_is_restored_beside_one_that_was_left_out() {
     let world = saved(tenanted(&["a", "b"]), "skip_inactive = true");
     world.store().set_activity("Doc", "a", Cold);
     world.store().add_tenant("Doc", "new", Hot);
     world.store().fill("Doc", 3, 4, 2);
     world.run("col backup").with(0);
-    assert_eq!(counts(&recover_by_status(&world)), "Doc=21");
+    // One of the three objects went into `a`, which no backup has read since.
+    assert_eq!(counts(&recover_by_status(&world)), "Doc=22");
 }
 
 #[test]
 #[ignore = "thorough"]
-fn the_merge_of_a_tenant_leads_to_the_references_to_it() {
+fn references_lead_to_a_tenant_from_an_older_archive() {
     let world = saved(shop(), "activate_tenants = true\nskip_inactive = true");
     world.store().set_activity("Customer", "west", Frozen);
     world.run("col backup").with(0);
     world.run("col backup").with(0);
     let new = new_machine(&world);
-    let restored = new.run(ALL).with(3);
-    // The merge changes no existing object, so it prints the command that adds their references.
-    let merged = follow(&new, &restored.stderr, 0, "--force").with(3);
-    let hint = merged
-        .stderr
-        .split_once("to add missing references")
-        .unwrap()
-        .1;
-    follow(&new, hint, 0, "").with(0);
+    new.run(ALL).with(0);
     assert_eq!(new.store().dump("Order"), world.store().dump("Order"));
 }
 

@@ -204,8 +204,8 @@ fn an_added_property_is_no_obstacle(scene: &Scene) {
 fn an_omitted_reference_is_kept(scene: &Scene) {
     scene.put("Doc", "a", 1, &json!({"title": "first"}));
     scene.put("Doc", "b", 1, &document("later"));
-    scene.run("--on-conflict skip --verify").with(0);
-    let ended = scene.run("--on-conflict newer --verify").with(0);
+    scene.run("--on-conflict skip --verify").with(3);
+    let ended = scene.run("--on-conflict newer --verify").with(3);
     assert_says(&ended, "1 object without some references");
     assert!(!scene.properties("a", 1).contains("beacon"));
     let printed = ended

@@ -77,7 +77,7 @@ fn restored(world: &World, archive: &Path, flags: &str) -> Vec<Dumped> {
     let ended = other.run(&format!("col restore {} {flags}", archive.display()));
     let lacks_tenants = ended
         .stderr
-        .contains("inactive tenants are not in the archive");
+        .contains("inactive or offloaded tenants are not in the archive");
     ended.with(if lacks_tenants { 3 } else { 0 });
     other.store().dump(ARTICLE)
 }

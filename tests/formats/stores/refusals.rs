@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::http::Method;
+use elysiactl::sandbox::{Activity, sample_definition};
 
 use crate::stores::desk::Desk;
 use crate::stores::object_store::{DENIED, StoreFault};
@@ -185,6 +186,37 @@ fn a_base_in_cold_storage_is_a_problem_until_the_next_backup() {
     assert!(desk.run(status).with(13).stdout.contains("cold storage"));
     assert!(desk.run(night).with(0).stdout.contains("_full_"));
     desk.run(status).with(0);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_holder_in_cold_storage_is_a_problem_and_costs_only_its_tenants() {
+    let desk = Desk::with(0);
+    let store = desk.world.store();
+    let mut definition = sample_definition("Doc");
+    definition["multiTenancyConfig"] = serde_json::json!({"enabled": true});
+    store.create(&definition).unwrap();
+    for tenant in ["a", "b"] {
+        store.add_tenant("Doc", tenant, Activity::Hot);
+    }
+    store.fill("Doc", 20, 4, 1);
+    let night = "col backup Doc -o s3://backups/a --skip-inactive --verify";
+    let holder = desk.run(night).with(0).path();
+    store.set_activity("Doc", "b", Activity::Cold);
+    desk.run(night).with(0);
+    let status = "status Doc --from s3://backups/a";
+    desk.run(status).with(0);
+    let holder = format!("{}/", holder.file_name().unwrap().display());
+    let cold = refusal!(403, "InvalidObjectState", "Not valid for the storage class");
+    desk.store.fail(move |method, path| {
+        (method == Method::GET && is_part(path) && path.contains(&holder)).then_some(cold)
+    });
+    assert!(desk.run(status).with(13).stdout.contains("cold storage"));
+    let restore = "col restore --latest Doc --from s3://backups/a --name Copy --verify";
+    let ended = desk.run(restore).with(3);
+    assert!(ended.stderr.contains("cold storage"), "{ended:#?}");
+    assert_eq!(Vec::from_iter(store.tenants("Copy").into_keys()), ["a"]);
+    assert_eq!(store.count("Copy"), 10);
 }
 
 #[test]

@@ -155,7 +155,7 @@ fn released_configuration_keys_are_accepted() {
     let world = World::with(0);
     let folder = world.path().join("config/elysiactl");
     std::fs::create_dir_all(&folder).unwrap();
-    // `089ecc31` added no key.
+    // The later releases added no key.
     let profiles = RELEASES[1..4]
         .iter()
         .map(|it| read(&released(it).join("config.toml")));

@@ -7,6 +7,7 @@ mod library;
 mod lists;
 mod nights;
 mod parsers;
+mod recovery;
 mod stages;
 mod states;
 #[rustfmt::skip]
@@ -15,6 +16,9 @@ mod later_library;
 #[rustfmt::skip]
 #[path = "../../released/089ecc31/library.rs"]
 mod library_of_089ecc31;
+#[rustfmt::skip]
+#[path = "../../released/9f697fac/library.rs"]
+mod library_of_9f697fac;
 #[rustfmt::skip]
 #[path = "../../released/91d56b5f/library.rs"]
 mod whole_library;
@@ -29,7 +33,9 @@ use support::program::World;
 use uuid::Uuid;
 
 /// The released commits, oldest first.
-const RELEASES: [&str; 5] = ["791078a", "74c35ea", "91d56b5f", "f60ddd8b", "089ecc31"];
+const RELEASES: [&str; 6] = [
+    "791078a", "74c35ea", "91d56b5f", "f60ddd8b", "089ecc31", "9f697fac",
+];
 
 /// A path below this folder.
 fn released(path: &str) -> PathBuf {

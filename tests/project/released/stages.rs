@@ -1,4 +1,4 @@
-//! Restores, merges, replaces and copies that `089ecc31` left unfinished in each of their stages.
+//! Restores, merges, replaces and copies that `089ecc31` left unfinished in each of their stages, and `9f697fac` in some.
 //!
 //! A recording is named `JOB.STAGE`. Its collection has an active and an inactive tenant, references and an alias.
 
@@ -12,7 +12,9 @@ use crate::released::{entries, released};
 
 /// Runs the check on every recording whose name starts with `prefix`, and names those that fail.
 fn for_each_stage(prefix: &str, check: fn(&KilledJob)) {
-    let mut folders = entries(&released("089ecc31/jobs"));
+    let mut folders = ["089ecc31/jobs", "9f697fac/jobs"]
+        .map(|it| entries(&released(it)))
+        .concat();
     folders.retain(|it| {
         it.file_name()
             .unwrap()

@@ -92,6 +92,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
         skip_inactive: true,
         selection: part.selection,
         is_archive_the_measure: true,
+        may_be_empty: false,
         is_definition_compared: false,
         renames: Some(part.renames.reversed()),
         is_change_told: false,

@@ -74,6 +74,7 @@ pub(crate) async fn verify_cluster(
         skip_inactive: request.skip_inactive,
         selection: Selection::default(),
         is_archive_the_measure: true,
+        may_be_empty: false,
         is_definition_compared: true,
         renames: None,
         is_change_told: true,
@@ -122,6 +123,7 @@ pub(crate) async fn verify_backup(
         skip_inactive: true,
         selection: Selection::default(),
         is_archive_the_measure: true,
+        may_be_empty: true,
         is_definition_compared: must_be_still,
         renames: None,
         is_change_told: false,
@@ -196,6 +198,7 @@ async fn compare_restored(
         skip_inactive: true,
         selection: part.selection,
         is_archive_the_measure: true,
+        may_be_empty: false,
         // The restore checks the definition before the data, and states and aliases afterwards.
         is_definition_compared: false,
         renames: Some(part.renames),

@@ -15,6 +15,7 @@ mod reading;
 mod report;
 mod sentence;
 mod sort;
+mod sorted_tenants;
 mod surplus;
 
 use std::collections::BTreeSet;
@@ -89,6 +90,7 @@ pub(crate) async fn diff_clusters(
         skip_inactive: request.skip_inactive,
         selection: Selection::default(),
         is_archive_the_measure: false,
+        may_be_empty: false,
         is_definition_compared: true,
         renames: None,
         is_change_told: true,
@@ -110,6 +112,8 @@ struct Wanted {
     selection: Selection,
     /// True if only what the archive was meant to hold counts.
     is_archive_the_measure: bool,
+    /// True for the backup that has made the archive. It is rightly empty if it has skipped every tenant with objects.
+    may_be_empty: bool,
     /// True to compare definition, tenants and aliases as well as objects.
     is_definition_compared: bool,
     /// The new names of collections if a restore renamed them; otherwise they are derived from the definitions.
@@ -195,9 +199,10 @@ async fn plan_and_compare(
     let may_match_nothing =
         selection.selects_objects() || selection.tenants.as_ref().is_some_and(|it| it.is_empty());
     for (seen, read) in [(&ends.one, &found.one), (&ends.two, &found.two)] {
-        found
-            .left_out
-            .extend(ends.scope.unread(seen, read).filter(|_| !may_match_nothing));
+        let is_empty = seen.archive().is_some_and(|it| it.object_count() == 0);
+        if !(may_match_nothing || wanted.may_be_empty && is_empty) {
+            found.left_out.extend(ends.scope.unread(seen, read));
+        }
     }
     let replicas = [&ends.one, &ends.two]
         .into_iter()

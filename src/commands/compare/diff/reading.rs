@@ -10,6 +10,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::end::scope::Scope;
 use super::sort::Sorted;
+use super::sorted_tenants::SortedTenants;
 use crate::archive::ArchiveSource;
 use crate::commands::listing::pages::{Pages, ParallelPages};
 use crate::commands::live::tenants::activation::ActivatingSource;
@@ -28,6 +29,7 @@ pub(super) enum Feed {
     Activated(Pages<Arc<ActivatingSource>>),
     Archived(Pages<Arc<ArchiveSource>>),
     Sorted(Sorted),
+    SortedTenants(Box<SortedTenants>),
     #[cfg(test)]
     Scripted(Box<dyn FnMut() -> Option<Page> + Send>),
 }
@@ -40,6 +42,7 @@ impl Feed {
             Feed::Activated(pages) => pages.next().await,
             Feed::Archived(pages) => pages.next().await,
             Feed::Sorted(sorted) => sorted.next(),
+            Feed::SortedTenants(sorted) => sorted.next().await,
             #[cfg(test)]
             Feed::Scripted(next) => Ok(next()),
         }
@@ -58,7 +61,7 @@ impl Feed {
 
     /// True if the same key may come twice: sorted archives keep repeated objects.
     fn may_repeat(&self) -> bool {
-        matches!(self, Feed::Sorted(_))
+        matches!(self, Feed::Sorted(_) | Feed::SortedTenants(_))
     }
 }
 

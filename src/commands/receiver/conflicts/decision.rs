@@ -4,7 +4,6 @@
 //! job has seen and that is gone was deleted by an application. `--on-conflict overwrite` alone writes it all the same.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -67,8 +66,6 @@ pub(in crate::commands::receiver) struct Resolver {
     tenants: Arc<InactiveTenants>,
     /// True if the job's own writes are recorded for all tenants and all attempts.
     knows_own_writes: bool,
-    /// The times in which other jobs may have left objects without references.
-    unlinked_periods: Vec<RangeInclusive<i64>>,
     /// Gets the objects that are kept although they lack references.
     unlinked: Option<Versions>,
 }
@@ -119,11 +116,9 @@ impl Resolver {
         let seen = spares.then(seen).transpose()?.map(Arc::new);
         let compared = super::compared_path(&target.folder, target.member)?;
         let state = target.folder.state()?;
-        let unlinked = target.session.state.unlinked(target.name.as_str());
         Ok(Resolver {
             tenants: target.inactive.clone(),
             knows_own_writes: RECORDS_WRITES.is_in(&state) && target.has_references(),
-            unlinked_periods: unlinked.periods(target.client.address(), &state.job)?,
             unlinked: target.unlinked_keys()?,
             compared: compared
                 .exists()
@@ -321,8 +316,7 @@ impl Resolver {
             // The earlier job may have written a part of a list.
             is_own: is_lacking && is_sent
                 || retried_since.is_some() && ours.equals_without_references(theirs),
-            is_left_unlinked: may_be_stripped
-                || is_lacking && self.unlinked_periods.iter().any(|it| it.contains(&stamp)),
+            is_left_unlinked: may_be_stripped,
             is_protected: retried_since.is_some_and(|since| stamp >= since)
                 || self
                     .updated_until

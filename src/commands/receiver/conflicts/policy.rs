@@ -3,7 +3,7 @@
 use crate::commands::receiver::contents::Match;
 use crate::job::ConflictPolicy;
 
-/// The reason for an object that an interrupted job may have left. The policy forbids completing it.
+/// The reason for an object that an interrupted job may have left, or an application. The policy forbids completing it.
 pub(super) const LACKS_REFERENCES: &str =
     "it exists without some of its references, and --on-conflict does not allow adding them";
 
@@ -29,8 +29,6 @@ pub(super) enum Decision {
     Complete,
     Overwrite,
     Keep,
-    /// It is kept, and lacks only references. The job says how to add them.
-    KeepUnlinked,
     /// It stays as it is, and is reported with this reason.
     Reject(&'static str),
     /// The second pass decides.
@@ -40,17 +38,11 @@ pub(super) enum Decision {
 impl Decision {
     /// True if the object stays without references that a merge with `overwrite` would add, and nothing else differs.
     pub fn lacks_only_references(self) -> bool {
-        matches!(
-            self,
-            Decision::KeepUnlinked | Decision::Reject(LACKS_REFERENCES)
-        )
+        self == Decision::Reject(LACKS_REFERENCES)
     }
 
     pub fn is_for_others(self) -> bool {
-        matches!(
-            self,
-            Decision::Keep | Decision::KeepUnlinked | Decision::Reject(_) | Decision::Later
-        )
+        matches!(self, Decision::Keep | Decision::Reject(_) | Decision::Later)
     }
 }
 
@@ -59,7 +51,7 @@ impl Decision {
 pub(super) struct Past {
     /// This job, or the one whose rejects it sends again, has written it and has not added all its references.
     pub is_own: bool,
-    /// Another job has left it without references, or an application has changed it before this job could add them.
+    /// An application has changed it before this job could add its references.
     pub is_left_unlinked: bool,
     /// It was written after the user confirmed the replace, or after the job whose rejects are sent again.
     pub is_protected: bool,
@@ -81,10 +73,11 @@ pub(super) fn decide(policy: ConflictPolicy, found: Match, past: Past) -> Option
         ConflictPolicy::Fail => return None,
     };
     let is_intact = found == Match::LacksReferences && !past.has_other_values;
+    // Only a write after the confirmation is known to be that of an application.
+    let may_be_unfinished = past.is_left_unlinked || !past.is_protected;
     Some(match (keeps, found) {
-        (true, _) if past.is_left_unlinked && is_intact => Decision::Reject(LACKS_REFERENCES),
+        (true, _) if is_intact && may_be_unfinished => Decision::Reject(LACKS_REFERENCES),
         (true, _) if past.is_left_unlinked => Decision::Reject(CHANGED_WITHOUT_REFERENCES),
-        (true, _) if is_intact => Decision::KeepUnlinked,
         (true, _) => Decision::Keep,
         (false, Match::LacksReferences) => Decision::Complete,
         (false, _) if past.has_other_values => Decision::Reject(WOULD_LOSE),
@@ -109,7 +102,7 @@ mod tests {
             (Fail, Different, "", None),
             (Fail, LacksReferences, "own", Some(Decision::Adopt)),
             (Skip, Different, "older", Some(Decision::Keep)),
-            (Skip, LacksReferences, "", Some(Decision::KeepUnlinked)),
+            (Skip, LacksReferences, "", Some(lacks)),
             (Skip, LacksReferences, "values", Some(Decision::Keep)),
             (Skip, LacksReferences, "unlinked", Some(lacks)),
             (Newer, Different, "values", Some(Decision::Keep)),
@@ -121,7 +114,7 @@ mod tests {
                 "unlinked",
                 Some(Decision::Reject(CHANGED_WITHOUT_REFERENCES)),
             ),
-            (Newer, LacksReferences, "", Some(Decision::KeepUnlinked)),
+            (Newer, LacksReferences, "", Some(lacks)),
             (
                 Newer,
                 LacksReferences,
@@ -140,7 +133,13 @@ mod tests {
                 Overwrite,
                 LacksReferences,
                 "protected",
-                Some(Decision::KeepUnlinked),
+                Some(Decision::Keep),
+            ),
+            (
+                Overwrite,
+                LacksReferences,
+                "protected unlinked",
+                Some(lacks),
             ),
         ] {
             let past = Past {

@@ -106,6 +106,7 @@ fn restore_options(
     Ok(RestoreOptions {
         name: Some(scratch::name(&destination, &archive.header().collection)?),
         verify: true,
+        is_restore_point: true,
         skip_references: settings.skip_references,
         force_schema: settings.force_schema,
         reshape: Reshape {

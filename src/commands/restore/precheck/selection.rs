@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::archive::{Archive, Selection};
 use crate::commands::inventory::SAME_SERVER;
+use crate::commands::inventory::points::archive_words;
 use crate::commands::live::handle::Handle;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{incompatible, lost_blobs};
@@ -14,7 +15,7 @@ use crate::commands::restore::precheck::duplicates::Repeated;
 use crate::commands::restore::precheck::misfits::{check_fit, vector_words};
 use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::retry::check_found;
-use crate::count::{counted, grouped, some_of};
+use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{TenantStatus, creatable, dropped_vectors};
@@ -87,7 +88,7 @@ impl Precheck<'_> {
             tenants = ids_by_tenant(contents, &selection);
         }
         if retry.is_none() {
-            left_out.extend(self.lost_anyway(&selection, expected)?);
+            left_out.extend(lost_blobs(self.definition)?.filter(|_| expected > 0));
         }
         Ok(SelectedPart {
             selection,
@@ -165,8 +166,8 @@ impl Precheck<'_> {
 
     /// The advice to clear before a replace. It names the archive, because the backup of the clear may become the latest.
     fn clear_first(&self) -> Result<String> {
-        let (name, path) = (self.name, self.request.archive.to_string_lossy());
-        let path = shlex::try_quote(&path).unwrap_or_else(|_| path.clone());
+        let name = self.name;
+        let path = archive_words(self.archive, &self.request.archive);
         let (tenant, between) = match self.definition.has_tenants()? {
             true => (" --tenant <NAME>", " deactivate and activate that tenant,"),
             false => ("", ""),
@@ -174,45 +175,6 @@ impl Precheck<'_> {
         Ok(format!(
             "run `elysiactl col clear {name}{tenant} --backup-to <DEST>{SAME_SERVER}`,{between} and then `elysiactl col restore {path} --name {name}{tenant} --replace{SAME_SERVER}`"
         ))
-    }
-
-    /// What a restore of this archive can never bring back, one sentence each.
-    fn lost_anyway(&self, selection: &Selection, objects: u64) -> Result<Vec<String>> {
-        let (mut lost, skipped) = (Vec::new(), self.archive.skipped_tenants());
-        // A restore of everything promises what the backups were told to save, and has warned of the rest.
-        let is_promised = |name: &str| {
-            selection.has(&Tenant::named(name))
-                && !(self.request.everything.is_some() && skipped.contains(&name.to_owned()))
-        };
-        let has_offloaded_status =
-            |status: &str| serde_json::from_value(status.into()).is_ok_and(is_offloaded);
-        let offloaded: Vec<&str> = self
-            .archive
-            .tenants()
-            .iter()
-            .filter(|tenant| has_offloaded_status(&tenant.status))
-            .map(|tenant| tenant.name.as_str())
-            .filter(|name| is_promised(name))
-            .collect();
-        if !offloaded.is_empty() {
-            lost.push(format!(
-                "offloaded tenants are not in the archive and are not restored: {}",
-                some_of(&offloaded)
-            ));
-        }
-        let skipped: Vec<&str> = skipped
-            .iter()
-            .map(|name| name.as_str())
-            .filter(|name| !offloaded.contains(name) && is_promised(name))
-            .collect();
-        if !skipped.is_empty() {
-            lost.push(format!(
-                "inactive tenants are not in the archive and are not restored: {}",
-                some_of(&skipped)
-            ));
-        }
-        lost.extend(lost_blobs(self.definition)?.filter(|_| objects > 0));
-        Ok(lost)
     }
 }
 

@@ -105,7 +105,8 @@ impl ArchivePlan {
         new_job: Option<(NewJob<'_>, Identity)>,
     ) -> Result<()> {
         let tenants = archived_tenants(&self.archive, &self.selection)?;
-        if tenants.is_empty() && !self.request.tenants.is_empty() {
+        if tenants.is_empty() && !self.request.tenants.is_empty() && !self.request.is_restore_point
+        {
             let message = "the backup has read none of these tenants, because they were inactive";
             return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was changed"));
         }

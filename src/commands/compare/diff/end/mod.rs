@@ -17,6 +17,7 @@ use ranges::{Span, even_ranges, ranges_of, spans_in_order};
 use crate::archive::{Archive, Assurance};
 use crate::commands::compare::diff::reading::Feed;
 use crate::commands::compare::diff::report::Comparison;
+use crate::commands::compare::diff::sorted_tenants::SortedTenants;
 use crate::commands::compare::diff::{PAGE, sort};
 use crate::commands::listing::pages::{Pages, ParallelPages};
 use crate::commands::live::assurance::{ReplicaCheck, warn_of_unproven};
@@ -319,6 +320,12 @@ impl Seen {
                 let feeds = live.feeds(scope, selection, ranges, &policy).await;
                 lookup::warn_of_slow_counts(session, &live.client);
                 feeds
+            }
+            Holds::Archived(archive)
+                if !archive.holder_names().is_empty() && spans_in_order(archive).is_none() =>
+            {
+                let sorted = SortedTenants::of(session, archive, selection);
+                Ok(vec![Feed::SortedTenants(Box::new(sorted))])
             }
             Holds::Archived(archive) => {
                 let source = Arc::new(archive.source().only(selection));

@@ -1,0 +1,302 @@
+//! Reads an archive together with the tenants that it has left out and that older archives hold.
+//!
+//! The result is an [`Archive`] like any other. Its units are those of all these archives, and each unit shows only the tenants
+//! that its archive supplies. So the units are not in the order of their keys.
+//!
+//! A restore point may have hundreds of holders, and an open archive needs memory for every tenant of its collection. So only
+//! the tables of contents of the supplied tenants are kept, and a holder is opened while it is read.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use super::assurance::Assurance;
+use super::layout::folder::version_2::Envelope;
+use super::layout::{Found, Location, UnitReader, Units};
+use super::open::Archive;
+use super::trailer::{Frame, KeyText, TenantEntry, TenantState, Trailer};
+use super::training::Training;
+use crate::error::{Error, Kind, Result};
+use crate::model::{Key, ObjectId, Tenant};
+use crate::pipe::Selection;
+use crate::sync::Mutex;
+
+/// The number of holders that stay open between two of their units. Each keeps the buffers of its last unit.
+const MOST_OPEN: usize = 3;
+
+/// The state in which a tenant from an older archive is restored.
+const INACTIVE: &str = "COLD";
+
+/// What one archive supplies to a restore point.
+pub(crate) struct HeldTenants {
+    name: String,
+    seal: String,
+    shown: Arc<Selection>,
+    /// The units that may have these tenants, each with its number in the archive.
+    units: Vec<(u64, Frame)>,
+    entries: Vec<TenantEntry>,
+    training: Vec<(Tenant, Option<bool>)>,
+    /// The notes that also apply to a part of the archive.
+    cautions: Vec<String>,
+    has_only_declared: bool,
+    /// True once the stored bytes of the units were found intact.
+    is_checked: bool,
+}
+
+impl HeldTenants {
+    pub fn of(archive: &Archive, tenants: BTreeSet<Tenant>) -> Self {
+        let trailer = archive.trailer();
+        let frames = trailer.into_iter().flat_map(|it| &it.integrity.frames);
+        let units = (0..).zip(frames);
+        let units = units.filter_map(|(at, frame)| Some((at, narrowed(frame, &tenants)?)));
+        let entries = trailer.into_iter().flat_map(|it| &it.integrity.tenants);
+        let entries = entries.filter(|it| tenants.contains(&it.tenant));
+        let notes = trailer.map_or(&[][..], |it| &it.notes);
+        let training = Training::among(notes);
+        let training = tenants
+            .iter()
+            .map(|it| (it.clone(), training.is_trained(it)));
+        let mut cautions = Vec::from_iter(notes.iter().find(|it| *it == Trailer::EDITED).cloned());
+        let doubt = archive.assurance().filter(|it| *it != Assurance::Proven);
+        cautions.extend(doubt.map(|it| it.to_string()));
+        HeldTenants {
+            name: archive.place().1.to_owned(),
+            seal: archive.hash().to_owned(),
+            units: units.collect(),
+            entries: entries.cloned().collect(),
+            training: training.collect(),
+            cautions,
+            has_only_declared: trailer.is_some_and(|it| it.has_only_declared()),
+            is_checked: false,
+            shown: Arc::new(Selection {
+                tenants: Some(tenants),
+                ..Selection::default()
+            }),
+        }
+    }
+
+    /// Compares the stored bytes of these tenants in their `archive` with their checksums. `stop` may end that early.
+    pub fn check(&mut self, archive: &Archive, stop: impl Fn() -> Result<()>) -> Result<()> {
+        for (index, _) in &self.units {
+            stop()?;
+            let checked = archive.0.units.check(*index);
+            checked.map_err(|error| archive.0.blame(error, *index))?;
+        }
+        self.is_checked = true;
+        Ok(())
+    }
+
+    fn tenants(&self) -> impl Iterator<Item = &Tenant> {
+        self.shown.tenants.iter().flatten()
+    }
+}
+
+/// The entry of a unit with its keys cut down to these tenants; `None` if it cannot have any of them.
+fn narrowed(frame: &Frame, tenants: &BTreeSet<Tenant>) -> Option<Frame> {
+    let mut frame = frame.clone();
+    if let (Some(KeyText(first)), Some(KeyText(last))) = (&mut frame.first, &mut frame.last)
+        && first <= last
+    {
+        let within = tenants.range(&first.tenant..=&last.tenant);
+        let lowest = Key::of(ObjectId::NIL).in_tenant(within.clone().next()?);
+        let highest = Key::of(ObjectId::MAX).in_tenant(within.clone().next_back()?);
+        *first = lowest.max(first.clone());
+        *last = highest.min(last.clone());
+    }
+    (frame.count > 0).then_some(frame)
+}
+
+impl Archive {
+    /// The archive as if its backup had also read the tenants of these `holders`, which lie beside it. It keeps its own name
+    /// and seal.
+    pub(crate) fn with_holders(&self, holders: Vec<HeldTenants>) -> Result<Archive> {
+        let Some(stored) = self.trailer().filter(|_| !holders.is_empty()) else {
+            return Ok(self.clone());
+        };
+        let older = holders.iter().flat_map(HeldTenants::tenants);
+        let older = BTreeSet::from_iter(older.map(Tenant::to_string));
+        let mut header = self.header().clone();
+        header
+            .options
+            .skipped_tenants
+            .retain(|it| !older.contains(it));
+        let mut trailer = stored.clone();
+        trailer.tenants.retain(|it| !older.contains(&it.name));
+        let own = stored.integrity.tenants.iter().map(|it| it.tenant.clone());
+        let own = own.filter(|it| !older.contains(it.as_str()));
+        let mut parts = vec![HeldTenants::of(self, own.collect())];
+        parts.extend(holders);
+        trailer
+            .tenants
+            .extend(older.into_iter().map(|name| TenantState {
+                name,
+                status: INACTIVE.to_owned(),
+            }));
+        trailer.tenants.sort_by(|one, two| one.name.cmp(&two.name));
+        let places = describe_parts(&mut trailer, &mut parts);
+        header.object_count = trailer.object_count;
+        let (storage, name) = self.place();
+        let found = Found {
+            header,
+            hash: self.hash().to_owned(),
+            object_count: trailer.object_count,
+            bytes: trailer.integrity.frames.iter().map(|it| it.length).sum(),
+            doubt: self.doubt().map(str::to_owned),
+            foreign: None,
+            trailer: Some(Arc::new(trailer)),
+            units: Box::new(PointUnits {
+                newest: self.clone(),
+                parts,
+                places,
+                open: Mutex::default(),
+            }),
+        };
+        Archive::of(&Location::new(storage, name), Ok(found))
+    }
+
+    /// The names of the older archives that [`Archive::with_holders`] has added.
+    pub(crate) fn holder_names(&self) -> Vec<&str> {
+        self.0.units.holder_names()
+    }
+}
+
+/// Moves the units, counts and notes of all parts into one table of contents. Returns where each of its units is stored.
+fn describe_parts(trailer: &mut Trailer, parts: &mut [HeldTenants]) -> Vec<StoredUnit> {
+    let integrity = &mut trailer.integrity;
+    integrity.digest = None;
+    integrity.tenants.clear();
+    integrity.frames.clear();
+    let mut places = Vec::new();
+    let mut training = BTreeMap::new();
+    let mut notes = BTreeSet::new();
+    for (part, held) in parts.iter_mut().enumerate() {
+        for (index, frame) in std::mem::take(&mut held.units) {
+            places.push(StoredUnit {
+                part,
+                index,
+                objects: frame.count,
+            });
+            integrity.frames.push(frame);
+        }
+        integrity.tenants.append(&mut held.entries);
+        training.extend(std::mem::take(&mut held.training));
+        notes.extend(std::mem::take(&mut held.cautions));
+    }
+    integrity
+        .tenants
+        .sort_by(|one, two| one.tenant.cmp(&two.tenant));
+    let counts = integrity.tenants.iter().map(|it| it.count);
+    trailer.object_count = counts.fold(0, u64::saturating_add);
+    if parts.iter().all(|it| it.has_only_declared) {
+        notes.insert(Trailer::ONLY_DECLARED.to_owned());
+    }
+    trailer.notes = Vec::from_iter(notes);
+    trailer.notes.extend(Training::of(training).notes());
+    places
+}
+
+/// Where a unit of a restore point is stored.
+struct StoredUnit {
+    part: usize,
+    /// Its number in the archive of that part.
+    index: u64,
+    /// The number of its objects, including those that it does not show.
+    objects: u64,
+}
+
+/// The units of a restore point.
+struct PointUnits {
+    newest: Archive,
+    /// The first part is that of the newest archive.
+    parts: Vec<HeldTenants>,
+    places: Vec<StoredUnit>,
+    /// The holders that were read last, each with the number of its part.
+    open: Mutex<VecDeque<(usize, Archive)>>,
+}
+
+impl PointUnits {
+    fn holder(&self, part: usize) -> Result<Archive> {
+        let known = self.open.lock().iter().find(|it| it.0 == part).cloned();
+        let archive = match known {
+            Some((_, archive)) => archive,
+            None => open_holder(&self.newest, &self.parts[part].name, &self.parts[part].seal)?,
+        };
+        let mut open = self.open.lock();
+        open.retain(|it| it.0 != part);
+        open.truncate(MOST_OPEN - 1);
+        open.push_front((part, archive.clone()));
+        Ok(archive)
+    }
+
+    /// Does `work` with the units of the archive that stores unit `index`, and with its number there.
+    fn with_stored<T>(
+        &self,
+        index: u64,
+        work: impl FnOnce(&dyn Units, u64) -> Result<T>,
+    ) -> Result<T> {
+        let stored = self.places.get(index as usize).ok_or_else(|| {
+            let message = format!("the archives have no frame {index}");
+            Error::new(Kind::JournalDamaged, message)
+        })?;
+        if stored.part == 0 {
+            return work(&*self.newest.0.units, stored.index);
+        }
+        let holder = self.holder(stored.part)?;
+        let done = work(&*holder.0.units, stored.index);
+        done.map_err(|error| lost_holder(holder.0.blame(error, stored.index)))
+    }
+}
+
+/// Opens the holder with this name beside the `newest` archive, for a job that has begun with it.
+pub(crate) fn open_holder(newest: &Archive, name: &str, seal: &str) -> Result<Archive> {
+    let holder = Archive::open_in(newest.place().0.clone(), name).map_err(lost_holder)?;
+    if holder.hash() != seal {
+        let message = format!("`{}` was replaced", holder.path().display());
+        return Err(lost_holder(Error::new(Kind::Difference, message)));
+    }
+    Ok(holder)
+}
+
+/// The error for a holder that fails during a job. It must not pass for damage of the newest archive.
+fn lost_holder(error: Error) -> Error {
+    if !matches!(error.kind(), Kind::Difference | Kind::NotFound) {
+        return error;
+    }
+    let message = format!("the job needs an older archive for inactive tenants: {error}");
+    Error::new(Kind::Mismatch, message)
+        .with_hint("put that archive back and resume, or pass --restart to start over without it")
+}
+
+impl Units for PointUnits {
+    fn count(&self) -> u64 {
+        self.places.len() as u64
+    }
+
+    fn objects(&self, index: u64) -> Option<u64> {
+        self.places.get(index as usize).map(|it| it.objects)
+    }
+
+    fn check(&self, index: u64) -> Result<()> {
+        let stored = self.places.get(index as usize);
+        if stored.is_some_and(|it| self.parts[it.part].is_checked) {
+            return Ok(());
+        }
+        self.with_stored(index, |units, index| units.check(index))
+    }
+
+    fn shown(&self, index: u64) -> Option<&Arc<Selection>> {
+        let stored = self.places.get(index as usize)?;
+        Some(&self.parts[stored.part].shown)
+    }
+
+    fn holder_names(&self) -> Vec<&str> {
+        self.parts[1..].iter().map(|it| it.name.as_str()).collect()
+    }
+
+    fn envelope(&self) -> Option<&Arc<Envelope>> {
+        self.newest.envelope()
+    }
+
+    fn read(&self, index: u64) -> Result<Box<dyn UnitReader>> {
+        self.with_stored(index, |units, index| units.read(index))
+    }
+}

@@ -1,0 +1,99 @@
+//! Brings the objects of a restore point into the order of their keys, a few tenants at a time.
+//!
+//! Neighbouring tenants may lie in different archives, so their objects must be sorted. One sort of all objects would need as
+//! much space in the state directory as the whole collection.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use super::PAGE;
+use super::sort::{Sorted, sorted};
+use crate::archive::Archive;
+use crate::commands::listing::pages::Pages;
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::model::Tenant;
+use crate::pipe::{Page, Selection, Source};
+
+/// The number of objects after which no further tenant joins a sort.
+const OBJECTS_AT_ONCE: u64 = 50_000;
+
+/// The selected objects of an archive that are still to be compared.
+pub(super) struct SortedTenants {
+    session: Session,
+    archive: Archive,
+    selection: Selection,
+    waiting: VecDeque<BTreeSet<Tenant>>,
+    current: Option<Sorted>,
+}
+
+impl SortedTenants {
+    pub fn of(session: &Session, archive: &Archive, selection: Selection) -> Self {
+        let entries = archive
+            .trailer()
+            .into_iter()
+            .flat_map(|it| &it.integrity.tenants);
+        let selected = entries.filter(|it| selection.has(&it.tenant));
+        SortedTenants {
+            waiting: in_groups(selected.map(|it| (&it.tenant, it.count))),
+            session: session.clone(),
+            archive: archive.clone(),
+            selection,
+            current: None,
+        }
+    }
+
+    pub async fn next(&mut self) -> Result<Option<Page>> {
+        loop {
+            if let Some(current) = &mut self.current
+                && let Some(page) = current.next()?
+            {
+                return Ok(Some(page));
+            }
+            self.current = None;
+            let Some(tenants) = self.waiting.pop_front() else {
+                return Ok(None);
+            };
+            let source = Arc::new(self.archive.source().only(Selection {
+                tenants: Some(tenants),
+                ..self.selection.clone()
+            }));
+            let policy = self.session.context().policy;
+            let pages = Pages::of(&policy, "read a page", source.clone(), source.lanes(), PAGE);
+            self.current = Some(sorted(pages, &self.session.state).await?);
+        }
+    }
+}
+
+/// Divides sorted tenants with their numbers of objects into consecutive groups.
+fn in_groups<'a>(counts: impl Iterator<Item = (&'a Tenant, u64)>) -> VecDeque<BTreeSet<Tenant>> {
+    let mut groups = VecDeque::<BTreeSet<Tenant>>::new();
+    let mut objects = OBJECTS_AT_ONCE;
+    for (tenant, count) in counts {
+        match groups.back_mut().filter(|_| objects < OBJECTS_AT_ONCE) {
+            Some(group) => {
+                group.insert(tenant.clone());
+                objects = objects.saturating_add(count);
+            }
+            None => {
+                groups.push_back(BTreeSet::from([tenant.clone()]));
+                objects = count;
+            }
+        }
+    }
+    groups
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_ends_with_the_tenant_that_fills_it() {
+        let tenants = ["a", "b", "c", "d", "e"].map(Tenant::named);
+        let counts = [1, OBJECTS_AT_ONCE - 1, u64::MAX, 0, 7];
+        let groups = in_groups(tenants.iter().zip(counts));
+        let names = |it: &BTreeSet<Tenant>| String::from_iter(it.iter().map(Tenant::as_str));
+        assert_eq!(Vec::from_iter(groups.iter().map(names)), ["ab", "c", "de"]);
+    }
+}

@@ -1,0 +1,160 @@
+//! Knows which tenants a restore has left missing although an archive holds them.
+//!
+//! They are *awaited* until a later restore adds them or somebody accepts their loss. That a tenant of the same name exists
+//! proves nothing, because an application may have created it again.
+
+mod released_merges;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::command::TenantRestore;
+use crate::archive::{Archive, short_name};
+use crate::catalog::{AwaitedMark, TenantHash, TenantSearch};
+use crate::commands::inventory::archived::stamp_of;
+use crate::commands::inventory::record::storage_with_mode;
+use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::tenants::shows_names;
+use crate::error::{Kind, Result};
+use crate::journal::StateDir;
+
+/// Tenants of the restore point of one archive that one server lacks.
+#[derive(Clone, Debug)]
+pub(in crate::commands) struct AwaitedTenants {
+    pub place: usize,
+    /// The address of the server; empty if the record is damaged.
+    pub address: String,
+    pub tenants: BTreeSet<TenantHash>,
+}
+
+/// Records at the destination what a restore of `archive` to the server at `address` has done. The `restored` tenants are no
+/// longer awaited from this archive or a later one. The `missing` ones are awaited from now on.
+pub(in crate::commands) fn note_restored_tenants(
+    archive: &Archive,
+    address: &str,
+    restored: &BTreeSet<TenantHash>,
+    missing: &BTreeSet<TenantHash>,
+) -> Result<()> {
+    let storage = storage_with_mode(archive)?;
+    let own = archive.place().1;
+    let collection = archive.header().collection.as_str();
+    let listed = storage.list_starting(&format!(".{}_", short_name(collection)))?;
+    let marked = listed
+        .iter()
+        .filter_map(|it| AwaitedMark::archive_of(&it.0));
+    let is_not_older = |file: &&str| {
+        let stamps = stamp_of(file, collection).zip(stamp_of(own, collection));
+        stamps.is_some_and(|(theirs, ours)| theirs >= ours)
+    };
+    let mut files = BTreeSet::from_iter(marked.filter(is_not_older));
+    if !missing.is_empty() || stamp_of(own, collection).is_none() {
+        files.insert(own);
+    }
+    for file in files {
+        let before = AwaitedMark::read(&*storage, file)?;
+        let mut mark = before.clone();
+        let awaited = mark.0.entry(address.to_owned()).or_default();
+        awaited.retain(|it| !restored.contains(it));
+        if file == own {
+            awaited.extend(missing);
+        }
+        mark.0.retain(|_, tenants| !tenants.is_empty());
+        if mark != before {
+            mark.save(&*storage, file)?;
+        }
+    }
+    Ok(())
+}
+
+impl Stock {
+    /// All tenants that are awaited from this destination. Release 0.1.4 has recorded them only in its `jobs`.
+    pub fn awaited_tenants(&self, jobs: &StateDir) -> Result<Vec<AwaitedTenants>> {
+        let archives = &self.holdings.archives;
+        if !archives.iter().any(|it| it.entry.lacks_tenants()) {
+            return Ok(Vec::new());
+        }
+        let mut all = released_merges::awaited(self, jobs);
+        for (place, it) in archives.iter().enumerate() {
+            let file = &it.entry.file;
+            if !self.listing.names.contains_key(&AwaitedMark::key(file)) {
+                continue;
+            }
+            let servers = match AwaitedMark::read(&*self.storage, file) {
+                Ok(mark) => mark.0,
+                Err(error) if error.kind() == Kind::Difference => {
+                    let left_out = it.tenants.left_out.clone().unwrap_or_default();
+                    BTreeMap::from([(String::new(), left_out)])
+                }
+                Err(error) => return Err(error),
+            };
+            all.extend(
+                servers
+                    .into_iter()
+                    .map(|(address, tenants)| AwaitedTenants {
+                        place,
+                        address,
+                        tenants,
+                    }),
+            );
+        }
+        for awaited in &mut all {
+            awaited.tenants = self.with_a_copy(awaited.place, &awaited.tenants);
+        }
+        all.retain(|it| !it.tenants.is_empty() && !archives[it.place].is_accepted);
+        Ok(all)
+    }
+
+    /// Those of these tenants that this archive or an earlier one may hold.
+    fn with_a_copy(&self, place: usize, tenants: &BTreeSet<TenantHash>) -> BTreeSet<TenantHash> {
+        let mut search = TenantSearch::default();
+        search.add(tenants.iter().copied());
+        let mut found = BTreeSet::new();
+        for at in [place]
+            .into_iter()
+            .chain(self.holdings.searched_before(place))
+        {
+            let held = search.visit(&self.holdings.archives[at].tenants).held;
+            search.end_for(&held);
+            found.extend(held);
+        }
+        found
+    }
+
+    /// What the commands must restore to add these tenants. An archive whose names are hidden by a key is left out.
+    pub fn restores_of(&self, all: &[AwaitedTenants]) -> Vec<TenantRestore> {
+        let holdings = &self.holdings;
+        let mut by_archive: BTreeMap<usize, BTreeSet<TenantHash>> = BTreeMap::new();
+        for it in all {
+            by_archive.entry(it.place).or_default().extend(&it.tenants);
+            // The server has refused the references to these tenants, so the collections that have them take part.
+            let run = holdings.timeline.run_of(it.place);
+            let name = holdings.entry(it.place).collection.as_str();
+            for (place, other) in holdings.archives.iter().enumerate() {
+                if run.is_some()
+                    && holdings.timeline.run_of(place) == run
+                    && other.references().any(|target| target == name)
+                    && it
+                        .tenants
+                        .iter()
+                        .any(|tenant| other.tenants.may_hold(tenant))
+                {
+                    by_archive.entry(place).or_default();
+                }
+            }
+        }
+        let restore = |(place, hashes): (usize, BTreeSet<TenantHash>)| {
+            let archive = self.open(holdings.entry(place)).ok().filter(shows_names)?;
+            let names = archive.tenants().iter().map(|it| &it.name);
+            let names = names.chain(archive.skipped_tenants());
+            let names = names.filter(|it| hashes.contains(&TenantHash::of(it)));
+            let references = holdings.archives[place].references();
+            Some(TenantRestore {
+                collection: holdings.entry(place).collection.clone(),
+                archive: archive.path(),
+                new_name: None,
+                tenants: names.cloned().collect(),
+                references: references.map(str::to_owned).collect(),
+            })
+        };
+        by_archive.into_iter().filter_map(restore).collect()
+    }
+}

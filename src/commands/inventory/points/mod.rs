@@ -1,0 +1,16 @@
+//! Restore points at a destination: where the tenants come from that a backup has left out, and which of them a server lacks.
+//!
+//! The catalogue says in which archives a holder is searched. This module opens them, because only that shows whether a
+//! holder can be used.
+
+mod awaited;
+mod command;
+mod record;
+mod search;
+mod unseen;
+
+pub(in crate::commands) use awaited::{AwaitedTenants, note_restored_tenants};
+pub(in crate::commands) use command::{TenantRestore, archive_words, point_words};
+pub(crate) use record::TenantSources;
+pub(in crate::commands) use record::{Gap, GapCause, HOLDERS};
+pub(in crate::commands) use search::{HolderCheck, HolderSearch};

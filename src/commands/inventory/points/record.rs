@@ -1,0 +1,136 @@
+//! Records in the folder of a restore where each tenant comes from that its archive has left out.
+//!
+//! The positions in the journal depend on the holders, so a job keeps those with which it began.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::commands::inventory::minute;
+use crate::count::{counted, some_of};
+use crate::error::{Error, Kind, Result};
+use crate::job::JobId;
+use crate::journal::{JobFolder, Note, StateDir};
+use crate::storage::small_file::rfc3339;
+
+/// The paths of the holders of one collection of a job, one in each line. A prune keeps what an unfinished job names.
+pub(in crate::commands) const HOLDERS: Note<String> = Note::named("older archives");
+
+/// The result of the search for the selected tenants that one archive has left out.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct TenantSources {
+    /// The seal of that archive.
+    pub(in crate::commands) seal: String,
+    /// Newest first.
+    pub(in crate::commands) holders: Vec<UsedHolder>,
+    pub(in crate::commands) gaps: Vec<Gap>,
+}
+
+/// An older archive, with the tenants that are restored from it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(in crate::commands) struct UsedHolder {
+    pub file: String,
+    pub seal: String,
+    #[serde(with = "rfc3339")]
+    pub started: Timestamp,
+    pub tenants: Vec<String>,
+}
+
+/// Tenants that do not come back as they were last saved. Each gap makes a restore incomplete.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(in crate::commands) struct Gap {
+    pub cause: GapCause,
+    pub tenants: Vec<String>,
+}
+
+/// Why tenants form a gap. The texts name an archive and say what is wrong with it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(in crate::commands) enum GapCause {
+    /// No backup has read them, or its archive is gone without a trace.
+    NoCopy,
+    /// Their holder cannot be read, or does not fit the newest schema.
+    UnusableHolder(String),
+    /// They come from the archive before their holder, which is damaged or gone.
+    Outdated(String),
+    /// The target has them already, and they may be newer than their holder.
+    OnServer,
+}
+
+impl Gap {
+    pub fn sentence(&self) -> String {
+        let names = some_of(&Vec::from_iter(self.tenants.iter().map(String::as_str)));
+        match &self.cause {
+            GapCause::NoCopy => format!(
+                "inactive or offloaded tenants are in no archive and are not restored: {names}"
+            ),
+            GapCause::UnusableHolder(why) => {
+                format!("inactive tenants are not restored, because {why}: {names}")
+            }
+            GapCause::Outdated(why) => format!(
+                "inactive tenants come from an older copy and may lack later changes, because {why}: {names}"
+            ),
+            GapCause::OnServer => format!(
+                "these tenants were inactive during the backup and are left alone, because they exist and may be newer than their older archives: {names}"
+            ),
+        }
+    }
+}
+
+impl TenantSources {
+    fn file_name(collection: &str) -> String {
+        JobFolder::file_about("holders", collection)
+    }
+
+    /// The record of a job for its target `collection`, if it has one.
+    pub(in crate::commands) fn read(
+        jobs: &StateDir,
+        job: &JobId,
+        collection: &str,
+    ) -> Result<Option<Self>> {
+        let name = TenantSources::file_name(collection);
+        let parsed = jobs
+            .read_about(job, &name)?
+            .map(|it| serde_json::from_slice(&it));
+        parsed.transpose().map_err(|cause| {
+            Error::new(
+                Kind::JournalDamaged,
+                format!("cannot read `{name}` of job {job}"),
+            )
+            .with_cause(cause)
+            .with_hint("pass --restart to start over")
+        })
+    }
+
+    /// Writes the record for the target `collection`; durable on return.
+    pub(in crate::commands) fn save(&self, folder: &JobFolder, collection: &str) -> Result<()> {
+        let text = serde_json::json!(self).to_string();
+        folder.save(&TenantSources::file_name(collection), text.as_bytes())
+    }
+
+    /// The tenants that come from older archives.
+    pub(in crate::commands) fn supplied(&self) -> BTreeSet<&str> {
+        let all = self.holders.iter().flat_map(|it| &it.tenants);
+        all.map(String::as_str).collect()
+    }
+
+    /// The tenants in the gaps with these causes.
+    pub(in crate::commands) fn in_gaps(&self, is_meant: fn(&GapCause) -> bool) -> BTreeSet<String> {
+        let gaps = self.gaps.iter().filter(|it| is_meant(&it.cause));
+        gaps.flat_map(|it| it.tenants.iter().cloned()).collect()
+    }
+
+    /// The start of the backup that made the oldest holder.
+    pub(in crate::commands) fn oldest(&self) -> Option<Timestamp> {
+        self.holders.iter().map(|it| it.started).min()
+    }
+
+    /// Such as "3 inactive tenants from 2 older archives, the oldest of 2026-02-01 02:30 UTC".
+    pub(in crate::commands) fn summary(&self) -> Option<String> {
+        let time = minute(self.oldest()?);
+        let tenants = counted(self.supplied().len() as u64, "inactive tenant");
+        let archives = counted(self.holders.len() as u64, "older archive");
+        Some(format!("{tenants} from {archives}, the oldest of {time}"))
+    }
+}

@@ -1,0 +1,80 @@
+//! Reads with which archives and options an earlier restore began.
+
+use std::path::PathBuf;
+
+use super::ArchivePlan;
+use super::damage::is_damaged;
+use crate::commands::receiver::has_lost_targets;
+use crate::commands::request::{Everything, LeftOut, Request, RestoreOptions, Work};
+use crate::commands::session::Session;
+use crate::commands::session::notes::HAS_ITS_ARCHIVE;
+use crate::commands::session::server::Server;
+use crate::error::Result;
+use crate::job::{Identity, JobKind};
+use crate::journal::State;
+use crate::weaviate::Role;
+
+/// An earlier job that restores everything from the same source.
+pub(crate) struct EarlierRestore {
+    pub job: State,
+    pub options: Vec<RestoreOptions>,
+    pub left_out: Vec<LeftOut>,
+    pub has_access: bool,
+}
+
+impl EarlierRestore {
+    /// The unfinished one. It keeps its archives, whatever has been backed up since it began.
+    pub fn unfinished(session: &Session, wanted: &Everything) -> Result<Option<Self>> {
+        let identity = Identity {
+            settings: wanted.settings().to_vec(),
+            ..Identity::of(JobKind::Restore, "", "")
+        };
+        if let Some(checkpoint) = session.state.checkpoint() {
+            checkpoint.fetch(&checkpoint.log_of(&identity.key()))?;
+        }
+        let mut jobs = session
+            .state
+            .unsettled_jobs()?
+            .into_iter()
+            .flat_map(|it| it.state);
+        let own = jobs.find(|job| !job.is_done && job.spec.identity.is_about_the_same(&identity));
+        own.map_or(Ok(None), |job| EarlierRestore::of(session, job))
+    }
+
+    /// True if none of its collections exists any more at its own server, so that a new job loses nothing.
+    pub async fn has_lost_targets(&self, session: &Session, server: &Server) -> Result<bool> {
+        has_lost_targets(session, &*server.client(Role::Target)?, &self.job).await
+    }
+
+    pub(super) fn of(session: &Session, job: State) -> Result<Option<Self>> {
+        let (jobs, id) = (&session.state, &job.job);
+        let request = Request::load(&jobs.folder(id), |name| jobs.read_about(id, name))?;
+        Ok(request.and_then(|request| match request.work {
+            Work::Restore(options) => Some(EarlierRestore {
+                job,
+                options,
+                left_out: request.left_out,
+                has_access: request.access.is_some(),
+            }),
+            _ => None,
+        }))
+    }
+
+    /// Its archives, each with its collection and whether it was found damaged before anything of it was written.
+    pub fn archives(&self) -> impl Iterator<Item = (&PathBuf, &str, bool)> {
+        let names = &self.job.spec.identity.collections;
+        let each = (0..).zip(self.options.iter().zip(names));
+        each.map(|(member, (it, name))| (&it.archive, name.as_str(), is_damaged(&self.job, member)))
+    }
+
+    /// Its options for the collection of this plan, if it has the same archive and has not failed to restore that.
+    pub(super) fn options_for(&self, planned: &ArchivePlan) -> Option<&RestoreOptions> {
+        let identity = &self.job.spec.identity;
+        let mut pairs = identity.targets().zip(identity.archive_hash.split(", "));
+        let place =
+            pairs.position(|it| it == (planned.target.name.as_str(), planned.archive.hash()))?;
+        let note = HAS_ITS_ARCHIVE.of_member(place.try_into().ok()?);
+        let has_failed = self.job.is_done && note.of(&self.job).ok()? == Some(false);
+        self.options.get(place).filter(|_| !has_failed)
+    }
+}

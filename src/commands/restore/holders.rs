@@ -1,0 +1,373 @@
+//! Gives each archive of a restore point the tenants that older archives hold, before the restore makes its plan.
+//!
+//! From then on, the restore sees one archive with all those tenants. A holder may be older than a tenant on the server,
+//! because a tenant can wake, change and sleep between two backups. So it is used for an existing tenant only if `--tenant`
+//! gives the exact name.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use super::damage::is_damaged;
+use super::earlier_options::EarlierRestore;
+use super::group::Group;
+use super::{ArchivePlan, RestoreOperation};
+use crate::archive::{Archive, HeldTenants, open_holder};
+use crate::catalog::TenantHash;
+use crate::commands::earlier::Earlier;
+use crate::commands::inventory::points::{
+    Gap, GapCause, HOLDERS, HolderCheck, HolderSearch, TenantSources,
+};
+use crate::commands::inventory::{Stock, left_out};
+use crate::commands::live::lookup::absolute;
+use crate::commands::receiver::{NewModel, vector_names};
+use crate::commands::request::RestoreOptions;
+use crate::commands::session::{Session, apart};
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::job::Member;
+use crate::journal::{JobFolder, State};
+use crate::model::{Definition, PropertyType, Tenant, matches_glob, stored_name};
+use crate::weaviate::Collection;
+
+/// The holders of one archive, and what is read of each.
+type Holders = (TenantSources, Vec<HeldTenants>);
+
+/// The search for the holders of one archive of a job.
+struct PendingSearch {
+    /// The number of the archive in the job.
+    member: usize,
+    archive: Archive,
+    wanted: BTreeSet<String>,
+    /// The tenants that are left alone.
+    on_server: BTreeSet<String>,
+    check: HolderCheck,
+}
+
+impl RestoreOptions {
+    /// The tenants that this restore selects and that the archive has left out.
+    pub(super) fn left_out_of(&self, archive: &Archive) -> BTreeSet<String> {
+        if !archive.is_ours() {
+            return BTreeSet::new();
+        }
+        let is_pattern = |word: &&String| word.contains(['*', '?']);
+        let (patterns, names): (Vec<_>, Vec<_>) = self.tenants.iter().partition(is_pattern);
+        let names = BTreeSet::from_iter(names.into_iter().map(String::as_str));
+        let is_selected = |name: &&str| {
+            self.tenants.is_empty()
+                || names.contains(name)
+                || patterns.iter().any(|it| matches_glob(it, name))
+        };
+        let selected = left_out(archive).into_iter().filter(is_selected);
+        selected.map(str::to_owned).collect()
+    }
+
+    /// True while the archive lacks tenants that the search for holders may still add.
+    pub(super) fn awaits_holders(&self, archive: &Archive) -> bool {
+        self.is_restore_point
+            && !self.skip_data
+            && self.tenant_sources.is_none()
+            && !self.left_out_of(archive).is_empty()
+    }
+}
+
+impl RestoreOperation<'_> {
+    /// Adds the holders to the archives: those with which the `earlier` job began, or else the best ones of today.
+    pub(super) async fn add_holders(&mut self, earlier: Option<&Earlier>) -> Result<()> {
+        let mut found: Vec<(usize, Option<Holders>)> = Vec::new();
+        let mut searches = Vec::new();
+        for (member, archive) in self.group.stored.iter().enumerate() {
+            let request = &self.requests[member];
+            if request.skip_data || request.left_out_of(archive).is_empty() {
+                continue;
+            }
+            let continued = earlier.filter(|it| it.continues()).map(|it| &it.state);
+            if let Some(sources) = self.recorded_sources(member, continued)? {
+                let parts = reopen(archive, &sources)?;
+                found.push((member, Some((sources, parts))));
+            } else if self.may_search(member, continued)? {
+                searches.push(self.prepare_search(member, earlier).await?);
+            } else {
+                found.push((member, None));
+            }
+        }
+        if !searches.is_empty() {
+            let session = self.session.clone();
+            let searched = apart(move || search_all(&session, searches)).await?;
+            found.extend(searched.into_iter().map(|it| (it.0, Some(it.1))));
+        }
+        if found.is_empty() {
+            return Ok(());
+        }
+        for (request, archive) in self.requests.iter_mut().zip(&self.group.stored) {
+            request.opened = Some(archive.clone());
+        }
+        for (member, holders) in found {
+            let request = &mut self.requests[member];
+            request.is_restore_point = holders.is_some();
+            if let Some((sources, parts)) = holders {
+                request.opened = Some(self.group.stored[member].with_holders(parts)?);
+                request.tenant_sources = Some(Arc::new(sources));
+            }
+        }
+        self.group.parts = Group::of(self.session, &self.requests)?.parts;
+        Ok(())
+    }
+
+    /// The holders of the job that is `continued`, or of the one whose rejects are sent again.
+    fn recorded_sources(
+        &self,
+        member: usize,
+        continued: Option<&State>,
+    ) -> Result<Option<TenantSources>> {
+        // A job has written nothing of an archive that failed its check.
+        let continued = continued.filter(|job| !is_damaged(job, member as Member));
+        let retried = self.requests[member].retry.as_ref().map(|it| &it.job);
+        let Some(job) = continued.map(|it| &it.job).or(retried) else {
+            return Ok(None);
+        };
+        let name = self.group.parts[member].name.as_str();
+        let sources = TenantSources::read(&self.session.state, job, name)?;
+        let note = HOLDERS.of_member(member as Member);
+        if sources.is_none() && continued.is_some_and(|it| note.is_in(it)) {
+            let message = format!("job {job} has lost the list of its older archives");
+            return Err(
+                Error::new(Kind::JournalDamaged, message).with_hint("pass --restart to start over")
+            );
+        }
+        Ok(sources.filter(|it| it.seal == self.group.stored[member].hash()))
+    }
+
+    /// False for an archive that is restored alone, also by a `continued` job that began that way.
+    fn may_search(&self, member: usize, continued: Option<&State>) -> Result<bool> {
+        let request = &self.requests[member];
+        if !request.is_restore_point || request.retry.is_some() {
+            return Ok(false);
+        }
+        let Some(job) = continued.filter(|job| !is_damaged(job, member as Member)) else {
+            return Ok(true);
+        };
+        // A job that was killed while it compared or saved its target has not recorded its holders yet.
+        let recorded = EarlierRestore::of(self.session, job.clone())?;
+        Ok(recorded.is_some_and(|it| it.options.get(member).is_some_and(|it| it.is_restore_point)))
+    }
+
+    async fn prepare_search(
+        &self,
+        member: usize,
+        earlier: Option<&Earlier>,
+    ) -> Result<PendingSearch> {
+        let request = &self.requests[member];
+        let name = &self.group.parts[member].name;
+        let archive = self.group.stored[member].clone();
+        let server = self.session.at(&self.client);
+        let there = server.collection(name).await?;
+        let mut wanted = request.left_out_of(&archive);
+        let mut on_server = BTreeSet::new();
+        if let Collection::Found(found) = &there
+            && request.merge
+            && !request.fills
+            && found.has_tenants()?
+        {
+            // A job that is started over may have created the tenants that it was to restore.
+            let read = |it: &Earlier| {
+                TenantSources::read(&self.session.state, &it.state.job, name.as_str())
+            };
+            let started_over = earlier.and_then(|it| read(it).ok()?);
+            let mut agreed = BTreeSet::from_iter(request.tenants.iter().map(String::as_str));
+            agreed.extend(started_over.iter().flat_map(TenantSources::supplied));
+            let existing = self.session.at(&self.client).tenants(name).await?;
+            let existing = existing
+                .into_iter()
+                .filter(|it| !agreed.contains(&*it.name));
+            on_server.extend(existing.filter_map(|it| wanted.take(&it.name)));
+        }
+        let is_refused = match earlier {
+            Some(earlier) => earlier.is_refused(),
+            None => !request.merge && !matches!(there, Collection::Missing),
+        };
+        Ok(PendingSearch {
+            member,
+            archive,
+            wanted,
+            on_server,
+            check: match is_refused {
+                true => HolderCheck::Outline,
+                false => HolderCheck::Contents,
+            },
+        })
+    }
+}
+
+/// Reads the tables of contents of the recorded holders again.
+fn reopen(archive: &Archive, sources: &TenantSources) -> Result<Vec<HeldTenants>> {
+    let mut parts = Vec::new();
+    for holder in &sources.holders {
+        let opened = open_holder(archive, &holder.file, &holder.seal)?;
+        let tenants = holder.tenants.iter().map(|it| Tenant::named(it));
+        parts.push(HeldTenants::of(&opened, tenants.collect()));
+    }
+    Ok(parts)
+}
+
+/// Carries the searches out, and reads each destination once. Blocks.
+fn search_all(session: &Session, searches: Vec<PendingSearch>) -> Result<Vec<(usize, Holders)>> {
+    let mut by_folder: BTreeMap<_, Vec<PendingSearch>> = BTreeMap::new();
+    for search in searches {
+        let folder = search.archive.place().0.path("");
+        by_folder.entry(folder).or_default().push(search);
+    }
+    let mut found = Vec::new();
+    for searches in by_folder.into_values() {
+        let stock = Stock::around(session, searches.iter().map(|it| &it.archive))?;
+        for search in searches {
+            if !session.is_dry_run && !search.wanted.is_empty() {
+                let name = &search.archive.header().collection;
+                let doing = &format!("check the older archives of `{name}`");
+                session.reporter.event(&Event::Stage { doing });
+            }
+            let wanted = search
+                .wanted
+                .into_iter()
+                .map(|it| (TenantHash::of(&it), it));
+            let (mut sources, parts) =
+                holder_search(session, &stock, &search.archive, search.check)
+                    .run(&wanted.collect())?;
+            if !search.on_server.is_empty() {
+                sources.gaps.push(Gap {
+                    cause: GapCause::OnServer,
+                    tenants: Vec::from_iter(search.on_server),
+                });
+            }
+            found.push((search.member, (sources, parts)));
+        }
+    }
+    Ok(found)
+}
+
+/// The search for the holders of the `newest` archive, with the rule by which a restore accepts them.
+pub(in crate::commands) fn holder_search<'a>(
+    session: &'a Session,
+    stock: &'a Stock,
+    newest: &'a Archive,
+    check: HolderCheck,
+) -> HolderSearch<'a> {
+    HolderSearch {
+        session,
+        stock,
+        newest,
+        check,
+        misfit,
+    }
+}
+
+/// Why the objects of a holder do not fit the `newest` schema. They fit if it has their properties and vectors, with the same
+/// types and models.
+fn misfit(holder: &Definition, newest: &Definition) -> Result<Option<String>> {
+    if let Some(name) = first_misfit(&holder.properties()?, &newest.properties()?) {
+        return Ok(Some(format!(
+            "property `{name}` is gone or has another type"
+        )));
+    }
+    let words = |vector: &str| match vector {
+        "" => "the vector".to_owned(),
+        name => format!("vector `{name}`"),
+    };
+    let vectors = vector_names(newest)?;
+    if let Some(gone) = vector_names(holder)?
+        .iter()
+        .find(|it| !vectors.contains(it))
+    {
+        return Ok(Some(format!("{} is gone", words(gone))));
+    }
+    let changed = NewModel::outdated(&NewModel::all(holder, newest, None, false)?);
+    Ok(changed
+        .first()
+        .map(|it| format!("{} has another model", words(it))))
+}
+
+/// The first of the `old` properties whose values the `new` ones cannot take. An object may have gained nested properties.
+fn first_misfit<'a>(old: &'a [PropertyType], new: &[PropertyType]) -> Option<&'a str> {
+    let fits = |old: &PropertyType| {
+        new.iter().any(|it| {
+            stored_name(&it.name) == stored_name(&old.name)
+                && (&it.data_type, it.is_list) == (&old.data_type, old.is_list)
+                && first_misfit(&old.nested, &it.nested).is_none()
+        })
+    };
+    old.iter().find(|it| !fits(it)).map(|it| it.name.as_str())
+}
+
+impl ArchivePlan {
+    /// Writes the record of the holders into the folder of the job.
+    pub(super) fn save_holders(&self, folder: &JobFolder) -> Result<()> {
+        let sources = self.request.tenant_sources.as_ref();
+        sources.map_or(Ok(()), |it| it.save(folder, self.target.name.as_str()))
+    }
+
+    /// Names the holders in the state of the job, so that a prune keeps them.
+    pub(super) fn note_holders(&self, state: &mut State) {
+        if self.request.tenant_sources.is_some() {
+            let folder = self.archive.place().0;
+            let paths = self.archive.holder_names().into_iter();
+            let paths = paths.map(|it| absolute(&folder.path(it)));
+            let paths = Vec::from_iter(paths.flatten()).join("\n");
+            HOLDERS.of_member(self.target.member).set(state, &paths);
+        }
+    }
+}
+
+/// The paths of the holders that a job has noted.
+pub(super) fn noted_holders(job: &State) -> Vec<PathBuf> {
+    let members = (0..).zip(&job.spec.identity.collections);
+    let notes = members.filter_map(|it| HOLDERS.of_member(it.0).of(job).ok()?);
+    let paths = |note: String| Vec::from_iter(note.lines().map(PathBuf::from));
+    notes.flat_map(paths).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn schema(properties: Value, vectors: Value) -> Definition {
+        let class = json!({"class": "A", "properties": properties, "vectorConfig": vectors});
+        Definition::parse(class.to_string()).unwrap()
+    }
+
+    #[test]
+    fn a_holder_fits_a_schema_that_has_only_grown() {
+        let text = |name: &str| json!({"name": name, "dataType": ["text"]});
+        let object = |nested: Value| json!({"name": "o", "dataType": ["object"], "nestedProperties": nested});
+        let model = |name: &str| json!({"vectorizer": {"text2vec-ollama": {"model": name}}});
+        let holder = schema(
+            json!([text("a"), object(json!([text("x")]))]),
+            json!({"v": model("m")}),
+        );
+        let grown = json!([text("b"), text("a"), object(json!([text("x"), text("y")]))]);
+        let retyped = json!([{"name": "a", "dataType": ["int"]}, object(json!([text("x")]))]);
+        for (properties, vectors, expected) in [
+            (&grown, json!({"v": model("m"), "w": model("n")}), None),
+            (&grown, json!({"w": model("m")}), Some("vector `v` is gone")),
+            (
+                &grown,
+                json!({"v": model("n")}),
+                Some("vector `v` has another model"),
+            ),
+            (
+                &retyped,
+                json!({"v": model("m")}),
+                Some("property `a` is gone or has another type"),
+            ),
+            (
+                &json!([text("a"), object(json!([text("y")]))]),
+                json!({"v": model("m")}),
+                Some("property `o` is gone or has another type"),
+            ),
+        ] {
+            let found = misfit(&holder, &schema(properties.clone(), vectors)).unwrap();
+            assert_eq!(found.as_deref(), expected);
+        }
+    }
+}

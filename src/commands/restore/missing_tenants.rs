@@ -1,0 +1,314 @@
+//! Reports the tenants that a restore does not bring back, with the commands that add them.
+//!
+//! A selected tenant that the archive lists and that is not restored as it was last saved makes the restore incomplete. That
+//! also holds when the command is repeated.
+
+use std::collections::BTreeSet;
+
+use super::ArchivePlan;
+use super::holders::holder_search;
+use super::member::Member;
+use super::precheck::selection::archived_tenants;
+use crate::archive::Archive;
+use crate::catalog::TenantHash;
+use crate::commands::inventory::points::{
+    AwaitedTenants, GapCause, HolderCheck, TenantRestore, note_restored_tenants,
+};
+use crate::commands::inventory::{SAME_SERVER, Stock};
+use crate::commands::request::RestoreOptions;
+use crate::commands::session::{Session, apart};
+use crate::count::some_of;
+use crate::error::Result;
+use crate::job::Verdict;
+use crate::model::{CollectionName, Tenant};
+use crate::weaviate::Collection;
+
+fn some_names(names: &BTreeSet<String>) -> String {
+    some_of(&Vec::from_iter(names.iter().map(String::as_str)))
+}
+
+impl RestoreOptions {
+    /// The flags that every printed restore of the same objects needs.
+    fn flags_of_part(&self) -> String {
+        let flags = [
+            (self.skip_vectors, " --skip-vectors"),
+            (self.skip_references, " --skip-references"),
+            (self.revectorize, " --revectorize"),
+            (self.reshape.without_vectorizers, " --vectorizer none"),
+            (self.reshape.patch.is_some(), " --schema-patch <FILE>"),
+        ];
+        flags.iter().filter(|it| it.0).map(|it| it.1).collect()
+    }
+
+    /// One collection of a command that restores these `tenants` of `archive` into `target`.
+    fn restore_of(
+        &self,
+        archive: &Archive,
+        target: &CollectionName,
+        tenants: BTreeSet<String>,
+    ) -> Result<TenantRestore> {
+        let collection = &archive.header().collection;
+        let references = archive.last_definition().referred_collections()?;
+        Ok(TenantRestore {
+            collection: collection.to_string(),
+            archive: self.archive.clone(),
+            new_name: (target != collection).then(|| target.to_string()),
+            references: references.iter().map(ToString::to_string).collect(),
+            tenants,
+        })
+    }
+}
+
+impl Member<'_> {
+    /// The selected tenants that are missing because the archive is restored without its holders.
+    fn not_searched(&self) -> BTreeSet<String> {
+        match self.request.tenant_sources {
+            None if self.archive.tenant_move().is_none() => self.request.left_out_of(&self.archive),
+            _ => BTreeSet::new(),
+        }
+    }
+
+    /// The tenants in the gaps with these causes.
+    fn in_gaps(&self, is_meant: fn(&GapCause) -> bool) -> BTreeSet<String> {
+        let sources = self.request.tenant_sources.as_ref();
+        sources.map(|it| it.in_gaps(is_meant)).unwrap_or_default()
+    }
+
+    /// The tenants that a later restore of the whole point may add.
+    fn addable(&self) -> BTreeSet<String> {
+        let unusable = self.in_gaps(|it| matches!(it, GapCause::UnusableHolder(_)));
+        &unusable | &self.not_searched()
+    }
+
+    /// Says where the inactive tenants come from, and which do not come back. `group` has all collections of the job.
+    pub(super) fn judge_inactive_tenants(
+        &self,
+        group: &[Member<'_>],
+        notes: &mut Vec<String>,
+    ) -> Result<Verdict> {
+        if self.request.retry.is_some() {
+            return Ok(Verdict::Complete);
+        }
+        let not_searched = self.not_searched();
+        if !not_searched.is_empty() {
+            notes.push(format!(
+                "inactive or offloaded tenants are not in the archive and are not restored: {}",
+                some_names(&not_searched)
+            ));
+        }
+        // Tenants without their objects would keep a later merge from using their holders.
+        if self.request.skip_data && self.request.is_restore_point {
+            return Ok(Verdict::Complete);
+        }
+        let mut is_complete = not_searched.is_empty();
+        if let Some(sources) = &self.request.tenant_sources {
+            notes.extend(sources.summary().map(|it| format!("restored {it}")));
+            notes.extend(sources.gaps.iter().map(|it| it.sentence()));
+            is_complete &= sources.gaps.is_empty();
+        }
+        if is_complete {
+            return Ok(Verdict::Complete);
+        }
+        if !self.request.skip_data && !self.request.subset.selects_objects() {
+            let when = match not_searched.is_empty() {
+                true => "to add them once their archives can be used",
+                false => "to add them from older archives",
+            };
+            let adding = self.command(group, Member::addable, TenantRestore::ADDING)?;
+            notes.extend(adding.map(|command| format!("{when}, run {command}")));
+            let mode = match self.request.replace {
+                true => " --replace --verify".to_owned(),
+                false => format!(
+                    " --merge --on-conflict {} --verify",
+                    self.request.on_conflict
+                ),
+            };
+            let on_server = |it: &Member<'_>| it.in_gaps(|cause| *cause == GapCause::OnServer);
+            let consent = self.command(group, on_server, &mode)?;
+            notes.extend(consent.map(|command| {
+                format!("to restore the existing tenants from their older archives all the same, name them: {command}")
+            }));
+        }
+        Ok(Verdict::Incomplete)
+    }
+
+    /// The command that restores the `tenants` of this collection, unless an earlier one of the `group` prints it.
+    fn command<'m>(
+        &self,
+        group: &[Member<'m>],
+        tenants: impl Fn(&Member<'m>) -> BTreeSet<String>,
+        mode: &str,
+    ) -> Result<Option<String>> {
+        let wanted = BTreeSet::from_iter(group.iter().flat_map(&tenants));
+        let mut all = Vec::new();
+        for it in group {
+            let own = tenants(it);
+            let mut listed = it.archive.tenants().iter();
+            if !own.is_empty() || listed.any(|tenant| wanted.contains(&tenant.name)) {
+                all.push(it.request.restore_of(&it.archive, &it.target.name, own)?);
+            }
+        }
+        let flags = format!("{mode}{}{SAME_SERVER}", self.request.flags_of_part());
+        let own = self.archive.header().collection.as_str();
+        let mut commands = TenantRestore::commands(&all, &flags).into_iter();
+        Ok(commands.find(|it| it.0[0] == own).map(|it| it.1))
+    }
+
+    /// Records at the destination which tenants this restore has left missing, and which it has brought back.
+    pub(super) async fn note_awaited_tenants(&self) -> Result<()> {
+        let (request, archive, target) = (&self.request, &self.archive, &self.target);
+        let is_part =
+            request.subset.selects_objects() || request.skip_data || request.retry.is_some();
+        if is_part
+            || !archive.is_ours()
+            || archive.tenants().is_empty()
+            || archive.tenant_move().is_some()
+            || target.name != archive.header().collection
+        {
+            return Ok(());
+        }
+        let source = archive.header().options.cluster.as_str();
+        let address = target.client.address();
+        let mut missing = self.addable();
+        // A copy on another server does not take the place of the collection that the backups save.
+        let is_copy = source.contains("://") && source != address && request.everything.is_none();
+        let is_own_choice =
+            !request.is_restore_point && (request.merge || !request.tenants.is_empty());
+        if is_copy || is_own_choice {
+            missing.clear();
+        }
+        if request.merge && !request.fills && !missing.is_empty() {
+            for existing in target.client.tenants(&target.name).await? {
+                missing.remove(&existing.name);
+            }
+        }
+        let restored = archived_tenants(archive, &self.selection)?;
+        let restored = restored
+            .iter()
+            .map(Tenant::as_str)
+            .map(TenantHash::of)
+            .collect();
+        let hashes = missing.iter().map(|it| TenantHash::of(it)).collect();
+        if let Err(error) = note_restored_tenants(archive, address, &restored, &hashes)
+            && !missing.is_empty()
+        {
+            self.session.warn(&format!(
+                "cannot record that tenants are missing, so retention may delete their archives after the next backup: {error}"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// For a repeated restore: warns of the inactive tenants that the existing collections of `group` still lack, with the
+/// commands that add them. Returns true if there are any.
+pub(super) async fn warn_of_missing_tenants(
+    session: &Session,
+    group: &[&ArchivePlan],
+) -> Result<bool> {
+    let mut lacking = Vec::new();
+    for planned in group {
+        let (archive, target) = (&planned.stored, &planned.target);
+        let Collection::Found(found) = &target.there else {
+            continue;
+        };
+        if !archive.is_ours()
+            || planned.request.skip_data
+            || planned.archive.tenant_move().is_some()
+            || !found.has_tenants()?
+        {
+            continue;
+        }
+        let mut absent = planned.request.left_out_of(archive);
+        if !absent.is_empty() {
+            for existing in session.at(&target.client).tenants(&target.name).await? {
+                absent.remove(&existing.name);
+            }
+        }
+        lacking.push(LackingCollection {
+            archive: archive.clone(),
+            target: target.name.clone(),
+            absent,
+        });
+    }
+    let Some(first) = group.first().filter(|_| !lacking.is_empty()) else {
+        return Ok(false);
+    };
+    let address = first.target.client.address().to_owned();
+    let flags = format!(
+        "{}{}{SAME_SERVER}",
+        TenantRestore::ADDING,
+        first.request.flags_of_part()
+    );
+    let own = session.clone();
+    let warnings = apart(move || warnings_of(&own, &address, &lacking, &flags)).await?;
+    warnings.iter().for_each(|it| session.warn(it));
+    Ok(!warnings.is_empty())
+}
+
+/// An existing collection with tenants.
+struct LackingCollection {
+    archive: Archive,
+    target: CollectionName,
+    /// The tenants that the archive has left out and that the collection does not have.
+    absent: BTreeSet<String>,
+}
+
+/// Reads the destination of the first archive, and blocks meanwhile.
+fn warnings_of(
+    session: &Session,
+    address: &str,
+    all: &[LackingCollection],
+    flags: &str,
+) -> Result<Vec<String>> {
+    let mut stock = Stock::around(session, all.iter().map(|it| &it.archive))?;
+    stock.open_links(None, |_| true);
+    let target_of = |collection: &str| {
+        let found = all
+            .iter()
+            .find(|it| it.archive.header().collection.as_str() == collection);
+        found.map(|it| it.target.as_str())
+    };
+    let mut awaited = stock.awaited_tenants(&session.state)?;
+    awaited.retain(|it| {
+        let collection = &stock.holdings.entry(it.place).collection;
+        it.address == address && target_of(collection) == Some(collection)
+    });
+    let mut warnings = Vec::new();
+    for it in all.iter().filter(|it| !it.absent.is_empty()) {
+        let wanted = it
+            .absent
+            .iter()
+            .map(|name| (TenantHash::of(name), name.clone()));
+        let search = holder_search(session, &stock, &it.archive, HolderCheck::Outline);
+        let (sources, _) = search.run(&wanted.collect())?;
+        let gaps = sources
+            .gaps
+            .iter()
+            .filter(|gap| !matches!(gap.cause, GapCause::Outdated(_)));
+        warnings.extend(gaps.map(|gap| format!("`{}`: {}", it.target, gap.sentence())));
+        let tenants = BTreeSet::from_iter(sources.supplied().into_iter().map(TenantHash::of));
+        let place = stock.place_of(&it.archive).filter(|_| !tenants.is_empty());
+        awaited.extend(place.map(|place| AwaitedTenants {
+            place,
+            address: address.to_owned(),
+            tenants,
+        }));
+    }
+    let mut restores = stock.restores_of(&awaited);
+    for it in &mut restores {
+        let renamed = target_of(&it.collection).filter(|name| *name != it.collection);
+        it.new_name = renamed.map(str::to_owned);
+    }
+    for (collections, command) in TenantRestore::commands(&restores, flags) {
+        let own = restores
+            .iter()
+            .filter(|it| collections.contains(&it.collection));
+        let names = some_names(&own.flat_map(|it| it.tenants.iter().cloned()).collect());
+        warnings.push(format!(
+            "`{}` still lacks tenants that older archives hold: {names}; to add them, run {command}",
+            collections.join("`, `")
+        ));
+    }
+    Ok(warnings)
+}

@@ -1,0 +1,137 @@
+//! What `status` says about the tenants that backups have left out: where a restore finds them, and which a server awaits.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::finding::{Finding, few, roughly, since};
+use super::scene::Scene;
+use crate::catalog::{Chosen, TenantHash};
+use crate::commands::inventory::accept_command;
+use crate::commands::inventory::points::{AwaitedTenants, Gap, GapCause, TenantRestore};
+use crate::count::counted;
+use crate::weaviate::TenantStatus;
+
+impl Scene<'_> {
+    /// The backup that reads the inactive tenants of these collections, whatever the profile says.
+    fn activating_backup(&self, name: &str) -> String {
+        let words = &self.request.words;
+        let output = words.output.replace(" --activate-tenants", "");
+        let offloaded = if self.has_offloaded_tenants() {
+            " --skip-inactive"
+        } else {
+            ""
+        };
+        format!(
+            "`elysiactl col backup {name} --activate-tenants{offloaded}{output}{}{}{}`",
+            words.profile, words.server, words.label
+        )
+    }
+
+    /// The age of the holders of a collection, and what a restore would lack of its inactive tenants.
+    pub fn inactive_tenants(&self, chosen: &Chosen<'_>) -> Vec<Finding> {
+        let name = chosen.collection;
+        let Some(point) = self.recovery.points.get(name) else {
+            return Vec::new();
+        };
+        let mut findings = Vec::new();
+        if let Some(oldest) = point.sources.oldest() {
+            let tenants = counted(point.sources.supplied().len() as u64, "inactive tenant");
+            let age = roughly(since(oldest));
+            let message = format!(
+                "a restore of `{name}` takes {tenants} from older archives, at most {age} old"
+            );
+            findings.push(Finding::note("destination", message));
+        }
+        for Gap { cause, tenants } in &point.sources.gaps {
+            let mut which = counted(tenants.len() as u64, "inactive or offloaded tenant");
+            if point.shows_names {
+                which += &format!(
+                    " ({})",
+                    few(&Vec::from_iter(tenants.iter().map(String::as_str)))
+                );
+            }
+            let fate = match cause {
+                GapCause::NoCopy | GapCause::OnServer => format!("there is no copy of {which}"),
+                GapCause::UnusableHolder(why) => format!("it lacks {which}, because {why}"),
+                GapCause::Outdated(why) => {
+                    format!("it has only older copies of {which}, because {why}")
+                }
+            };
+            let message = format!("a restore of `{name}` will exit with 3: {fate}");
+            let backup = self.activating_backup(name);
+            findings.push(match cause {
+                GapCause::NoCopy if !self.would_be_saved(name, tenants) => Finding {
+                    remedy: Some(format!("to save the inactive ones, run {backup}")),
+                    ..Finding::note("destination", message)
+                },
+                GapCause::NoCopy => Finding::problem("backups", message, backup),
+                _ => {
+                    let remedy = format!("{backup} saves them again, or make that archive usable; a lifecycle rule of a bucket must spare the archives that a prune keeps");
+                    Finding::problem("destination", message, remedy)
+                }
+            });
+        }
+        Vec::from_iter(findings.into_iter().map(|it| it.about(&[name])))
+    }
+
+    /// True if the backups of the profile are meant to read one of these tenants.
+    fn would_be_saved(&self, name: &str, tenants: &[String]) -> bool {
+        let states = self.server.and_then(|it| it.tenants.get(name));
+        let is_inactive =
+            |it: &String| states.and_then(|all| all.get(it)) == Some(&TenantStatus::Cold);
+        self.request.is_of_profile
+            && !self.request.skips_inactive
+            && tenants.iter().any(is_inactive)
+    }
+
+    /// The tenants that a restore has left missing on this server, although an archive holds them.
+    pub fn awaited_tenants(&self) -> Vec<Finding> {
+        let Some((overview, server)) = self.overview.zip(self.server) else {
+            return Vec::new();
+        };
+        let stock = &overview.stock;
+        let counting = BTreeSet::from_iter(self.restored().iter().map(|it| it.collection));
+        let is_missed_here = |it: &&AwaitedTenants| {
+            let entry = self.entry(it.place);
+            let name = entry.collection.as_str();
+            // Another machine may have reached the same server by another address.
+            let lacks_all = |all: &BTreeMap<String, TenantStatus>| {
+                ["", self.choice.server].contains(&entry.cluster.as_str())
+                    && !all
+                        .keys()
+                        .any(|name| it.tenants.contains(&TenantHash::of(name)))
+            };
+            server.has(name)
+                && !self.is_unfinished(name)
+                && (counting.contains(name) || !self.request.is_narrowed)
+                && (it.address == self.address || server.tenants.get(name).is_some_and(lacks_all))
+        };
+        let awaited = Vec::from_iter(overview.awaited.iter().filter(is_missed_here).cloned());
+        if awaited.is_empty() {
+            return Vec::new();
+        }
+        let entries =
+            BTreeMap::from_iter(awaited.iter().map(|it| (it.place, self.entry(it.place))));
+        let names = BTreeSet::from_iter(entries.values().map(|it| it.collection.as_str()));
+        let names = Vec::from_iter(names);
+        let restores = stock.restores_of(&awaited);
+        let tenants = BTreeSet::from_iter(restores.iter().flat_map(|it| &it.tenants));
+        let flags = TenantRestore::ADDING.to_owned() + &self.recovery.flags(names.iter().copied());
+        let commands = TenantRestore::commands(&restores, &flags).into_iter();
+        let mut restore = Vec::from_iter(commands.map(|it| it.1)).join(" and ");
+        let mut message = format!(
+            "a restore has left tenants of `{}` in other archives",
+            names.join("`, `")
+        );
+        if restore.is_empty() {
+            restore = self.recovery.dry_run_of_everything() + " prints the command that adds them";
+        } else {
+            message += &format!(
+                ": {}",
+                few(&Vec::from_iter(tenants.iter().map(|it| it.as_str())))
+            );
+        }
+        let accept = accept_command(&*stock.storage, entries.into_values());
+        let remedy = format!("{restore}; or, to do without them, `{accept}`");
+        vec![Finding::problem("shrunk", message, remedy).about(&names)]
+    }
+}
