@@ -55,15 +55,15 @@ class Site:
     def __init__(self, options, cluster, vectorizer):
         self.options, self.cluster, self.vectorizer = options, cluster, vectorizer
         self.home, self.server = Path(tempfile.mkdtemp(dir=cluster.folder)), Server(cluster.url(1))
-        self.story, self.key = [], ""
+        self.story, self.key, self.variables = [], "", {}
         self.lose_server()
         self.profile()
 
-    def profile(self, keys="activate_tenants = true", host="127.0.0.1"):
+    def profile(self, keys="activate_tenants = true", host="127.0.0.1", output=None):
         file = self.home / ".config/elysiactl/config.toml"
         file.parent.mkdir(parents=True, exist_ok=True)
         server = f"url = 'http://{host}:{self.cluster.port(1)}'\ngrpc_url = '{self.cluster.grpc_url(1)}'\n{self.key}"
-        backup = f"output = '{self.home}/out'\nformat = 'jsonl'\nverify = true\nresume = true\nkeep_last = 2\n{keys}"
+        backup = f"output = '{output or self.home / 'out'}'\nformat = 'jsonl'\nverify = true\nresume = true\nkeep_last = 2\n{keys}"
         file.write_text(f"[profile.default]\n{server}\n[profile.default.backup]\n{backup}\n")
 
     def encrypt(self):
@@ -71,12 +71,15 @@ class Site:
         self.key = f"encrypt_to = ['{public}']"
         self.profile()
 
+    def environment(self):
+        return {"HOME": str(self.home), "PATH": os.environ["PATH"]} | self.variables
+
     def start(self, line, hours_ago=0):
         line += " --decrypt-with key" if self.key and line.startswith("col restore") and "--decrypt-with" not in line else ""
         line += " --force" if "--merge" in line else ""
         clock = ["faketime", "--exclude-monotonic", "-f", f"-{hours_ago}h"] if hours_ago else []
         self.story.append(f"$ {line}")
-        words, env = [*clock, self.options.program, *shlex.split(line)], {"HOME": str(self.home), "PATH": os.environ["PATH"]}
+        words, env = [*clock, self.options.program, *shlex.split(line)], self.environment()
         return subprocess.Popen(words, cwd=self.home, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def finish(self, process, *codes):
@@ -128,13 +131,10 @@ class Site:
         raise AssertionError("the fixes lead nowhere")
 
     def recover(self, code=0):
-        """Loses the server while `status` has no problem, and runs the commands that were printed."""
-        first, *merges = commands(self.run("status"))
+        """Loses the server while `status` has no problem, and runs the command that it has printed."""
+        line = commands(self.run("status"))[0]
         self.lose_server()
-        text = self.run(first, code)
-        for line in dict.fromkeys(commands(text)) if self.key else merges:
-            self.run(line)
-        return text
+        return self.run(line, code)
 
 
 @case
@@ -259,7 +259,8 @@ def tenants_are_deactivated_between_two_backups(site):
     site.run("col backup", hours_ago=30)
     site.set_state("Doc", "ab", "COLD")
     site.run("col backup", hours_ago=6)
-    assert "because the newer" in site.recover()
+    assert "2 inactive tenants from 1 older archive" in site.recover()
+    site.set_state("Doc", "ab", "HOT")
     assert site.count("Doc", "abc") == 60
 
 
@@ -287,8 +288,8 @@ def a_tenant_is_offloaded(site):
         site.write("Doc", 1, "c")
         site.run("col backup", hours_ago=days * 24)
     assert len(site.archives("Doc")) == 3
-    site.recover(3)
-    site.set_state("Doc", "b", "HOT")
+    site.recover()
+    site.set_state("Doc", "ab", "HOT")
     assert site.count("Doc", "abc") == 64
 
 
