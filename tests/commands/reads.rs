@@ -1,4 +1,4 @@
-//! Every read of a live collection keeps the rate, and is split if the server finds it too large.
+//! Reads and writes keep the rate, and a read of a live collection is split if the server finds it too large.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -111,5 +111,52 @@ fn a_sync_splits_a_read_that_the_server_refuses() {
             .run("col copy Article Copy --sync --transport grpc")
             .with(0);
         world.assert_equal("Article", "Copy");
+    }
+}
+
+#[test]
+fn a_batch_is_worth_half_a_second_at_most() {
+    let world = World::with(100);
+    world.run("col backup Article").with(0);
+    world
+        .run("col restore latest --name Copy --rate 50/s")
+        .with(0);
+    let restore = world
+        .jobs()
+        .into_iter()
+        .find(|it| it.collection() == "Copy");
+    let batches = restore.unwrap().tally.batches;
+    assert!(batches >= 4, "{batches}");
+    world.assert_equal("Article", "Copy");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_rate_holds_after_a_server_has_stalled() {
+    const RATE: usize = 20;
+    for words in ["col restore latest --name Copy", "col copy Article Copy"] {
+        let world = World::with(240);
+        world.run("col backup Article").with(0);
+        let running = world.start_held(&format!("{words} --rate {RATE}/s --workers 4"), 1, BATCH);
+        // Meanwhile the job reads ahead.
+        assert!(!running.ends_within(Duration::from_secs(4)));
+        world.sandbox.faults().release();
+        // Each count was taken between its two times.
+        let mut samples = Vec::new();
+        while samples.last().is_none_or(|it: &(_, usize, _)| it.1 < 240) {
+            samples.push((Instant::now(), world.store().count("Copy"), Instant::now()));
+            assert!(
+                !running.ends_within(Duration::from_millis(50))
+                    || world.store().count("Copy") == 240
+            );
+        }
+        for (at, (from, before, _)) in samples.iter().enumerate() {
+            let window = samples[at..]
+                .iter()
+                .take_while(|it| it.2 - *from <= Duration::from_secs(10));
+            let written = window.last().map_or(0, |it| it.1 - before);
+            assert!(written <= 10 * RATE, "{words}: {written}");
+        }
+        running.wait().with(0);
     }
 }

@@ -65,7 +65,7 @@ pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<
 /// The whole page.
 pub fn render(facts: &Facts<'_>) -> String {
     let (state, history) = (facts.state, facts.history);
-    let kind = state.spec.identity.kind.to_string();
+    let kind = state.spec.identity.noun();
     let title = format!("{} of {}", capitalised(&kind), subject(state));
     let page = html! {
         (DOCTYPE)

@@ -3,7 +3,7 @@
 use std::io::IsTerminal as _;
 use std::sync::Arc;
 
-use crate::api::{Limits, Outcomes, Question, Request, Risk, Runner};
+use crate::api::{Limits, Outcomes, Question, Request, RestoreOptions, Risk, Runner};
 use crate::catalog::is_differential;
 use crate::cli::config::Purpose;
 use crate::cli::confirm::{Confirmer, Input, Policy as Answers};
@@ -16,13 +16,14 @@ use crate::cli::run::{Done, Run};
 use crate::cli::screen::{Screen, Slot};
 use crate::commands::SAME_COMMAND;
 use crate::commands::request::{Access, Needs};
-use crate::commands::run::Caller;
+use crate::commands::run::{Caller, CollectionResult};
 use crate::commands::session::question::Confirm;
 use crate::commands::{Running, Server, Servers, Session, outline_at};
 use crate::count::counted;
 use crate::engine::Stop;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan, Reporter};
+use crate::job::JobId;
 
 impl From<Access> for Purpose {
     fn from(access: Access) -> Self {
@@ -176,6 +177,12 @@ impl Run {
             self.screen.data_of("shares", String::new, members)?;
         }
         Ok(outcomes.into())
+    }
+
+    /// Adds a collection to the summary that needs no job, because the earlier `job` has restored it.
+    pub(super) fn add_restored(&self, request: &RestoreOptions, job: &JobId) {
+        let result = CollectionResult::already_restored(request, job);
+        self.screen.add_results(None, vec![result]);
     }
 
     pub(super) fn asker(&self, session: &Session, force: bool, protect: &[String]) -> Asker {

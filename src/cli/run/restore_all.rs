@@ -183,6 +183,7 @@ async fn triage(
             }
             Triage::Done(earlier) => {
                 let id = &earlier.job.job;
+                run.add_restored(&request, id);
                 run.screen.event(&Event::Note(&format!(
                     "job {id} has already restored `{name}`"
                 )));

@@ -84,18 +84,27 @@ fn may_guess(line: &CommandLine) -> bool {
 
 /// The only unfinished job, or the last job if none is unfinished.
 fn job_to_show(jobs: &StateDir) -> Result<Option<JobId>> {
-    let mut all = jobs.jobs()?;
+    let all = jobs.jobs()?;
     let unfinished = all
         .iter()
         .filter(|it| !it.state.as_ref().is_ok_and(|it| it.is_done));
     let unfinished = Vec::from_iter(unfinished.map(|it| it.id.clone()));
     let runs = runs_between_jobs(jobs, &all)?;
     Ok(match (&unfinished[..], &runs[..]) {
-        ([], []) => all.pop().map(|it| it.id),
+        ([], []) => last_job(jobs, &all),
         ([only], []) => Some(only.clone()),
         ([], [only]) => Some(only.id.clone()),
         _ => None,
     })
+}
+
+/// The job that has ended last. The state has its time in seconds, so the history decides between quick jobs.
+fn last_job(jobs: &StateDir, all: &[Listed]) -> Option<JobId> {
+    let states = || all.iter().flat_map(|it| &it.state);
+    let time = states().map(|it| &it.updated).max()?;
+    let last = states().filter(|it| it.updated == *time);
+    let last = last.max_by_key(|it| jobs.history(&it.job).runs.last().map(|run| run.last));
+    last.map(|it| it.job.clone())
 }
 
 /// The job that a command without an id continues, or the reason why there is none.

@@ -307,6 +307,11 @@ async fn describe_size(
     count: u64,
     plan: &mut Plan,
 ) -> Result<()> {
+    let is_inactive = |it: &TenantState| it.status != TenantStatus::Hot;
+    if count == 0 && request.inactive != ClearInactive::Skip && tenants.iter().any(is_inactive) {
+        estimate::describe_uncounted(plan);
+        return Ok(());
+    }
     let chosen = chosen(request, found, tenants)?;
     let some = chosen.iter().take(estimate::SAMPLED_TENANTS).cloned();
     let source = live.source(Fields::All, some);

@@ -34,11 +34,12 @@ pub struct CollectionResult {
 }
 
 impl CollectionResult {
-    /// A collection that needs no job, because an earlier command has restored it from this archive.
-    pub(crate) fn already_restored(request: &RestoreOptions, verdict: Verdict) -> Self {
+    /// A collection that needs no job, because the earlier `job` has restored it from this archive.
+    pub(crate) fn already_restored(request: &RestoreOptions, job: &JobId) -> Self {
         CollectionResult {
             collection: target_of(request),
-            exit_code: Some(verdict.exit_code()),
+            exit_code: Some(Verdict::Complete.exit_code()),
+            job: Some(job.clone()),
             archive: Some(request.archive.display().to_string()),
             ..CollectionResult::default()
         }

@@ -230,10 +230,33 @@ impl<'a> Scene<'a> {
                     accept = format!("`{}`, and {accept}", self.backup_command());
                 }
                 accept += ", which lets retention delete that archive";
-                findings.push(self.shrunk(name, &loss, shrinkage.to_string(), &accept));
+                let regrown = self.regrown(name, &loss, earlier, &accept);
+                findings.push(
+                    regrown.unwrap_or_else(|| {
+                        self.shrunk(name, &loss, shrinkage.to_string(), &accept)
+                    }),
+                );
             }
         }
         findings
+    }
+
+    /// The finding for an open loss whose collection again has as many objects as the `earlier` archive. Only their number
+    /// is known, so the merge is still offered, after the command that ends the alarm.
+    fn regrown(&self, name: &str, loss: &Loss, earlier: &Entry, accept: &str) -> Option<Finding> {
+        let server = self.server?;
+        let now = *server.counts.get(name)?.as_ref().ok()?.as_ref()?;
+        let behind = server.aliases.get(name).map_or(name, String::as_str);
+        let is_back =
+            now >= earlier.object_count && behind == earlier.collection && loss.unexplained > 0;
+        is_back.then(|| {
+            let message = format!("`{name}` has its size again: {}", counted(now, "object"));
+            let remedy = format!(
+                "to end this alarm, run {accept}; if the lost objects are not among these, first run {}",
+                self.merge_of(loss.before)
+            );
+            Finding::problem("shrunk", message, remedy).about(&[name])
+        })
     }
 
     /// The collections that a backup has found gone together with half of the server's objects.

@@ -33,6 +33,14 @@ fn add_sleeping_shop(world: &World) {
     world.store().set_activity("Shop", "north", Activity::Cold);
 }
 
+fn job_of_restore(world: &World) -> String {
+    let job = world
+        .jobs()
+        .into_iter()
+        .find(|it| it.collection() != "Article");
+    job.unwrap().job.to_string()
+}
+
 fn summary(ended: &Ended) -> Value {
     let line = ended.json().pop().unwrap();
     schema::check_line(&schema::schema(), &line);
@@ -120,7 +128,7 @@ fn every_view_of_a_restore_names_its_target_and_the_log_has_the_outage_and_the_r
     let restore = "col restore latest --name Night --verify --log-file log --report html -v";
     let said = world.run(restore).with(0).stderr;
     let log = std::fs::read_to_string(world.at("log")).unwrap();
-    let job = world.jobs().pop().unwrap().job;
+    let job = job_of_restore(&world);
     let report =
         std::fs::read_to_string(world.state_dir().join(format!("jobs/{job}/report.json"))).unwrap();
     for view in [&said, &log, &report] {
@@ -164,10 +172,15 @@ fn jobs_are_listed_by_their_own_noun_and_show_only_unusual_settings() {
     );
     world.run("col rm Article --force").with(0);
     let listed = world.run("jobs ls").with(0).stdout;
-    let lines = Vec::from_iter(listed.lines());
+    let row = listed
+        .lines()
+        .find(|it| it.contains(" deletion "))
+        .expect(&listed);
+    assert!(listed.contains(" took\n") && row.ends_with('s'), "{listed}");
     assert!(
-        lines[0].ends_with("took") && lines[2].contains(" deletion ") && lines[2].ends_with('s'),
-        "{listed}"
+        typed(&world, "jobs show")
+            .stdout
+            .contains("deletion of `Article`")
     );
 }
 
@@ -374,5 +387,71 @@ fn words_of_other_programs_get_a_hint() {
             .with(0)
             .stderr
             .contains("pass --json")
+    );
+}
+
+#[test]
+fn a_changed_object_is_a_sentence_in_the_result_and_in_jobs_show() {
+    let world = World::with(12);
+    world.run("col backup Article").with(0);
+    let (store, id) = (world.store().clone(), world.store().dump("Article")[0].id);
+    let other = store.object("Article", "", store.dump("Article")[1].id);
+    // Another client overwrites an object of the first batch.
+    world.at_request(5, WRITES, move || {
+        store.put("Copy", "", id, other.as_deref().cloned());
+    });
+    let said = world
+        .run("col restore latest --name Copy --verify --batch-size 2 --workers 1")
+        .with(13)
+        .stderr;
+    let job = job_of_restore(&world);
+    let shown = world.run(&format!("jobs show {job}")).with(0).stdout;
+    let sentence = format!("object {id} differs between the archive and the collection: `");
+    assert!(
+        said.contains(&sentence) && shown.contains(&sentence),
+        "{said}{shown}"
+    );
+}
+
+#[test]
+fn status_says_when_lost_objects_are_back_and_its_first_commands_end_the_alarm() {
+    let world = World::with(6);
+    let before = world.run("col backup Article --verify").with(0).path();
+    world
+        .run("col clear Article --method by-id --force")
+        .with(0);
+    world.run("col backup Article --verify").with(0);
+    world
+        .run(&format!("col restore {} --merge --force", before.display()))
+        .with(0);
+    let said = world.run("status").with(13).stdout;
+    assert!(
+        said.lines()
+            .next()
+            .unwrap()
+            .ends_with("`Article` has its size again: 6 objects"),
+        "{said}"
+    );
+    let (ending, _) = said.split_once("; if the lost objects").expect(&said);
+    for command in ending
+        .split('`')
+        .filter_map(|it| it.strip_prefix("elysiactl "))
+    {
+        world.run(command).with(0);
+    }
+    world.run("status").with(0);
+}
+
+#[test]
+fn the_summary_of_a_repeated_restore_has_the_collections_that_it_skips() {
+    let world = World::with(3);
+    world.run("col backup --all").with(0);
+    world.run("col rm Article --force").with(0);
+    let [first, second] =
+        [(); 2].map(|()| summary(&world.run("col restore --all --resume --json").with(0)));
+    let members = ["collection", "exit_code", "job"];
+    assert_eq!(
+        results(&second, &members),
+        json!([["Article", 0, first["job"]]])
     );
 }

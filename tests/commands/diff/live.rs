@@ -246,7 +246,8 @@ async fn objects_lost_after_a_restore_are_listed_and_exit_13() {
     assert!(
         back.notes
             .iter()
-            .any(|note| note.contains("only in A: 00000000-")),
+            .any(|note| note.starts_with("object 00000000-")
+                && note.ends_with("is in the archive, but not in the collection")),
         "{back:?}"
     );
     assert!(

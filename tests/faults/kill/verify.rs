@@ -185,7 +185,8 @@ fn a_difference_found_by_the_next_run_ends_the_job_with_exit_code_13() {
     // Another client changes the restored collection.
     world.store().fill("Copy", 1, 4, 9);
     let ended = world.run(&format!("{restore} --resume")).with(13);
-    assert!(ended.stderr.contains("only in B: "), "{ended:#?}");
+    let sentence = "is in the collection, but not in the archive";
+    assert!(ended.stderr.contains(sentence), "{ended:#?}");
     assert_eq!(world.unfinished(), None);
 }
 

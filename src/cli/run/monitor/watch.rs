@@ -106,7 +106,7 @@ fn only_running(jobs: &StateDir) -> Result<JobId> {
         Ok(state) => format!(
             "{} ({} of `{}`)",
             job.id,
-            state.spec.identity.kind,
+            state.spec.identity.noun(),
             state.collection()
         ),
         Err(_) => job.id.to_string(),
@@ -327,7 +327,7 @@ impl<'a> View<'a> {
 
 fn result(state: &State, ending: &Ended, history: &History) -> String {
     let code = ExitCode(ending.exit_code);
-    let what = format!("{} of `{}`", state.spec.identity.kind, state.collection());
+    let what = format!("{} of `{}`", state.spec.identity.noun(), state.collection());
     let done = [
         vec![counted(state.tally.accepted, "object")],
         account::remarks(history),

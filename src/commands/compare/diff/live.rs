@@ -474,10 +474,7 @@ impl Comparison {
         let mut sentences: Vec<String> = self
             .shown
             .iter()
-            .map(|difference| {
-                let [one, two] = self.ends;
-                format!("{one} (A) and {two} (B) differ: {difference:#}")
-            })
+            .map(|difference| difference.sentence(self.ends))
             .collect();
         let more = counts.differences().saturating_sub(self.shown.len() as u64);
         if more > 0 {
