@@ -6,7 +6,7 @@ from cluster import call
 
 from .application import COLLECTIONS, Application, assert_equal
 from .commands import Machine
-from .one_version import RUNBOOK
+from .one_version import BACKUP, RUNBOOK
 from .servers import servers
 
 # Newer versions keep a property with this ending, but do not create one.
@@ -57,12 +57,12 @@ def upgrade(options, folder):
 
 def restore_reserved_name(application, machine):
     """If the server no longer creates `Weather`, `status` and the dry run say so, with a patch that works. Deletes the collection."""
-    machine.run("col backup Weather -o weather")
+    machine.run(BACKUP)
     status, _ = call(application.port, "POST", "schema", WEATHER | {"class": "Trial"})
     application.must("DELETE", "schema/Trial")
-    forecast = machine.run("status --from weather", code=13)
+    forecast = machine.run("status --from backups", code=0 if status == 200 else 13)
     application.must("DELETE", "schema/Weather")
-    restore = "col restore latest --from weather --verify"
+    restore = "col restore --from backups --latest Weather --verify"
     if status != 200:
         patch = re.search("a file that holds (.*)", machine.run(f"{restore} --dry-run", code=14))[1]
         assert patch in forecast, forecast

@@ -114,7 +114,8 @@ pub(super) fn named() -> Vec<Kind> {
         ),
         Kind {
             update: Some(json!({"vectorConfig": {"a": index("hnsw")}})),
-            since: (1, 30),
+            // Version 1.30 adds a named vector only with an experimental setting.
+            since: (1, 31),
             ..kind("legacy and named vectors", plain(), beside)
         },
         Kind {
