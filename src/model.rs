@@ -246,7 +246,7 @@ impl Definition {
     /// Parses a definition, which must be a JSON object with a `class`.
     pub fn parse(text: String) -> Result<Self> {
         let raw = RawValue::from_string(text).map_err(|cause| {
-            Error::new(Kind::Incompatible, "the definition is not JSON").with_cause(cause)
+            Error::new(Kind::Incompatible, "the schema is not JSON").with_cause(cause)
         })?;
         let definition = Definition(raw);
         definition.name()?;
@@ -261,7 +261,7 @@ impl Definition {
     /// The definition as a JSON value.
     pub fn value(&self) -> Result<serde_json::Value> {
         serde_json::from_str(self.0.get()).map_err(|cause| {
-            Error::new(Kind::Incompatible, "the definition is not JSON").with_cause(cause)
+            Error::new(Kind::Incompatible, "the schema is not JSON").with_cause(cause)
         })
     }
 
@@ -271,10 +271,7 @@ impl Definition {
             Some(name) => {
                 CollectionName::parse(name).map_err(|error| error.with_kind(Kind::Incompatible))
             }
-            None => Err(Error::new(
-                Kind::Incompatible,
-                "the definition names no class",
-            )),
+            None => Err(Error::new(Kind::Incompatible, "the schema names no class")),
         }
     }
 

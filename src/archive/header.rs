@@ -312,7 +312,7 @@ impl Header {
         let is_other = |name: &&str| CollectionName::parse(name).ok().as_ref() != Some(&collection);
         if let Some(other) = text("collection").filter(is_other) {
             notes.push(format!(
-                "the metadata name collection `{other}`, the definition is of `{collection}`"
+                "the metadata name collection `{other}`, the schema is of `{collection}`"
             ));
         }
         let contents = parse_contents(text("type")).unwrap_or_else(|_| {
@@ -393,7 +393,7 @@ fn check_collection(named: Option<&str>, definition: &Definition) -> Result<Coll
         _ => Err(Error::new(
             Kind::Difference,
             format!(
-                "the metadata belong to collection `{}`, but the definition to `{defined}`",
+                "the metadata belong to collection `{}`, but the schema to `{defined}`",
                 named.unwrap_or_default()
             ),
         )),

@@ -424,7 +424,7 @@ async fn clear_and_restore(
             "the cleared collection is not empty",
         ));
     }
-    let result = format!("clear: `{COLLECTION}` is empty and has the same definition");
+    let result = format!("clear: `{COLLECTION}` is empty and has the same schema");
     say(&with_duration(&result, "that", began));
     stage
         .succeed(&[

@@ -10,7 +10,7 @@ impl Definition {
     /// Python client calls the member `class` `name`.
     pub fn all_in(text: &str) -> Result<Vec<Self>> {
         let value: Value = serde_json::from_str(text).map_err(|cause| {
-            Error::new(Kind::Incompatible, "the definition is not JSON").with_cause(cause)
+            Error::new(Kind::Incompatible, "the schema is not JSON").with_cause(cause)
         })?;
         match &value {
             Value::Object(members) if members.get("class").is_some_and(Value::is_string) => {
@@ -67,7 +67,7 @@ fn check_type_lists(properties: &Value) -> Result<()> {
         let data_type = &property["dataType"];
         if data_type.is_string() {
             let name = property["name"].as_str().unwrap_or_default();
-            let message = format!("in the definition, the `dataType` of `{name}` is not a list");
+            let message = format!("in the schema, the `dataType` of `{name}` is not a list");
             return Err(Error::new(Kind::Incompatible, message)
                 .with_hint(format!("write \"dataType\": [{data_type}]")));
         }
@@ -94,8 +94,8 @@ fn by_name(members: &Map<String, Value>) -> Result<Vec<Definition>> {
 }
 
 fn no_class() -> Error {
-    Error::new(Kind::Incompatible, "the definition names no class")
-        .with_hint("a definition is a JSON object with the members `class` and `properties`")
+    Error::new(Kind::Incompatible, "the schema names no class")
+        .with_hint("a schema is a JSON object with the members `class` and `properties`")
 }
 
 #[cfg(test)]

@@ -235,7 +235,7 @@ impl Visit for Judge<'_> {
         for filter in &mut self.filters {
             if !filter.property(name, json) && self.doubt.is_none() {
                 self.doubt = Some(format!(
-                    "the value of `{name}` does not have the type of the definition, so the filter cannot be applied; skipped"
+                    "the value of `{name}` does not have the type of the schema, so the filter cannot be applied; skipped"
                 ));
             }
         }

@@ -64,7 +64,7 @@ const ROWS: &[Row] = &[
     refused(
         "A01-props.json",
         "--flat",
-        "the property `props`, which the definition lacks",
+        "the property `props`, which the schema lacks",
     ),
     whole("A02-collections.json", "", ONE),
     whole("A02-data.json", "", ONE),
@@ -76,7 +76,7 @@ const ROWS: &[Row] = &[
     whole("A03-empty.json", "", ONE),
     whole("A03-named.json", "", "body"),
     whole("A03-colbert.json", "", "colbert"),
-    refused("A04-array.json", "", "pass the definition with --schema"),
+    refused("A04-array.json", "", "pass the schema with --schema"),
     whole("A04-array.json", SCHEMA, ONE),
     whole("A04-class.json", SCHEMA, ONE),
     whole("A04-lines.jsonl", SCHEMA, ONE),
@@ -206,7 +206,7 @@ const ROWS: &[Row] = &[
     refused(
         "B06-nested-undecl.json",
         "",
-        "the property `meta.id`, which the definition lacks",
+        "the property `meta.id`, which the schema lacks",
     ),
 ];
 
@@ -365,7 +365,7 @@ fn a_merge_never_lets_the_server_guess_a_property() {
         (
             "B06-nested-undecl.json",
             14,
-            "`meta.id`, which the definition lacks",
+            "`meta.id`, which the schema lacks",
         ),
     ] {
         let world = empty();

@@ -386,12 +386,7 @@ fn create_does_not_advise_the_flags_of_a_restore() {
 fn many_undeclared_columns_make_one_list_and_ragged_lists_are_no_vectors() {
     let world = world();
     write(&world, "rings.csv", "a;b;genres\nx;y;[1,2]\nx;y;[1,2,3]\n");
-    let ended = says(
-        &world,
-        RINGS,
-        14,
-        "the definition lacks: `a`, `b`, `genres`",
-    );
+    let ended = says(&world, RINGS, 14, "the schema lacks: `a`, `b`, `genres`");
     assert!(!ended.stderr.contains("--vector-column"), "{ended:#?}");
 }
 

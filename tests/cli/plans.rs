@@ -112,7 +112,7 @@ fn the_dry_run_of_a_clear_prints_the_plan_with_the_method_and_changes_nothing() 
          exists              yes\n  \
          server              URL (Weaviate 1.40.0)\n  \
          address from        environment WEAVIATE_URL\n  \
-         type                objects only; the definition is kept\n  \
+         type                objects only; the schema is kept\n  \
          objects             1,250\n  \
          properties          6\n  \
          vectors             1\n  \
@@ -134,7 +134,7 @@ fn the_dry_run_of_a_clear_prints_the_plan_with_the_method_and_changes_nothing() 
     assert!(!by_id.contains("downtime"), "{by_id}");
     let gone = plan(&world, "col clear Article --delete-schema");
     assert!(
-        gone.contains("type                objects and definition\n"),
+        gone.contains("type                objects and schema\n"),
         "{gone}"
     );
     let removal = plan(&world, "col rm Article");

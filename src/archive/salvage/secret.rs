@@ -31,7 +31,7 @@ impl Secret {
         let mut text = Vec::new();
         let stored = read_all(at, &format!("schema.json{ENDING}"))?;
         let decrypted = self.key.decrypt(&stored, &mut text);
-        decrypted.map_err(|error| error.within("its definition"))?;
+        decrypted.map_err(|error| error.within("its schema"))?;
         Definition::parse(String::from_utf8_lossy(&text).into_owned())
     }
 

@@ -41,6 +41,8 @@ const VERBS: &[(&str, &str)] = &[
 
 /// "checking the archive" for "check the archive", and "deleting and re-creating it" for "delete and re-create it".
 pub(crate) fn activity(stage: &str) -> String {
+    // The released names of stages call a schema a definition.
+    let stage = &*stage.replace(" definition", " schema");
     let (verb, rest) = stage.split_once(' ').unwrap_or((stage, ""));
     let Some((_, participle)) = VERBS.iter().find(|it| it.0 == verb) else {
         return stage.to_owned();

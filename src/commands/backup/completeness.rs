@@ -389,8 +389,7 @@ pub(super) fn notes(
         .is_ok_and(|at_end| at_end.definition.is_some())
     {
         notes.push(
-            "the definition changed while the backup ran; the archive holds both versions"
-                .to_owned(),
+            "the schema changed while the backup ran; the archive holds both versions".to_owned(),
         );
     }
     notes

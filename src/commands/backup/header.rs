@@ -123,7 +123,7 @@ impl Backup<'_> {
         let text = self.folder.definition()?.ok_or_else(|| {
             Error::new(
                 Kind::JournalDamaged,
-                "the definition that the job recorded is missing",
+                "the schema that the job recorded is missing",
             )
             .with_hint("pass --restart to start over")
         })?;

@@ -47,7 +47,7 @@ pub(super) fn close(session: &Session, folder: &JobFolder) -> Result<()> {
     })?;
     folder.delete_journal()?;
     session.reporter.event(&Event::Note(&format!(
-        "job {} is closed; the definition of the deleted collection stays in `{}` until `elysiactl jobs prune`",
+        "job {} is closed; the schema of the deleted collection stays in `{}` until `elysiactl jobs prune`",
         folder.id(),
         folder.path().join("definition.json").display()
     )));

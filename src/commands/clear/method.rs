@@ -55,7 +55,7 @@ fn method_of(request: &ClearOptions, inactive: &[String]) -> Result<(ClearMethod
             Ok((ClearMethod::ById, "inactive tenants are kept"))
         }
         ClearMethod::Auto if request.delete_schema => {
-            Ok((ClearMethod::Recreate, "the definition is deleted, too"))
+            Ok((ClearMethod::Recreate, "the schema is deleted, too"))
         }
         ClearMethod::Auto => Ok((
             ClearMethod::Recreate,

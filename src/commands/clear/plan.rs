@@ -225,14 +225,16 @@ fn describe(
     };
     plan.typed("exists", exists, found.is_there)
         .server(client.address(), &found.version);
-    plan.field(
-        "type",
-        if request.delete_schema {
-            "objects and definition"
-        } else {
-            "objects only; the definition is kept"
-        },
-    );
+    // The JSON member keeps its released words.
+    let (words, member) = if request.delete_schema {
+        ("objects and schema", "objects and definition")
+    } else {
+        (
+            "objects only; the schema is kept",
+            "objects only; the definition is kept",
+        )
+    };
+    plan.typed("type", words, member);
     let uncounted = if request.inactive == ClearInactive::Skip {
         0
     } else {

@@ -72,13 +72,13 @@ impl CollectionPlan {
                 |(key, path)| format!("object {key} has `{path}`"),
             );
             let message = format!(
-                "the new definition lacks `{}`, and {who}",
+                "the new schema lacks `{}`, and {who}",
                 look.omitted.join("`, `")
             );
             let hint = reshape.hint_for_list(source, &look.omitted);
             return Err(incompatible(
                 message,
-                hint.as_deref().unwrap_or("add them to the definition"),
+                hint.as_deref().unwrap_or("add them to the schema"),
             ));
         }
         let words = |it: &Misfits| {
@@ -120,11 +120,11 @@ impl CollectionPlan {
         };
         Err(match name.as_str() {
             "" => incompatible(
-                "the new definition has no place for the unnamed vector".to_owned(),
+                "the new schema has no place for the unnamed vector".to_owned(),
                 "call one of the new vectors `default`, which then gets it, or leave the vectors out with --skip-vectors",
             ),
             _ => incompatible(
-                format!("the new definition lacks vector `{name}`"),
+                format!("the new schema lacks vector `{name}`"),
                 format!(r#"to drop it, use the patch {{"vectorConfig":{{"{name}":null}}}}"#),
             ),
         })

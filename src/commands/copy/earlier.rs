@@ -166,7 +166,7 @@ pub(in crate::commands) fn decode_definitions(text: String, job: &Identity) -> R
     serde_json::from_str(&text).map_err(|cause| {
         Error::new(
             Kind::JournalDamaged,
-            "the job's record of its definitions is damaged",
+            "the job's record of its schemas is damaged",
         )
         .with_cause(cause)
         .with_hint("pass --restart to start over")

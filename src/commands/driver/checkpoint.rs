@@ -101,7 +101,7 @@ pub(crate) fn protect(session: &Session, request: &Request) -> Result<()> {
     }
     if is_encrypted && !checkpoint.has_key() {
         session.warn(&format!(
-            "the checkpoint `{}` is not encrypted, and shows definitions, tenants and ids; pass --index-key FILE to encrypt it",
+            "the checkpoint `{}` is not encrypted, and shows schemas, tenants and ids; pass --index-key FILE to encrypt it",
             checkpoint.place().display()
         ));
     }

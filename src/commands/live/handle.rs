@@ -123,8 +123,9 @@ impl Handle {
 
     /// Those of these objects that exist. The keys must be sorted.
     pub async fn these(&self, source: &CollectionSource, keys: &[Key]) -> Result<Page> {
+        let permit = self.rate.before_read(keys.len(), &self.policy.stop).await?;
         let page = self.policy.run(READ, || source.these(keys)).await?;
-        self.rate.wait(&page, &self.policy).await?;
+        permit.pay(&page, &self.policy.stop).await?;
         Ok(page)
     }
 
@@ -140,9 +141,10 @@ impl Handle {
                 }
                 read => Ok(read),
             };
+            let permit = self.rate.before_read(part.len(), &self.policy.stop).await?;
             match (self.policy.run(READ, read).await?, part) {
                 (Ok(page), _) if part.len() == keys.len() => {
-                    self.rate.wait(&page, &self.policy).await?;
+                    permit.pay(&page, &self.policy.stop).await?;
                     return Ok(page);
                 }
                 (Ok(_), _) => {}

@@ -320,6 +320,7 @@ pub(crate) async fn incarnation(
 ) -> Result<Incarnation> {
     let policy = session.context().policy;
     let mut tries = policy.tries("check the collection");
+    let mut failures = 0;
     loop {
         let look = async {
             let seen = Incarnation::of(client, name, definition).await?;
@@ -336,6 +337,11 @@ pub(crate) async fn incarnation(
                     && matches!(client.collection(name).await, Ok(Collection::Missing))
                 {
                     return Err(missing(session, client, name).await);
+                }
+                // A single failure, such as a lost connection, is no wait worth a warning.
+                failures += 1;
+                if failures == 2 && error.is_transient() {
+                    warn_waiting(session, &error);
                 }
                 tries.pause(error).await?;
             }

@@ -30,7 +30,9 @@ impl TargetPlan {
         let (wanted, fitted, rules) = (&self.wanted, &self.fitted, self.rules);
         lookup::describe_definition(plan, &wanted.definition);
         if !wanted.changes.is_empty() {
-            plan.field("definition changed", wanted.changes.join("; "));
+            let changes = wanted.changes.join("; ");
+            plan.words("schema changed", &changes)
+                .member("definition_changed", changes);
         }
         if !fitted.lacks.is_empty() {
             plan.field("unknown to this server", lacking(fitted));

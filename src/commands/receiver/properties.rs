@@ -146,7 +146,7 @@ pub(super) fn check_definition(
     }
     Err(Error::new(
         Kind::Incompatible,
-        format!("the definition of collection `{name}` differs from {origin}: {list}"),
+        format!("the schema of collection `{name}` differs from {origin}: {list}"),
     )
     .with_hint(match rules.merge {
 true if differences.iter().all(|it| it.added_property().is_some()) => "pass --on-conflict newer or skip to keep the values of these properties, or --force-schema to let overwritten objects lose them".to_owned(),
@@ -155,7 +155,7 @@ true if differences.iter().all(|it| it.added_property().is_some()) => "pass --on
             rules.words.or_new
         ),
         false => {
-            "pass --force-schema to continue anyway, or change the definition with --schema-patch"
+            "pass --force-schema to continue anyway, or change the schema with --schema-patch"
                 .to_owned()
         }
     }))

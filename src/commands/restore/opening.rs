@@ -149,7 +149,7 @@ impl Wishes<'_> {
         if request.merge && schema.is_some() && has_definition {
             return Err(Error::new(
                 Kind::Usage,
-                "--schema cannot be used with --merge: the archive has a definition of its own",
+                "--schema cannot be used with --merge: the archive has a schema of its own",
             ));
         }
         let foreign = Reading {

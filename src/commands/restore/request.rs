@@ -70,15 +70,15 @@ impl Part {
         }
         let Collection::Found(definition) = there else {
             let path = request.archive.display();
-            let message = format!("`{path}` has objects and no definition of their collection");
+            let message = format!("`{path}` has objects and no schema of their collection");
             return Err(incompatible(
                 message,
-                "pass the definition with --schema <FILE>",
+                "pass the schema with --schema <FILE>",
             ));
         };
         if request.reshape.patch.is_some() {
             let message = format!(
-                "`{}` has no definition that --schema-patch could change",
+                "`{}` has no schema that --schema-patch could change",
                 request.archive.display()
             );
             return Err(Error::new(Kind::Usage, message)

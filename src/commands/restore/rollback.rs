@@ -14,7 +14,7 @@ fn flag(request: &RestoreOptions) -> Option<&'static str> {
     request.replace.then_some("--replace").or(switch)
 }
 
-const RESHAPING: &str = "changes of the definition";
+const RESHAPING: &str = "changes of the schema";
 
 /// The options that cannot be used with [`flag`], each after whether the request has it.
 fn excluded(request: &RestoreOptions) -> Vec<(bool, &'static str)> {
@@ -116,7 +116,7 @@ pub(super) fn check_archive(request: &RestoreOptions, archive: &Archive) -> Resu
     let why = if request.replace && !archive.is_ours() {
         "was written by another program, so nothing shows that it is complete"
     } else if header.contents != Contents::Full {
-        "has only the definition"
+        "has only the schema"
     } else if !options.vectors && (request.replace || !request.revectorize) {
         "has no vectors"
     } else if options.filter.is_some() || !options.ids.is_empty() {

@@ -185,7 +185,7 @@ impl Client {
         if reply.status == StatusCode::NOT_FOUND {
             return Ok(Collection::Missing);
         }
-        self.expect_ok("show a definition", &reply)?;
+        self.expect_ok("show a schema", &reply)?;
         let definition = self.definition(&reply)?;
         let real = definition.name()?;
         Ok(if real == *name {
@@ -474,9 +474,9 @@ impl Client {
 
     fn definition(&self, reply: &Reply) -> Result<Definition> {
         let text = String::from_utf8(reply.body.to_vec())
-            .map_err(|_| self.unexpected("show a definition", reply))?;
+            .map_err(|_| self.unexpected("show a schema", reply))?;
         let definition = Definition::parse(text.trim().to_owned())
-            .map_err(|_| self.unexpected("show a definition", reply))?;
+            .map_err(|_| self.unexpected("show a schema", reply))?;
         self.replicated.learn(&definition)?;
         Ok(definition)
     }

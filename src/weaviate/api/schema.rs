@@ -56,7 +56,7 @@ fn convert(
 /// The members of a class, with the vectorizer `none` if it names neither one nor named vectors. The server would take the
 /// default of its own configuration.
 fn with_vectorizer(class: &mut Value) -> Result<&mut Map<String, Value>> {
-    let no_object = || Error::new(Kind::Incompatible, "the definition is not a JSON object");
+    let no_object = || Error::new(Kind::Incompatible, "the schema is not a JSON object");
     let class = class.as_object_mut().ok_or_else(no_object)?;
     if !class.contains_key("vectorizer") && !class.contains_key("vectorConfig") {
         class.insert("vectorizer".to_owned(), "none".into());

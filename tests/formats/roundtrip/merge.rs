@@ -162,12 +162,12 @@ async fn values_that_no_definition_declares_are_refused_with_their_names_and_cou
         (
             title(),
             json!({"title": "x", "zz": "2024-01-01T00:00:00Z"}),
-            "objects have the property `zz`, which the definition lacks: 2 (",
+            "objects have the property `zz`, which the schema lacks: 2 (",
         ),
         (
             object.clone(),
             json!({"meta": {"known": "a", "other": "b", "id": "z"}}),
-            "objects have the property `meta.id`, which the definition lacks: 2 (",
+            "objects have the property `meta.id`, which the schema lacks: 2 (",
         ),
         (
             object.clone(),

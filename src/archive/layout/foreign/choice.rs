@@ -192,7 +192,7 @@ fn nameless() -> Error {
         "the file does not say which collection its objects belong to",
     )
     .with_hint(
-        "to restore it, pass its definition with --schema <FILE>, or its name with --name <NAME>",
+        "to restore it, pass its schema with --schema <FILE>, or its name with --name <NAME>",
     )
 }
 

@@ -353,7 +353,7 @@ impl Columns {
         let property = |name: &str| match mapping.property(name) {
             _ if !mapping.is_selected(name) => "left out: not selected by --property".to_owned(),
             Some(property) => format!("property `{name}` ({})", property.type_name()),
-            None => format!("property `{name}`, which the definition lacks"),
+            None => format!("property `{name}`, which the schema lacks"),
         };
         if let Some((name, _)) = self.0.iter().find(|(_, column)| column.has_null_mark) {
             notes.push(format!(

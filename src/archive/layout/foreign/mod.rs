@@ -191,8 +191,7 @@ impl Survey {
         let (places, mut findings, total) =
             take_lists(&mut outline, &header.collection, siblings, &mut doubts)?;
         if places.is_empty() && foreign.lacks_definition && outline.stated_count.is_none() {
-            let message =
-                "this is not an archive: it has neither a definition nor a list of objects";
+            let message = "this is not an archive: it has neither a schema nor a list of objects";
             return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was written"));
         }
         if findings.objects > 0 && findings.failure.is_none() {
@@ -428,7 +427,7 @@ impl Foreign {
         };
         self.tenants.extend(export.shards.iter().map(tenant));
         self.notes
-            .push("the server's export has neither definitions nor states of tenants".to_owned());
+            .push("the server's export has neither schemas nor states of tenants".to_owned());
     }
 
     /// Takes tenants and aliases from the lists of the document.

@@ -218,7 +218,8 @@ impl Backup<'_> {
         keys.retain(|key| self.stays_active(key));
         let mut now: HashMap<Key, Indexed> = HashMap::new();
         let source = self.collection_source(Vec::new(), self.seen.fields);
-        for keys in keys.chunks(source.ids_at_once().min(100)) {
+        let most = self.seen.live.rate.most_objects().min(100);
+        for keys in keys.chunks(source.ids_at_once().min(most)) {
             let page = match self.seen.live.readable(&source, keys).await {
                 // A tenant may have been deleted or deactivated a moment ago.
                 Err(error) if error.kind() == Kind::SourceRefused => continue,

@@ -98,7 +98,7 @@ impl Recreation {
         let path = self.folder.path().join("definition.json");
         error
             .within(format!("collection `{}` is deleted and cannot be re-created now", self.name))
-            .with_kept(format!("its definition is in `{}`", path.display()))
+            .with_kept(format!("its schema is in `{}`", path.display()))
             .with_hint(format!("solve the problem that the server reports, then run `elysiactl jobs resume {}` to re-create it", self.folder.id()))
     }
 

@@ -22,7 +22,7 @@ pub(super) fn compare(
 ) -> Result<()> {
     let mut differences = match one.lacks_definition() || two.lacks_definition() {
         true => {
-            let note = "definitions were not compared: a file of another program has none";
+            let note = "schemas were not compared: a file of another program has none";
             found.notes.push(note.to_owned());
             Vec::new()
         }

@@ -58,9 +58,9 @@ pub(in crate::commands::copy) async fn cut_over(
     let (ending, mut ended) = (Instant::now(), Ok(()));
     for (member, _) in &*group {
         if let Err(error) = member.note_damage(outcome.is_ok()).await {
-            member.session.warn(&format!(
-                "cannot check the definition after the block: {error}"
-            ));
+            member
+                .session
+                .warn(&format!("cannot check the schema after the block: {error}"));
         }
         ended = ended.and(match stays {
             true => member.leave_blocked().await,

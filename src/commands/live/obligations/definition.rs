@@ -28,9 +28,8 @@ impl Kept {
 
     /// The text of `definition.json`.
     pub fn to_text(&self) -> Result<String> {
-        serde_json::to_string(self).map_err(|cause| {
-            Error::new(Kind::Failed, "cannot save the definition").with_cause(cause)
-        })
+        serde_json::to_string(self)
+            .map_err(|cause| Error::new(Kind::Failed, "cannot save the schema").with_cause(cause))
     }
 
     /// Reads it from the job folder, if it exists.

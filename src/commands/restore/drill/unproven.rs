@@ -29,6 +29,6 @@ pub(super) fn unproven(
     }
     Ok((!changes.is_empty()).then(|| {
         let changes = changes.join(", ");
-        format!("not proven, because the drill changed the definition: {changes}")
+        format!("not proven, because the drill changed the schema: {changes}")
     }))
 }

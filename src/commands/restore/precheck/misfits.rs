@@ -35,20 +35,20 @@ pub(super) fn check_fit(
     let are_many = lacks_definition && strange.len() > FEW_COLUMNS;
     if are_many {
         misfits.push(format!(
-            "objects have properties that the definition lacks: {}",
+            "objects have properties that the schema lacks: {}",
             some_of(strange.keys())
         ));
     }
     for (name, some) in strange.iter().filter(|_| !are_many) {
         misfits.push(format!(
-            "objects have the property `{name}`, which the definition lacks: {}",
+            "objects have the property `{name}`, which the schema lacks: {}",
             some.words()
         ));
     }
     let columns = archive.columns().filter(|_| !misfits.is_empty());
     if let Some(name) = columns.and_then(|it| it.unstored_keys.as_ref()) {
         misfits.push(format!(
-            "the definition also lacks `{name}`, from which the ids are derived"
+            "the schema also lacks `{name}`, from which the ids are derived"
         ));
     }
     for (what, some) in &contents.unfit_values {
@@ -67,7 +67,7 @@ pub(super) fn check_fit(
         .filter(|it| is_refused(it.0))
     {
         misfits.push(format!(
-            "objects have {}, which the definition lacks: {}",
+            "objects have {}, which the schema lacks: {}",
             vector_words(name),
             some.words()
         ));
@@ -96,9 +96,9 @@ pub(super) fn check_fit(
         (true, _) => {
             "add them to the collection first, or restore into a new collection with --name <NEW> and --schema-patch"
         }
-        (false, true) if lacks_definition => "correct the definition of --schema or --schema-patch",
+        (false, true) if lacks_definition => "correct the schema of --schema or --schema-patch",
         (false, true) => "correct --schema or --schema-patch, or restore without them",
-        (false, false) => "add them to the definition with --schema or --schema-patch",
+        (false, false) => "add them to the schema with --schema or --schema-patch",
     };
     let is_valid = |path: &String| {
         path.split('.')
@@ -125,7 +125,7 @@ pub(super) fn check_fit(
         .unwrap_or(hint);
     Err(incompatible(
         format!(
-            "the objects do not match the definition: {}",
+            "the objects do not match the schema: {}",
             misfits.join("; ")
         ),
         hint,

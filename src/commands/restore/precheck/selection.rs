@@ -76,7 +76,7 @@ impl Precheck<'_> {
             for (name, some) in &contents.strange_vectors {
                 selection.left_out.insert(name.clone());
                 left_out.push(format!(
-                    "{} is not in the definition: left out of {}",
+                    "{} is not in the schema: left out of {}",
                     vector_words(name),
                     counted(some.count, "object")
                 ));

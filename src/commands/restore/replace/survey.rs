@@ -319,7 +319,7 @@ impl ArchivePlan {
             add(
                 "later properties",
                 format!(
-                    "properties that the archive lacks lose their values, and stay in the definition: {names}"
+                    "properties that the archive lacks lose their values, and stay in the schema: {names}"
                 ),
             );
         }
