@@ -180,7 +180,9 @@ impl Recipe {
 
         assert_eq!(world.store().tenants("Tenanted")["cold"], Activity::Cold);
         let restore = "col restore --from backups --latest --name-suffix Copy";
-        world.run(restore).with(0);
+        // No archive holds the offloaded tenant.
+        let said = world.run(restore).with(3).stderr;
+        assert!(said.contains("are not restored: far"), "{said}");
         world.assert_equal("Article", "ArticleCopy");
         assert_eq!(world.store().count("TenantedCopy"), 10);
     }
