@@ -308,7 +308,8 @@ fn objects_that_the_survey_has_found_equal_are_not_read_again() {
     let earlier = world.sandbox.count("GET", "/v1/objects?");
     world.run(&of_diff).with(13);
     let of_diff = world.sandbox.count("GET", "/v1/objects?") - earlier;
-    assert_eq!(pages_before_writing(&world, &restore), of_diff);
+    // Two more pages are the samples from which the checks learn the dimensions.
+    assert_eq!(pages_before_writing(&world, &restore), of_diff + 2);
     assert!(dump(&world) == expected);
 }
 
