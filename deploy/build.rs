@@ -1,9 +1,5 @@
 //! Tells the program what it is built from, for `--version`. Without git, the commit is unknown.
-//!
-//! Sets `cfg(without_shared)` if the recordings in `../shared` are missing, so that their tests are reported as ignored.
-//! Continuous integration must have them: there these tests run, and fail without them.
 
-use std::path::Path;
 use std::process::Command;
 
 fn main() {
@@ -22,13 +18,6 @@ fn main() {
     let target = std::env::var("TARGET").unwrap_or_default();
     println!("cargo:rustc-env=BUILD_COMMIT={commit}");
     println!("cargo:rustc-env=BUILD_TARGET={target}");
-
-    // Cargo would build everything on each run if it watched a missing path, so `../shared` is not watched.
-    println!("cargo:rustc-check-cfg=cfg(without_shared)");
-    println!("cargo:rerun-if-env-changed=CI");
-    if !Path::new("../shared").exists() && std::env::var_os("CI").is_none() {
-        println!("cargo:rustc-cfg=without_shared");
-    }
 }
 
 /// The output of git, if it succeeds.

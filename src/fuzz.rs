@@ -131,17 +131,12 @@ fn digits(input: &[u8], rng: &mut Rng) -> std::ops::Range<usize> {
     start..input.len().min(start + digits.count().max(1))
 }
 
-/// The files with at most `most` bytes in a folder of recordings beside the repository. Without that folder the
-/// result is empty, except in continuous integration, where it is an error.
-pub(crate) fn shared(folder: &str, most: u64) -> Vec<Vec<u8>> {
+/// The files with at most `most` bytes in this folder of `tests/data`.
+pub(crate) fn test_data(folder: &str, most: u64) -> Vec<Vec<u8>> {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../shared")
+        .join("tests/data")
         .join(folder);
-    let Ok(entries) = std::fs::read_dir(&folder) else {
-        let is_ci = std::env::var_os("CI").is_some();
-        assert!(!is_ci, "the recordings are missing at {}", folder.display());
-        return Vec::new();
-    };
+    let entries = std::fs::read_dir(&folder).unwrap();
     let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     // Sorted, so that input number `n` is the same on every machine.
     paths.sort();
@@ -159,7 +154,7 @@ pub(crate) fn shared(folder: &str, most: u64) -> Vec<Vec<u8>> {
 /// A sample of the recorded exchanges: the body of each response, or each request as a line.
 pub(crate) fn recorded(what: &str, wants: impl Fn(&serde_json::Value) -> bool) -> Vec<Vec<u8>> {
     let mut found = Vec::new();
-    for file in shared("server/transcripts", 8 << 20) {
+    for file in test_data("transcripts", 8 << 20) {
         let lines = file.split(|byte| *byte == b'\n');
         let exchanges = lines.filter_map(|line| serde_json::from_slice(line).ok());
         let wanted = exchanges.filter(&wants);

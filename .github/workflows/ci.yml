@@ -21,5 +21,4 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install # the one in rust-toolchain.toml
-      # With CI set, deploy/build.rs requires recordings that are not in the repository.
-      - run: env -u CI .ci/run
+      - run: .ci/run

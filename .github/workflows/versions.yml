@@ -18,10 +18,9 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install
-      # With CI set, deploy/build.rs requires recordings that are not in the repository.
       - run: |
           mkdir programs
-          env -u CI cargo test --no-run --test formats --test simulation --message-format json > built.json
+          cargo test --no-run --test formats --test simulation --message-format json > built.json
           jq -r 'select(.executable) | "\(.target.name) \(.executable)"' built.json |
             while read -r name path; do cp "$path" "programs/$name"; done
       - uses: actions/upload-artifact@v5

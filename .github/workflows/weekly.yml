@@ -24,8 +24,7 @@ jobs:
           persist-credentials: false
       - run: rustup toolchain install
       - run: echo "ELYSIACTL_TEST_SEED=$ELYSIACTL_TEST_SEED" | tee -a "$GITHUB_STEP_SUMMARY"
-      # With CI set, deploy/build.rs requires recordings that are not in the repository.
-      - run: env -u CI .ci/run
+      - run: .ci/run
       # A seed alone gives each simulation one history. With a duration, the next seeds follow.
-      - run: env -u CI ELYSIACTL_TEST_DURATION=15m .ci/thorough keeps_the_promises no_night_has_a_false_alarm
+      - run: ELYSIACTL_TEST_DURATION=15m .ci/thorough keeps_the_promises no_night_has_a_false_alarm
         if: ${{ !cancelled() }}

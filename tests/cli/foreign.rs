@@ -8,7 +8,7 @@ use elysiactl::sandbox::{Settings, Store};
 use serde_json::Value;
 use support::program::{Ended, World};
 
-/// A file of `../shared/inputs`, and what its restore must come to.
+/// A file of `tests/data/inputs`, and what its restore must come to.
 struct Row {
     file: &'static str,
     flags: &'static str,
@@ -210,11 +210,9 @@ const ROWS: &[Row] = &[
     ),
 ];
 
-/// The inputs beside the checkout.
+/// The folder with the small files of other programs.
 pub fn inputs() -> PathBuf {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/inputs");
-    assert!(folder.exists(), "{} is missing", folder.display());
-    folder
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/inputs")
 }
 
 fn empty() -> World {
@@ -253,8 +251,7 @@ fn judge(row: &Row, world: &World, ended: &Ended) -> Result<(), String> {
 }
 
 #[test]
-#[cfg_attr(without_shared, ignore = "needs ../shared")]
-#[cfg_attr(not(without_shared), ignore = "thorough")]
+#[ignore = "thorough"]
 fn every_shape_that_people_have_is_restored_whole_or_refused_by_name() {
     let folder = inputs();
     let mut wrong = Vec::new();
@@ -286,11 +283,10 @@ fn bits(vector: &Value) -> Vec<u32> {
 
 /// The server's own export has neither definitions nor states of tenants.
 #[test]
-#[cfg_attr(without_shared, ignore = "needs ../shared")]
-#[cfg_attr(not(without_shared), ignore = "thorough")]
+#[ignore = "thorough"]
 fn an_export_of_the_server_is_restored_as_the_server_listed_it() {
     let inputs = inputs();
-    let export = inputs.join("../server/export-1.40");
+    let export = inputs.join("../export-1.40");
     let world = empty();
     let words = format!("col restore {}/nightly", export.display());
     let ended = world.run(&words).with(14);
@@ -335,7 +331,6 @@ fn an_export_of_the_server_is_restored_as_the_server_listed_it() {
 }
 
 #[test]
-#[cfg_attr(without_shared, ignore = "needs ../shared")]
 fn definitions_are_created_in_any_shape_and_with_all_settings() {
     let inputs = inputs();
     for (file, code, says) in [
@@ -355,8 +350,7 @@ fn definitions_are_created_in_any_shape_and_with_all_settings() {
 
 /// Auto-schema would guess a data type for values that the collection does not define, for good.
 #[test]
-#[cfg_attr(without_shared, ignore = "needs ../shared")]
-#[cfg_attr(not(without_shared), ignore = "thorough")]
+#[ignore = "thorough"]
 fn a_merge_never_lets_the_server_guess_a_property() {
     let inputs = inputs();
     let inputs = inputs.display();
@@ -390,7 +384,6 @@ fn a_merge_never_lets_the_server_guess_a_property() {
 }
 
 #[test]
-#[cfg_attr(without_shared, ignore = "needs ../shared")]
 fn a_collection_whose_module_is_missing_is_restored_without_it_if_that_is_asked_for() {
     let inputs = inputs();
     let settings = Settings {

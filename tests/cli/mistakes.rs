@@ -148,11 +148,10 @@ fn a_wrong_vector_rejects_its_object_and_a_wrong_structure_refuses_the_file() {
 }
 
 #[test]
-#[cfg_attr(without_shared, ignore = "needs ../shared")]
-#[cfg_attr(not(without_shared), ignore = "thorough")]
+#[ignore = "thorough"]
 fn the_collections_of_an_export_are_renamed_with_their_references() {
     let inputs = inputs();
-    let export = inputs.join("../server/export-1.40").display().to_string();
+    let export = inputs.join("../export-1.40").display().to_string();
     let words = format!("col restore {export}/nightly --schema {export}/definitions.json");
     let world = World::with(1);
     let ended = world.run(&format!("{words} --name One")).with(2);

@@ -9,7 +9,7 @@ use crate::archive::header::unpatch;
 use crate::archive::layout::document::bytes as document;
 use crate::archive::reseal::reseal_in;
 use crate::archive::trailer::{hex, seal};
-use crate::fuzz::{fuzz, shared};
+use crate::fuzz::{fuzz, test_data};
 
 const FOREIGN: &str = r#"{"metadata":{"version":"1.0","timestamp":"2026-02-01T10:30:00","collection":"Article","type":"full","object_count":2},
 "schema":{"class":"Article","properties":[{"name":"count","dataType":["int"]},{"name":"nested","dataType":["object"],"nestedProperties":[{"name":"a","dataType":["number[]"]}]}],"vectorConfig":{}},
@@ -37,7 +37,7 @@ pub(in crate::archive) fn our_document(codec: Codec) -> Vec<u8> {
 fn documents() -> Vec<Vec<u8>> {
     let foreign = Codec::ALL.map(|codec| codec.compress(FOREIGN.as_bytes()).unwrap());
     let seeds = foreign.into_iter().chain(Codec::ALL.map(our_document));
-    seeds.chain(shared("inputs", 8 << 10)).collect()
+    seeds.chain(test_data("inputs", 8 << 10)).collect()
 }
 
 /// Opens an archive and reads all of it, as a verification and a restore do.

@@ -1,8 +1,8 @@
 //! Checks that the sandbox answers recorded requests like the real server.
 //!
-//! Each file in `../shared/server/transcripts` is one session, which is replayed on a new sandbox with the settings
-//! of its profile. A small set of our own exchanges in `exchanges` is replayed too, so that the test also works
-//! without the recordings. The status, the content type, selected headers and the body are compared: numbers by
+//! Each file in `tests/data/transcripts` is one session, which is replayed on a new sandbox with the settings
+//! of its profile. A small set of our own exchanges in `exchanges` is replayed too, in the quick
+//! tier. The status, the content type, selected headers and the body are compared: numbers by
 //! value, and vectors also as text. For gRPC calls, the code, its text and the message are compared. The messages are
 //! decoded with a separate table of fields, which does not use code of the sandbox.
 
@@ -31,10 +31,9 @@ use session::{Outcome, parts, replay, replay_over};
 const REPLAYED: usize = 1392;
 
 #[test]
-#[cfg_attr(without_shared, ignore = "needs ../shared")]
-#[cfg_attr(not(without_shared), ignore = "thorough")]
+#[ignore = "thorough"]
 fn the_sandbox_answers_the_recorded_exchanges_as_the_real_server_did() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/server/transcripts");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/transcripts");
     let manifest = std::fs::read_to_string(folder.join("manifest.json")).expect("the recordings");
     let manifest: Value = serde_json::from_str(&manifest).expect("manifest.json is JSON");
     let files = manifest["files"]
@@ -146,10 +145,9 @@ fn the_sandbox_knows_roles_users_and_vector_searches() {
 }
 
 #[test]
-#[cfg_attr(without_shared, ignore = "needs ../shared")]
-#[cfg_attr(not(without_shared), ignore = "thorough")]
+#[ignore = "thorough"]
 fn recorded_calls_read_as_their_recorded_form() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/server/transcripts");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/transcripts");
     let files = std::fs::read_dir(folder).expect("the recordings");
     let canonical = Canonical::new();
     for file in files.map(|file| file.expect("a file").path()) {
