@@ -1,9 +1,12 @@
-//! Records, in a hidden file beside an archive, the tenants that a restore of it has left missing.
+//! Records, in a hidden file beside an archive, what restores have done about the tenants that it lacks.
 //!
-//! The next backup of that server does not list these tenants, as if they had been deleted on purpose. Only this file tells
-//! `status` that they are missed, and retention that their holders are still needed.
+//! If a restore leaves tenants missing, the next backup does not list them, as if they had been deleted on purpose. If it
+//! brings deleted tenants back, the next backup may leave them out, as if they were new. Only this file tells `status` and
+//! retention that the older archives of these tenants are still needed.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
 
 use super::tenants::TenantHash;
 use crate::error::{Error, Kind, Result};
@@ -13,9 +16,15 @@ use crate::storage::small_file::{read_bytes, to_bytes};
 /// Enough for three million tenants.
 const LONGEST: u64 = 64 << 20;
 
-/// The awaited tenants of one archive, by the addresses of the servers that lack them.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct AwaitedMark(pub BTreeMap<String, BTreeSet<TenantHash>>);
+/// The tenants that one archive lacks and that a restore was about.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct AwaitedMark {
+    /// The tenants of its restore point that a server still lacks, by the address of that server.
+    pub awaited: BTreeMap<String, BTreeSet<TenantHash>>,
+    /// The tenants that it does not list, and that were restored from older archives afterwards.
+    pub restored: BTreeSet<TenantHash>,
+}
 
 impl AwaitedMark {
     /// The name of the file for an archive.
@@ -34,29 +43,28 @@ impl AwaitedMark {
         let Some(bytes) = read_bytes(storage, &key, LONGEST)? else {
             return Ok(AwaitedMark::default());
         };
-        let parse = || -> Option<BTreeMap<_, _>> {
-            let servers: BTreeMap<String, Vec<String>> = serde_json::from_slice(&bytes).ok()?;
-            let each = |(server, words): (String, Vec<String>)| {
-                let hashes = words.iter().map(|it| TenantHash::parse(it));
-                Some((server, hashes.collect::<Option<BTreeSet<_>>>()?))
-            };
-            servers.into_iter().map(each).collect()
-        };
-        parse().map(AwaitedMark).ok_or_else(|| {
+        serde_json::from_slice(&bytes).map_err(|_| {
             let message = format!("`{}` is damaged", storage.path(&key).display());
             Error::new(Kind::Difference, message)
         })
     }
 
-    /// Writes the file, or removes it if no tenant is awaited.
-    pub fn save(&self, storage: &dyn Storage, archive: &str) -> Result<()> {
-        let words =
-            |all: &BTreeSet<TenantHash>| Vec::from_iter(all.iter().map(|it| it.to_string()));
-        let waiting = self.0.iter().filter(|it| !it.1.is_empty());
-        let servers = BTreeMap::from_iter(waiting.map(|(server, all)| (server, words(all))));
-        if servers.is_empty() {
-            return storage.remove_file(&AwaitedMark::key(archive));
+    /// Applies `change` to the mark of an archive. The file is removed if it names no tenant.
+    pub fn change(
+        storage: &dyn Storage,
+        archive: &str,
+        change: impl FnOnce(&mut AwaitedMark),
+    ) -> Result<()> {
+        let before = AwaitedMark::read(storage, archive)?;
+        let mut mark = before.clone();
+        change(&mut mark);
+        mark.awaited.retain(|_, tenants| !tenants.is_empty());
+        if mark == before {
+            Ok(())
+        } else if mark == AwaitedMark::default() {
+            storage.remove_file(&AwaitedMark::key(archive))
+        } else {
+            storage.put(&AwaitedMark::key(archive), &to_bytes(&mark)?)
         }
-        storage.put(&AwaitedMark::key(archive), &to_bytes(&servers)?)
     }
 }

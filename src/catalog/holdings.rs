@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use super::entry::Entry;
 use super::losses::{Losses, Step};
 use super::runs::RunRecord;
-use super::tenants::Tenants;
+use super::tenants::{TenantHash, Tenants};
 use super::timeline::{Dated, Timeline};
 
 /// Whether an archive can be relied on.
@@ -48,6 +48,8 @@ pub(crate) struct Holding {
     pub is_accepted: bool,
     pub is_verified: bool,
     pub tenants: Arc<Tenants>,
+    /// The tenants that it does not list, and that were restored from older archives afterwards.
+    pub restored: BTreeSet<TenantHash>,
     /// `None` until an archive of version 2.0 is opened with its key.
     pub links: Option<Links>,
 }
@@ -62,6 +64,7 @@ impl Holding {
             is_accepted: false,
             is_verified: false,
             tenants: Arc::default(),
+            restored: BTreeSet::new(),
             links: None,
         }
     }
@@ -170,6 +173,11 @@ impl Holdings {
     /// The number of objects in the restore point of an archive. If its holders hide their counts, only its own count.
     pub fn objects(&self, place: usize) -> u64 {
         self.point_objects[place].unwrap_or(self.entry(place).object_count)
+    }
+
+    /// False if [`Holdings::objects`] lacks the objects in the holders of this archive.
+    pub fn knows_objects(&self, place: usize) -> bool {
+        self.point_objects[place].is_some()
     }
 
     /// The entry of an archive, with the number of objects in its restore point.

@@ -5,7 +5,7 @@
 //! are a *restore point*.
 //!
 //! The search for a holder ends at an archive that does not list the tenant, because older archives can only have a deleted
-//! tenant of that name.
+//! tenant of that name. It goes on if a restore has brought that tenant back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,18 +29,27 @@ pub(crate) enum PointRole {
 impl Holdings {
     /// The archives in which the holders of this one are searched, newest first.
     pub fn searched_before(&self, place: usize) -> Vec<usize> {
-        let own = self.entry(place);
         let mut all = Vec::from_iter(0..self.archives.len());
-        all.retain(|at| {
-            let other = &self.archives[*at];
-            other.entry.collection == own.collection
-                && other.entry.chosen_part() == own.chosen_part()
-                && ["", &own.cluster].contains(&other.entry.cluster.as_str())
-                && is_searched(other)
-                && self.timeline.order(*at) < self.timeline.order(place)
-        });
+        all.retain(|at| is_searched(&self.archives[*at]) && self.precedes(*at, place));
         all.sort_by_key(|at| std::cmp::Reverse(self.timeline.order(*at)));
         all
+    }
+
+    /// The archives that a search for a holder may visit before it reaches this one, oldest first.
+    pub fn searched_after(&self, place: usize) -> Vec<usize> {
+        let mut all = Vec::from_iter(0..self.archives.len());
+        all.retain(|at| is_searched(&self.archives[*at]) && self.precedes(place, *at));
+        all.sort_by_key(|at| self.timeline.order(*at));
+        all
+    }
+
+    /// True if the first archive is an earlier one of the same collection, cluster and selection.
+    fn precedes(&self, earlier: usize, later: usize) -> bool {
+        let (one, two) = (self.entry(earlier), self.entry(later));
+        one.collection == two.collection
+            && one.chosen_part() == two.chosen_part()
+            && ["", &two.cluster].contains(&one.cluster.as_str())
+            && self.timeline.order(earlier) < self.timeline.order(later)
     }
 
     /// The archives that the restore points of the `kept` ones need. What a holder has left out itself does not count.
@@ -81,7 +90,7 @@ impl Holdings {
                 let shadowed = ended_by.extract_if(.., |it, _| archive.tenants.may_hold(it));
                 let ends = shadowed.flat_map(|it| it.1);
                 parts.extend(ends.map(|end| (end, PointRole::EndsSearch)));
-                let met = search.visit(&archive.tenants);
+                let met = search.visit(&archive.tenants, &archive.restored);
                 for tenant in met.unlisted {
                     ended_by.entry(tenant).or_default().push(place);
                 }

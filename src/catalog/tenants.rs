@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
 /// The start of the hash of a tenant's name. An encrypted archive shows no names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TenantHash(u64);
@@ -22,6 +24,19 @@ impl TenantHash {
 impl fmt::Display for TenantHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:016x}", self.0)
+    }
+}
+
+impl Serialize for TenantHash {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for TenantHash {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        TenantHash::parse(&text).ok_or_else(|| serde::de::Error::custom("not a hash"))
     }
 }
 
@@ -45,7 +60,8 @@ impl Tenants {
         }
     }
 
-    fn leaves_out(&self, tenant: &TenantHash) -> bool {
+    /// True if the archive is known to list this tenant without having read it.
+    pub fn leaves_out(&self, tenant: &TenantHash) -> bool {
         self.left_out.as_ref().is_some_and(|it| it.contains(tenant))
     }
 
@@ -95,9 +111,10 @@ impl TenantSearch {
         self.0.iter().all(|it| archive.leaves_out(it))
     }
 
-    /// Looks for the wanted tenants in the next older archive.
-    pub fn visit(&mut self, archive: &Tenants) -> MetTenants {
-        let met = self.0.iter().filter(|it| !archive.leaves_out(it));
+    /// Looks for the wanted tenants in the next older archive. The search goes on for those that were `restored` after it.
+    pub fn visit(&mut self, archive: &Tenants, restored: &BTreeSet<TenantHash>) -> MetTenants {
+        let met = self.0.difference(restored);
+        let met = met.filter(|it| !archive.leaves_out(it));
         let (held, unlisted): (Vec<_>, Vec<_>) = met.copied().partition(|it| archive.may_hold(it));
         self.end_for(&unlisted);
         MetTenants { held, unlisted }

@@ -74,8 +74,9 @@ impl HolderCounter {
         }
         let tenants = &archive.tenants;
         let left_out = tenants.left_out.as_ref();
-        self.last
-            .retain(|tenant, _| left_out.is_some_and(|it| it.contains(tenant)));
+        self.last.retain(|tenant, _| {
+            left_out.is_some_and(|it| it.contains(tenant)) || archive.restored.contains(tenant)
+        });
         match &tenants.held {
             Some(held) => self.last.extend(held),
             None => self.has_hidden_holder = true,

@@ -97,7 +97,9 @@ pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
         let Ok(listing) = Listing::among(&storage, names, &[], is_related) else {
             continue;
         };
-        let Stock { holdings, .. } = Stock::of(storage.clone(), listing, Vec::new());
+        let Ok(Stock { holdings, .. }) = Stock::of(storage.clone(), listing, Vec::new()) else {
+            continue;
+        };
         for place in 0..holdings.archives.len() {
             if files.contains(holdings.entry(place).file.as_str()) {
                 warn_before(session, &*storage, &holdings, place);

@@ -9,7 +9,8 @@ use jiff::Timestamp;
 use crate::archive::encryption::keyring;
 use crate::archive::{Archive, short_name};
 use crate::catalog::{
-    self, Choice, Chosen, Condition, Entry, Holding, Holdings, RunRecord, accepted_key, split_name,
+    self, AwaitedMark, Choice, Chosen, Condition, Entry, Holding, Holdings, RunRecord,
+    accepted_key, split_name,
 };
 use crate::commands::inventory::archived::{Archived, Status, links, stamp_of};
 use crate::commands::inventory::listing::{Listing, in_parallel, no_archive_of, none_at};
@@ -35,7 +36,7 @@ impl Stock {
         // In this order: an archive is there before a record names it.
         let Runs(runs) = Runs::read(session, &*storage, None)?;
         let listing = Listing::read(&storage)?;
-        Ok(Stock::of(storage, listing, runs))
+        Stock::of(storage, listing, runs)
     }
 
     /// Reads only the archives that may belong to the restore points of these ones. They lie at one destination.
@@ -54,7 +55,7 @@ impl Stock {
         };
         let Runs(runs) = Runs::read(session, &*storage, None)?;
         let listing = Listing::with(&storage, &[], is_related)?;
-        Ok(Stock::of(storage, listing, runs))
+        Stock::of(storage, listing, runs)
     }
 
     /// The place of an archive in the holdings, if it lies at this destination.
@@ -63,14 +64,27 @@ impl Stock {
         all.position(|it| it.entry.file == archive.place().1 && it.entry.seal == archive.hash())
     }
 
-    pub(super) fn of(storage: Arc<dyn Storage>, listing: Listing, runs: Vec<RunRecord>) -> Self {
+    pub(super) fn of(
+        storage: Arc<dyn Storage>,
+        listing: Listing,
+        runs: Vec<RunRecord>,
+    ) -> Result<Self> {
         let mut archives = Vec::from_iter(listing.archives.iter().map(|it| holding(&listing, it)));
+        for holding in &mut archives {
+            let file = &holding.entry.file;
+            if listing.names.contains_key(&AwaitedMark::key(file)) {
+                holding.restored = match AwaitedMark::read(&*storage, file) {
+                    Err(error) if error.kind() == Kind::Difference => BTreeSet::new(),
+                    mark => mark?.restored,
+                };
+            }
+        }
         archives.extend(attributed(unreadable(&listing), &runs));
-        Stock {
+        Ok(Stock {
             holdings: Holdings::new(archives, runs, Timestamp::now()),
             storage,
             listing,
-        }
+        })
     }
 
     /// Opens the archives of version 2.0 that may be chosen, because only that shows their aliases and references. One

@@ -6,24 +6,22 @@
 use std::collections::BTreeSet;
 
 use super::ArchivePlan;
+use super::drill::is_scratch;
 use super::holders::holder_search;
 use super::member::Member;
-use super::precheck::selection::archived_tenants;
 use crate::archive::Archive;
 use crate::catalog::TenantHash;
-use crate::commands::inventory::points::{
-    AwaitedTenants, GapCause, HolderCheck, TenantRestore, note_restored_tenants,
-};
+use crate::commands::inventory::points::{AwaitedTenants, GapCause, HolderCheck, TenantRestore};
 use crate::commands::inventory::{SAME_SERVER, Stock};
 use crate::commands::request::RestoreOptions;
 use crate::commands::session::{Session, apart};
 use crate::count::some_of;
 use crate::error::Result;
 use crate::job::Verdict;
-use crate::model::{CollectionName, Tenant};
+use crate::model::CollectionName;
 use crate::weaviate::Collection;
 
-fn some_names(names: &BTreeSet<String>) -> String {
+pub(super) fn some_names(names: &BTreeSet<String>) -> String {
     some_of(&Vec::from_iter(names.iter().map(String::as_str)))
 }
 
@@ -69,13 +67,13 @@ impl Member<'_> {
     }
 
     /// The tenants in the gaps with these causes.
-    fn in_gaps(&self, is_meant: fn(&GapCause) -> bool) -> BTreeSet<String> {
+    pub(super) fn in_gaps(&self, is_meant: fn(&GapCause) -> bool) -> BTreeSet<String> {
         let sources = self.request.tenant_sources.as_ref();
         sources.map(|it| it.in_gaps(is_meant)).unwrap_or_default()
     }
 
     /// The tenants that a later restore of the whole point may add.
-    fn addable(&self) -> BTreeSet<String> {
+    pub(super) fn addable(&self) -> BTreeSet<String> {
         let unusable = self.in_gaps(|it| matches!(it, GapCause::UnusableHolder(_)));
         &unusable | &self.not_searched()
     }
@@ -109,7 +107,8 @@ impl Member<'_> {
         if is_complete {
             return Ok(Verdict::Complete);
         }
-        if !self.request.skip_data && !self.request.subset.selects_objects() {
+        let is_part = self.request.skip_data || self.request.subset.selects_objects();
+        if !is_part && !is_scratch(&self.target.name) {
             let when = match not_searched.is_empty() {
                 true => "to add them once their archives can be used",
                 false => "to add them from older archives",
@@ -152,51 +151,6 @@ impl Member<'_> {
         let own = self.archive.header().collection.as_str();
         let mut commands = TenantRestore::commands(&all, &flags).into_iter();
         Ok(commands.find(|it| it.0[0] == own).map(|it| it.1))
-    }
-
-    /// Records at the destination which tenants this restore has left missing, and which it has brought back.
-    pub(super) async fn note_awaited_tenants(&self) -> Result<()> {
-        let (request, archive, target) = (&self.request, &self.archive, &self.target);
-        let is_part =
-            request.subset.selects_objects() || request.skip_data || request.retry.is_some();
-        if is_part
-            || !archive.is_ours()
-            || archive.tenants().is_empty()
-            || archive.tenant_move().is_some()
-            || target.name != archive.header().collection
-        {
-            return Ok(());
-        }
-        let source = archive.header().options.cluster.as_str();
-        let address = target.client.address();
-        let mut missing = self.addable();
-        // A copy on another server does not take the place of the collection that the backups save.
-        let is_copy = source.contains("://") && source != address && request.everything.is_none();
-        let is_own_choice =
-            !request.is_restore_point && (request.merge || !request.tenants.is_empty());
-        if is_copy || is_own_choice {
-            missing.clear();
-        }
-        if request.merge && !request.fills && !missing.is_empty() {
-            for existing in target.client.tenants(&target.name).await? {
-                missing.remove(&existing.name);
-            }
-        }
-        let restored = archived_tenants(archive, &self.selection)?;
-        let restored = restored
-            .iter()
-            .map(Tenant::as_str)
-            .map(TenantHash::of)
-            .collect();
-        let hashes = missing.iter().map(|it| TenantHash::of(it)).collect();
-        if let Err(error) = note_restored_tenants(archive, address, &restored, &hashes)
-            && !missing.is_empty()
-        {
-            self.session.warn(&format!(
-                "cannot record that tenants are missing, so retention may delete their archives after the next backup: {error}"
-            ));
-        }
-        Ok(())
     }
 }
 

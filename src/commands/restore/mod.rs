@@ -28,6 +28,7 @@ mod retry;
 mod rollback;
 mod searchable;
 mod switch;
+mod tenant_marks;
 mod tenant_move;
 mod verb;
 
@@ -675,6 +676,7 @@ impl Operation for RestoreOperation<'_> {
             );
         }
         let note_targets = receiver::notes_of_new_job(self.session, targets(group)).await?;
+        group.iter().for_each(ArchivePlan::mark_tenants_as_awaited);
         let fill = |folder: &JobFolder| {
             starts.iter().try_for_each(|start| start.save(folder))?;
             group.iter().try_for_each(|it| it.save_holders(folder))?;

@@ -462,7 +462,7 @@ impl Supplier for Member<'_> {
                     facts.shared.verification = Some(self.verify(facts).await?);
                 }
                 Stage::Settle => {
-                    Box::pin(self.note_awaited_tenants()).await?;
+                    Box::pin(self.mark_restored_tenants()).await?;
                     let aliases = request.created_aliases(&self.archive);
                     facts.aliases = Some(target.make_aliases(&aliases).await?);
                 }

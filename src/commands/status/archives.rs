@@ -17,7 +17,8 @@ impl Scene<'_> {
         all.extend(self.lost_collections());
         all.extend(self.open_losses());
         all.extend(self.undecided(&all));
-        all.extend(self.awaited_tenants());
+        // Their command adds all tenants at once, which may also undo the other losses.
+        all.splice(..0, self.awaited_tenants());
         self.postpone_backups(&mut all);
         let obstacles = [self.obstacles(&expected), self.abandoned(&expected)].concat();
         expected.retain(|it| !self.is_unfinished(it) && !to_restore.contains(it));
@@ -186,9 +187,13 @@ impl Scene<'_> {
         let mut all = vec![match last.iter().map(|it| it.timestamp).min() {
             Some(oldest) => {
                 let places = restored.iter().filter_map(|it| it.archive);
-                let objects = places.map(|at| self.choice.holdings.objects(at));
-                let objects = objects.fold(0, u64::saturating_add);
-                let (objects, age) = (counted(objects, "object"), roughly(since(oldest)));
+                let holdings = self.choice.holdings;
+                let objects = places.clone().map(|at| holdings.objects(at));
+                let mut objects = counted(objects.fold(0, u64::saturating_add), "object");
+                if !places.into_iter().all(|at| holdings.knows_objects(at)) {
+                    objects += " and those of the inactive tenants";
+                }
+                let age = roughly(since(oldest));
                 let message = format!(
                     "`{place}` can restore {}: {objects}, at most {age} old",
                     few(&names)

@@ -160,7 +160,7 @@ impl<'a> Scene<'a> {
         let backup = format!("`{}`", self.backup_command());
         let remedies = losses.iter_mut().flat_map(|it| &mut it.remedy);
         for remedy in remedies.filter(|it| it.contains(&backup)).rev().skip(1) {
-            *remedy = remedy.replace(&backup, "back up once the other losses are solved");
+            *remedy = remedy.replace(&backup, "a backup once the other losses are solved");
         }
     }
 

@@ -376,6 +376,67 @@ fn the_shares_of_a_partitioned_restore_cover_the_whole_point() {
 }
 
 #[test]
+fn a_deleted_tenant_that_was_restored_keeps_its_holder() {
+    budget::raise_to(14);
+    let world = site(&["a", "b", "c", "d"], "keep_last = 2");
+    ["a", "ab", "a"].iter().for_each(|it| night(&world, it));
+    let (before, yesterday) = (world.store().dump("Doc"), newest(&world, "Doc"));
+    world.store().remove_tenant("Doc", "b");
+    night(&world, "acd");
+    let undo = format!("--use-archive {} --tenant b", yesterday.display());
+    world
+        .run(&format!("col restore --latest Doc {undo} --merge --force"))
+        .with(0);
+    (0..3).for_each(|_| night(&world, "a"));
+    let new = new_machine(&world);
+    new.run(ALL).with(0);
+    assert_eq!(new.store().dump("Doc"), before);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_restore_says_that_a_later_holder_lacks_what_it_has_put_back() {
+    let world = site(&["a", "b"], "");
+    night(&world, "ab");
+    let first = newest(&world, "Doc");
+    write(&world, "b", 1);
+    ["ab", "a"].iter().for_each(|it| night(&world, it));
+    let undo = format!("col restore {} --replace --force", first.display());
+    assert_says(&world.run(&undo).with(0), "what was restored into b;");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_tenants_of_a_restore_that_never_ends_are_awaited() {
+    let world = three_nights("");
+    let before = world.store().dump("Doc");
+    world.run("col rm Doc --force").with(0);
+    let slow = format!("{ALL} --batch-size 4 --workers 1");
+    world.run_killed(&slow, 8, WRITES, Moment::After);
+    std::fs::remove_dir_all(world.state_dir()).unwrap();
+    let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
+    follow(&world, &remedy, 0, "--force").with(0);
+    assert_eq!(world.store().dump("Doc"), before);
+    world.run("status").with(0);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_empty_tenant_that_a_merge_has_left_alone_is_awaited() {
+    let world = three_nights("keep_last = 1");
+    let before = world.store().dump("Doc");
+    world.store().remove_tenant("Doc", "b");
+    world.store().add_tenant("Doc", "b", Hot);
+    world
+        .run("col restore --latest Doc --merge --force")
+        .with(3);
+    (0..2).for_each(|_| night(&world, "ab"));
+    let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
+    follow(&world, &remedy, 0, "--force").with(0);
+    assert_eq!(world.store().dump("Doc"), before);
+}
+
+#[test]
 fn a_night_without_active_tenants_is_a_whole_restore_point() {
     let world = site(&["a", "b"], "keep_last = 1");
     ["ab", "", ""].iter().for_each(|it| night(&world, it));

@@ -13,7 +13,8 @@ use crate::catalog::{AwaitedMark, TenantHash, TenantSearch};
 use crate::commands::inventory::archived::stamp_of;
 use crate::commands::inventory::record::storage_with_mode;
 use crate::commands::inventory::stock::Stock;
-use crate::commands::inventory::tenants::shows_names;
+use crate::commands::inventory::tenants::{shows_names, tenants};
+use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::journal::StateDir;
 
@@ -50,19 +51,52 @@ pub(in crate::commands) fn note_restored_tenants(
         files.insert(own);
     }
     for file in files {
-        let before = AwaitedMark::read(&*storage, file)?;
-        let mut mark = before.clone();
-        let awaited = mark.0.entry(address.to_owned()).or_default();
-        awaited.retain(|it| !restored.contains(it));
-        if file == own {
-            awaited.extend(missing);
-        }
-        mark.0.retain(|_, tenants| !tenants.is_empty());
-        if mark != before {
-            mark.save(&*storage, file)?;
-        }
+        AwaitedMark::change(&*storage, file, |mark| {
+            let awaited = mark.awaited.entry(address.to_owned()).or_default();
+            awaited.retain(|it| !restored.contains(it));
+            if file == own {
+                awaited.extend(missing);
+            }
+        })?;
     }
     Ok(())
+}
+
+/// Records that these tenants were `restored` from `archive`, so that the later archives which do not list them end no search
+/// for a holder. Returns the inactive tenants whose holder is a later archive, and so does not have what was restored. Blocks.
+pub(in crate::commands) fn link_restored_tenants(
+    session: &Session,
+    archive: &Archive,
+    restored: &BTreeSet<TenantHash>,
+) -> Result<BTreeSet<TenantHash>> {
+    let storage = storage_with_mode(archive)?;
+    let collection = archive.header().collection.as_str();
+    let own = stamp_of(archive.place().1, collection);
+    let listed = storage.list_starting(&format!("{}_", short_name(collection)))?;
+    if listed.iter().all(|it| stamp_of(&it.0, collection) <= own) {
+        return Ok(BTreeSet::new());
+    }
+    let stock = Stock::around(session, std::iter::once(archive))?;
+    let Some(place) = stock.place_of(archive) else {
+        return Ok(BTreeSet::new());
+    };
+    let (mut read_later, mut inactive) = (BTreeSet::new(), BTreeSet::new());
+    for later in stock.holdings.searched_after(place) {
+        let holding = &stock.holdings.archives[later];
+        let is_hidden = holding.tenants.held.is_none();
+        let opened = is_hidden.then(|| stock.open(&holding.entry).ok()).flatten();
+        let opened = opened.as_ref().map(tenants);
+        let shown = opened.as_ref().unwrap_or(&holding.tenants);
+        let mut search = TenantSearch::default();
+        search.add(restored.iter().copied());
+        let met = search.visit(shown, &BTreeSet::new());
+        read_later.extend(met.held);
+        inactive = shown.left_out.clone().unwrap_or_default();
+        AwaitedMark::change(&*storage, &holding.entry.file, |mark| {
+            mark.restored.extend(met.unlisted);
+        })?;
+    }
+    Ok(&read_later & &inactive)
 }
 
 impl Stock {
@@ -79,7 +113,7 @@ impl Stock {
                 continue;
             }
             let servers = match AwaitedMark::read(&*self.storage, file) {
-                Ok(mark) => mark.0,
+                Ok(mark) => mark.awaited,
                 Err(error) if error.kind() == Kind::Difference => {
                     let left_out = it.tenants.left_out.clone().unwrap_or_default();
                     BTreeMap::from([(String::new(), left_out)])
@@ -112,7 +146,8 @@ impl Stock {
             .into_iter()
             .chain(self.holdings.searched_before(place))
         {
-            let held = search.visit(&self.holdings.archives[at].tenants).held;
+            let archive = &self.holdings.archives[at];
+            let held = search.visit(&archive.tenants, &archive.restored).held;
             search.end_for(&held);
             found.extend(held);
         }

@@ -9,7 +9,9 @@ mod record;
 mod search;
 mod unseen;
 
-pub(in crate::commands) use awaited::{AwaitedTenants, note_restored_tenants};
+pub(in crate::commands) use awaited::{
+    AwaitedTenants, link_restored_tenants, note_restored_tenants,
+};
 pub(in crate::commands) use command::{TenantRestore, archive_words, point_words};
 pub(crate) use record::TenantSources;
 pub(in crate::commands) use record::{Gap, GapCause, HOLDERS};

@@ -70,7 +70,8 @@ impl HolderSearch<'_> {
             self.session.stop.check()?;
             let opened = self.open(holding)?;
             let seen = opened.as_ref().ok().and_then(Option::as_ref).map(tenants);
-            let held = search.visit(seen.as_ref().unwrap_or(&holding.tenants)).held;
+            let shown = seen.as_ref().unwrap_or(&holding.tenants);
+            let held = search.visit(shown, &holding.restored).held;
             if held.is_empty() {
                 continue;
             }
