@@ -9,7 +9,6 @@ import argparse
 import contextlib
 import random
 import re
-import resource
 import secrets
 import shlex
 import shutil
@@ -281,17 +280,13 @@ def is_any_active(site, tenants):
     return any(now.get(it) == "HOT" for it in tenants)
 
 
-def limit_open_files():
-    resource.setrlimit(resource.RLIMIT_NOFILE, (OPEN_FILES, OPEN_FILES))
-
-
 def measured(site, line, kill_at=()):
     """Runs a command with few open files, and kills it once it has activated one of the tenants `kill_at`. Returns its seconds and megabytes."""
     line += " --decrypt-with key" if site.key else ""
     log, usage, start = site.home / "restore.log", site.home / "usage", time.monotonic()
-    words = ["time", "-o", usage, "-f", "%M", site.options.program, *shlex.split(line)]
+    words = ["prlimit", f"--nofile={OPEN_FILES}", "time", "-o", usage, "-f", "%M", site.options.program, *shlex.split(line)]
     with log.open("w") as file:
-        process = subprocess.Popen(words, cwd=site.home, env=site.environment(), stdout=file, stderr=file, preexec_fn=limit_open_files)
+        process = subprocess.Popen(words, cwd=site.home, env=site.environment(), stdout=file, stderr=file)
     if kill_at:
         wait_until(line, lambda: process.poll() is not None or is_any_active(site, kill_at), 3600)
         kill_child(process)

@@ -392,6 +392,10 @@ fn check_tenants(
 ) -> Result<()> {
     let name = &request.collection;
     let count = inactive.len() as u64;
+    let uncounted = match method {
+        ClearMethod::ById => "",
+        _ => "--with-inactive to clear them without counting, ",
+    };
     match (inactive.first(), request.inactive) {
         (Some(first), ClearInactive::Refuse) => return Err(Error::new(
             Kind::TargetRefused,
@@ -401,7 +405,7 @@ fn check_tenants(
             ),
         )
         .with_kept("nothing was deleted")
-        .with_hint("pass --activate-tenants to count them first, --skip-inactive to keep them, --with-inactive to clear them without counting, or select others with --tenant")),
+        .with_hint(format!("pass --activate-tenants to count them first, --skip-inactive to keep them, {uncounted}or select others with --tenant"))),
         (Some(_), ClearInactive::Delete) if method == ClearMethod::ById => return Err(usage(
             "objects of inactive tenants cannot be deleted by id",
             "pass --activate-tenants or --skip-inactive",
