@@ -61,7 +61,9 @@ impl TargetPlan {
                 self.name,
                 names.join("`, `")
             ),
-            format!("rename them: pass --schema-patch <FILE> with a file that holds {patch}"),
+            format!(
+                "restores, drills and copies work here only once the properties are renamed, in applications too; to rename them, give a restore or a copy --schema-patch <FILE> with a file that holds {patch}"
+            ),
         ))
     }
 
