@@ -200,7 +200,7 @@ async fn triage(
             "the collections are restored already, but without roles and users",
         );
         held.push(("--with-access".to_owned(), error.with_hint(format!(
-            "to add these, run `elysiactl col restore {path} --merge --skip-data --with-access{SAME_SERVER}`"
+            "to add these, run `elysiactl col restore {path} --merge --skip-data --with-access{SAME_SERVER}`; if the backups were made without --with-access, leave that flag out"
         ))));
     }
     Ok((kept, lacks_tenants))
