@@ -107,6 +107,19 @@ struct Details {
     member: Option<u32>,
     can_be_salvaged: bool,
     is_object_limit: bool,
+    unloaded: Option<Unloaded>,
+}
+
+/// A collection that a server lists, and of which it has not loaded every shard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Unloaded {
+    /// The address of the server.
+    pub server: String,
+    pub collection: String,
+    /// The tenants that do not load. Empty if the collection has none, or if the server does not tell which they are.
+    pub tenants: Vec<String>,
+    /// True if it is certain that no node has loaded any shard of the collection.
+    pub is_whole: bool,
 }
 
 /// The result of every fallible function of the program.
@@ -126,6 +139,7 @@ impl Error {
             member: None,
             can_be_salvaged: false,
             is_object_limit: false,
+            unloaded: None,
         }))
     }
 
@@ -217,6 +231,17 @@ impl Error {
     /// True if a server has refused a write because it may hold no more objects.
     pub(crate) fn is_object_limit(&self) -> bool {
         self.0.is_object_limit
+    }
+
+    /// Sets [`Error::unloaded`].
+    pub(crate) fn of_unloaded(mut self, unloaded: Option<Unloaded>) -> Self {
+        self.0.unloaded = unloaded;
+        self
+    }
+
+    /// Set if the cause is a collection that the server lists and has not loaded.
+    pub(crate) fn unloaded(&self) -> Option<&Unloaded> {
+        self.0.unloaded.as_ref()
     }
 
     /// The kind of the error.

@@ -62,6 +62,7 @@ pub(crate) async fn list_details(
 ) -> Result<(Vec<CollectionDetails>, Vec<CollectionName>)> {
     let client = Client::new(connection, Role::Source)?;
     lookup::version(session, &client).await?;
+    client.stop_waiting_for_shards();
     let (mut rows, mut names) = (Vec::new(), Vec::new());
     for definition in session.at(&client).collections().await? {
         let name = definition.name()?;
@@ -128,12 +129,12 @@ async fn details(
             .filter(|tenant| tenant.status == TenantStatus::Hot)
             .map(|tenant| Tenant::named(&tenant.name))
             .collect();
-        let count = session.at(client).count_in(&name, &active).await?;
+        let count = unless_unloaded(session, session.at(client).count_in(&name, &active).await)?;
         let inactive = tenants.len() - active.len();
-        (Some(count), Some(tenants.len()), Some(inactive))
+        (count, Some(tenants.len()), Some(inactive))
     } else {
-        let count = session.at(client).count(&name, &Tenant::NONE);
-        (count.await.ok(), None, None)
+        let count = session.at(client).count(&name, &Tenant::NONE).await;
+        (unless_unloaded(session, count).ok().flatten(), None, None)
     };
     let shards = definition.value()?["shardingConfig"]["desiredCount"].as_u64();
     Ok(CollectionDetails {
@@ -147,6 +148,17 @@ async fn details(
         replicas: definition.replicas()?,
         shards: tenants.map(|tenants| tenants as u64).or(shards),
     })
+}
+
+/// A collection that is not loaded has no count, and a warning says why.
+fn unless_unloaded(session: &Session, count: Result<u64>) -> Result<Option<u64>> {
+    match count {
+        Err(error) if error.unloaded().is_some() => {
+            session.warn(error.message());
+            Ok(None)
+        }
+        count => count.map(Some),
+    }
 }
 
 /// The main settings of a definition, for people.

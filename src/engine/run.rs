@@ -262,7 +262,7 @@ fn is_of_one_collection(error: &Error) -> bool {
             | Kind::NotFound
             | Kind::Difference
             | Kind::Incompatible
-    )
+    ) || error.unloaded().is_some()
 }
 
 /// The first unfinished stage.

@@ -17,6 +17,7 @@ mod plan;
 mod recreate;
 mod scratch_check;
 mod selected;
+mod unloaded;
 mod verb;
 
 use std::sync::Arc;
@@ -119,7 +120,11 @@ pub(super) fn clear<'a>(
             },
             key: identity(request, ClearMethod::Auto),
             confirmed,
+            is_unloaded: false,
         };
+        if request.is_removal {
+            operation.client.stop_waiting_for_shards();
+        }
         driver.drive(&mut operation).await
     })
 }
@@ -131,6 +136,8 @@ struct ClearOperation<'a> {
     client: Arc<Client>,
     key: Identity,
     confirmed: Option<ClearPlan>,
+    /// True if the plan removes a collection that the server has not loaded.
+    is_unloaded: bool,
 }
 
 impl Operation for ClearOperation<'_> {
@@ -171,7 +178,20 @@ impl Operation for ClearOperation<'_> {
         let mut plan = match self.confirmed.take() {
             Some(plan) => plan,
             None => {
-                let plan = plan_clear(self.session, &self.client, self.request, earlier).await?;
+                let plan = match plan_clear(self.session, &self.client, self.request, earlier).await
+                {
+                    Err(error) if self.request.is_removal && error.unloaded().is_some() => {
+                        self.is_unloaded = true;
+                        let plan = unloaded::plan_removal(
+                            self.session,
+                            &self.client,
+                            self.request,
+                            &error,
+                        );
+                        Box::pin(plan).await?
+                    }
+                    plan => plan?,
+                };
                 self.session.show_plan(&plan.plan);
                 if plan.clears_inactive_tenants {
                     self.session.warn(&format!(
@@ -225,6 +245,10 @@ impl Operation for ClearOperation<'_> {
     }
 
     async fn recognise(&self, plan: &ClearPlan, earlier: &Earlier) -> Result<Fate> {
+        if self.is_unloaded {
+            // The user has confirmed a new plan.
+            return Ok(Fate::Replaced(None));
+        }
         earlier::recognise(self.session, self.request, plan, earlier).await
     }
 
@@ -268,7 +292,8 @@ impl Operation for ClearOperation<'_> {
             let left = left_for_clear(session, &plan.client, &request.collection)?;
             blocked_writes::take_over(&claimed.folder, &left)?;
         }
-        let verb = verb(session, request, plan, &claimed)?;
+        let mut verb = verb(session, request, plan, &claimed)?;
+        verb.is_unloaded = self.is_unloaded;
         let outcome = session
             .run(&verb, claimed, request.collection.as_str())
             .await;
@@ -298,7 +323,9 @@ impl ClearOperation<'_> {
             }
             plan.archived = Some(archived);
         }
-        earlier::check_as_planned(session, request, plan).await?;
+        if !self.is_unloaded {
+            earlier::check_as_planned(session, request, plan).await?;
+        }
         let kept = Kept::new(plan.found.definition.clone(), plan.tenants.clone()).to_text()?;
         let fill = |folder: &JobFolder| {
             plan.marks.save(folder)?;
@@ -401,6 +428,7 @@ fn verb<'a>(
             None => LAST_UPDATE.of(&claimed.state)?,
         },
         guard: Arc::new(guard),
+        is_unloaded: false,
         recreation,
     })
 }

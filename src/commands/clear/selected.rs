@@ -20,6 +20,15 @@ pub(super) struct Selected {
 }
 
 impl Selected {
+    /// The selection, of which no object was read.
+    pub fn unread(request: &ClearOptions, found: &LiveCollection) -> Result<Self> {
+        Ok(Selected {
+            selection: request.subset.selection(&found.definition)?,
+            count: None,
+            first: Vec::new(),
+        })
+    }
+
     /// Reads the objects in these tenants, whose objects were counted. Nothing is read if everything is selected.
     pub async fn look(
         session: &Session,
@@ -28,11 +37,7 @@ impl Selected {
         counts: &[(Tenant, u64)],
         server_time: Option<i64>,
     ) -> Result<Self> {
-        let mut selected = Selected {
-            selection: request.subset.selection(&found.definition)?,
-            count: None,
-            first: Vec::new(),
-        };
+        let mut selected = Selected::unread(request, found)?;
         if !selected.selection.selects_objects() || !found.is_there {
             return Ok(selected);
         }

@@ -58,6 +58,8 @@ pub(super) struct Clear<'a> {
     pub(super) updated_until: Option<i64>,
     pub(super) guard: Arc<Guard>,
     pub(super) recreation: Recreation,
+    /// True if the user has confirmed the removal of a collection that the server has not loaded.
+    pub(super) is_unloaded: bool,
 }
 
 impl Clear<'_> {
@@ -352,7 +354,11 @@ impl Verb for Clear<'_> {
         match stage {
             Stage::Delete => {
                 self.announce("delete the collection");
-                self.recreation.delete_for_good().await?;
+                if self.is_unloaded {
+                    self.recreation.delete_unloaded().await?;
+                } else {
+                    self.recreation.delete_for_good().await?;
+                }
             }
             Stage::CheckDefinition => facts.check = Some(self.check_definition().await?),
             Stage::CountInactive => facts.count_inactive(self.count_inactive().await?),
@@ -428,6 +434,9 @@ impl Verb for Clear<'_> {
             }
         }
         notes.extend(self.request.subset.sentences(tally.accepted));
+        if self.is_unloaded {
+            notes.push("its objects could not be counted, because it was not loaded".to_owned());
+        }
         if self.request.inactive == ClearInactive::Skip && self.has_inactive {
             notes.push("inactive tenants were not cleared".to_owned());
         }

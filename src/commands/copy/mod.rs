@@ -23,8 +23,10 @@ mod sync;
 mod tenant_move;
 mod tenants;
 mod training;
+mod unloaded;
 mod verb;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use super::access::{Transfer, WithAccess};
@@ -54,6 +56,7 @@ use request::first;
 pub(super) use request::with_noted_wishes;
 pub(super) use sync::lag::StandbyLag;
 pub(super) use sync::repaired::RepairedStandby;
+pub(super) use unloaded::copy_what_loads;
 use verb::Copy;
 
 impl CopyOptions {
@@ -102,7 +105,18 @@ pub(super) fn copy<'a>(
     target: &'a Server,
     requests: &'a [CopyOptions],
 ) -> Running<'a, Outcome> {
-    Box::pin(async move {
+    Box::pin(async move { attempt(driver, source, target, requests).await.0 })
+}
+
+/// Like [`copy`]. Also returns true if no unfinished job stands in the way of a job for only some of the collections.
+async fn attempt(
+    driver: &Driver<'_>,
+    source: &Server,
+    target: &Server,
+    requests: &[CopyOptions],
+) -> (Result<Outcome>, bool) {
+    let is_bound = AtomicBool::new(false);
+    let outcome = Box::pin(async {
         let mut operation =
             CopyOperation::connect(driver.session, source, target, requests).await?;
         operation.access = driver.access;
@@ -119,8 +133,13 @@ pub(super) fn copy<'a>(
         if first(requests)?.sync.is_some() && driver.unfinished == Unfinished::Refuse {
             driver.unfinished = Unfinished::Resume;
         }
-        driver.drive(&mut operation).await
+        let outcome = driver.drive(&mut operation).await;
+        let holds_targets = operation.holds_targets.load(Ordering::Relaxed);
+        is_bound.store(holds_targets, Ordering::Relaxed);
+        outcome
     })
+    .await;
+    (outcome, !is_bound.into_inner())
 }
 
 pub(super) struct CopyOperation<'a> {
@@ -131,6 +150,8 @@ pub(super) struct CopyOperation<'a> {
     /// One for each request.
     ends: Vec<Ends>,
     access: Option<&'a Transfer<'a>>,
+    /// True once there is a job that may have targets half filled. Only that job can finish them.
+    holds_targets: AtomicBool,
 }
 
 impl<'a> CopyOperation<'a> {
@@ -157,6 +178,7 @@ impl<'a> CopyOperation<'a> {
             ends: Ends::connect(session, source, target, requests).await?,
             requests: requests.to_vec(),
             access: None,
+            holds_targets: AtomicBool::new(false),
             session,
             source,
         })
@@ -212,6 +234,8 @@ impl Operation for CopyOperation<'_> {
     async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
         if self.replaces(earlier)? {
             earlier.fate = Fate::Replaced(None);
+        } else {
+            self.holds_targets.store(true, Ordering::Relaxed);
         }
         earlier.check_settings(self.session, &self.identity)?;
         for (member, (request, ends)) in (0..).zip(self.requests.iter().zip(&self.ends)) {
@@ -386,6 +410,7 @@ impl Operation for CopyOperation<'_> {
         let verb = verb(self, group, &claimed)?;
         // The last stage may still refuse the sync of standbys, so they get roles and users after the job.
         let only_syncs = verb.receiver.members.iter().all(|it| it.is_standby);
+        self.holds_targets.fetch_or(!only_syncs, Ordering::Relaxed);
         let job = WithAccess {
             verb: &verb,
             access: self.access.filter(|_| !only_syncs),

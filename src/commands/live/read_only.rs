@@ -36,7 +36,10 @@ pub(crate) async fn shards(client: &Client) -> Result<ReadOnlyShards> {
 
 async fn of_collection(client: &Client, definition: &Definition) -> Result<Vec<(String, String)>> {
     let name = definition.name()?;
-    let mut shards = client.shard_states(&name).await?;
+    let mut shards = match client.shard_states(&name).await {
+        Err(error) if error.unloaded().is_some() => Vec::new(),
+        shards => shards?,
+    };
     shards.retain(|it| matches!(it.status, ShardStatus::ReadOnly | ShardStatus::Mixed));
     Ok(shards
         .into_iter()

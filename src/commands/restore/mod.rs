@@ -30,6 +30,7 @@ mod searchable;
 mod switch;
 mod tenant_marks;
 mod tenant_move;
+mod unloaded;
 mod verb;
 
 use std::collections::BTreeSet;
@@ -344,7 +345,7 @@ pub(super) fn restore<'a>(
             let error = operation.requests.iter().fold(error, |error, request| {
                 rollback::complete_hint(request, error)
             });
-            operation.explain_damage(driver, error)
+            operation.explain_damage(driver, operation.offer_removal(error))
         });
         if let Some(in_use) = &mut operation.in_use {
             // An unfinished job needs its archives again.

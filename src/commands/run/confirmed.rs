@@ -22,16 +22,18 @@ const FILE: &str = "identity.json";
 pub(super) struct Confirmed(BTreeMap<String, Marks>);
 
 impl Confirmed {
-    /// Inspects the collections. The job of one that is missing or forbidden reports that.
+    /// Inspects the collections. The job of one that is missing, forbidden or not loaded reports that.
     pub async fn inspect(
         session: &Session,
         client: &Arc<Client>,
         names: &[&CollectionName],
     ) -> Result<Self> {
         let mut all = BTreeMap::new();
+        client.stop_waiting_for_shards();
         for name in names {
             match marks_of(session, client, name).await {
                 Ok(marks) => all.extend(marks.map(|marks| (name.to_string(), marks))),
+                Err(error) if error.unloaded().is_some() => {}
                 Err(error) if is_resumable(error.kind().exit_code()) => return Err(error),
                 Err(_) => drop(all.insert(name.to_string(), Marks::default())),
             }
@@ -69,7 +71,9 @@ impl Confirmed {
         run: &JobId,
     ) -> Result<()> {
         let why = match self.0.get(name.as_str()) {
-            None => format!("there was no collection `{name}` when the run started"),
+            None => format!(
+                "there was no collection `{name}` when the run started, or it was not loaded"
+            ),
             Some(marks) => match ask(&session.context().policy, client, name, marks).await? {
                 Same::Yes(_) | Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)) => {
                     return Ok(());

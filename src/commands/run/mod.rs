@@ -141,7 +141,12 @@ impl Caller {
                 target.replicas = source
                     .replicas
                     .of_second_end(&request.limits.target_node_urls, is_same);
-                copy::copy(driver, &source, &target, all).await?
+                let copied = copy::copy_what_loads(driver, [&source, &target], all);
+                let (outcome, left_out) = Box::pin(copied).await;
+                for part in &left_out {
+                    outcomes.leave_out(&*session.reporter, part);
+                }
+                outcome?
             }
             Work::Drill(all) => {
                 let ran = self.run_members(driver, server, named, outcomes).await;

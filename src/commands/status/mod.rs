@@ -15,6 +15,7 @@ mod server;
 mod tenants;
 mod trial;
 mod undecided;
+mod unloaded;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -116,7 +117,13 @@ pub(crate) async fn find_status(
         all.push(unreadable("jobs", error));
     }
     all.append(&mut local.findings);
-    if let Ok(server) = &server {
+    if let Ok(server) = &mut server {
+        let found = server.find_unloaded(session, &client, request).await;
+        all.extend(
+            found
+                .err()
+                .map(|it| Finding::failure("shards", &it, "read the log of the server")),
+        );
         all.extend(server.judge_shards(&client, &local.blocked));
     }
     if let Ok(overview) = &overview {
@@ -167,7 +174,15 @@ pub(crate) async fn find_status(
             past: &Past::read(&session.state, client.address()),
             recovery: &recovery,
         };
+        all.extend(
+            scene
+                .server
+                .iter()
+                .flat_map(|it| it.judge_unloaded(&client, Some(&scene))),
+        );
         all.extend(scene.judge());
+    } else if let Ok(server) = &server {
+        all.extend(server.judge_unloaded(&client, None));
     }
     if let Err(error) = local.read_standbys(&session.state, client.address(), request) {
         all.push(unreadable("standbys", error));

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use futures_util::{StreamExt as _, stream};
 
-use super::RemedyWords;
 use super::finding::{Finding, few};
+use super::{RemedyWords, StatusRequest};
 use crate::archive::Archive;
 use crate::catalog::{Entry, Holdings, TenantCounts, TenantHash, is_loss};
 use crate::commands::inventory::quoted;
@@ -15,7 +15,7 @@ use crate::commands::live::{lookup, permissions};
 use crate::commands::restore::drill::is_scratch;
 use crate::commands::session::{Session, apart};
 use crate::count::counted;
-use crate::error::{Kind, Result};
+use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, TenantStatus};
 
@@ -40,6 +40,8 @@ pub(super) struct ServerState {
     pub aliases: BTreeMap<String, String>,
     /// The objects of archived collections and aliases; `None` if there are enough, or if inactive tenants hide them.
     pub counts: BTreeMap<String, Result<Option<u64>>>,
+    /// The collections that are listed and not loaded, each with the error that says so.
+    pub unloaded: BTreeMap<String, Error>,
     unhealthy_nodes: Vec<String>,
     read_only: Result<ReadOnlyShards>,
 }
@@ -65,6 +67,7 @@ impl ServerState {
     pub async fn read(session: &Session, client: &Client) -> Result<Self> {
         let version = lookup::version(session, client).await?;
         permissions::warn_of_hidden_collections(session, client).await?;
+        client.stop_waiting_for_shards();
         let policy = session.context().policy;
         let all = session.at(client).collections().await?;
         let names = all
@@ -78,6 +81,7 @@ impl ServerState {
         nodes.retain(|(_, status)| status != "HEALTHY");
         Ok(ServerState {
             counts: BTreeMap::new(),
+            unloaded: BTreeMap::new(),
             tenants: BTreeMap::new(),
             schemas: names.iter().map(ToString::to_string).zip(all).collect(),
             version,
@@ -92,6 +96,36 @@ impl ServerState {
                 .run("list shards", || read_only::shards(client))
                 .await,
         })
+    }
+
+    /// Finds the collections that are not loaded, among those that the request is about.
+    pub async fn find_unloaded(
+        &mut self,
+        session: &Session,
+        client: &Client,
+        request: &StatusRequest,
+    ) -> Result<()> {
+        let asked = self.collections.iter();
+        let asked = asked.filter(|it| !request.is_narrowed || request.selector.selects(it));
+        let asked = Vec::from_iter(asked.flat_map(|it| CollectionName::parse(it)));
+        let policy = session.context().policy;
+        let suspects = policy
+            .run("list shards", || client.perhaps_unloaded(asked.clone()))
+            .await?;
+        let look = |name| policy.run("list shards", move || client.expect_loaded(name, None));
+        let looks = Vec::from_iter(suspects.iter().map(look));
+        let found: Vec<Result<()>> = stream::iter(looks).buffered(AT_ONCE).collect().await;
+        for (name, found) in suspects.iter().zip(found) {
+            match found {
+                Err(error) if error.unloaded().is_some() => {
+                    drop(self.unloaded.insert(name.to_string(), error))
+                }
+                Err(error) if error.kind() == Kind::Exhausted => return Err(error),
+                // The key may not see the tenants, or the collection was deleted meanwhile.
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// True for a collection, and for an alias whose collection exists.
@@ -127,7 +161,11 @@ impl ServerState {
         from: &Path,
         mut all: Vec<(&str, LastBackup)>,
     ) {
-        all.retain(|it| self.has(it.0));
+        let is_unloaded = |name: &str| {
+            let real = self.aliases.get(name).map_or(name, String::as_str);
+            self.unloaded.contains_key(real)
+        };
+        all.retain(|it| self.has(it.0) && !is_unloaded(it.0));
         let looks = Vec::from_iter(
             all.iter()
                 .map(|(name, last)| self.count(client, name, from, last)),
@@ -139,7 +177,11 @@ impl ServerState {
                 self.tenants.extend(tenants.map(|it| (real.to_owned(), it)));
                 count
             });
-            self.counts.insert((*name).to_owned(), count);
+            let unloaded = count.as_ref().err().and_then(Error::unloaded);
+            match (unloaded.map(|it| it.collection.clone()), count) {
+                (Some(real), Err(error)) => drop(self.unloaded.insert(real, error)),
+                (_, count) => drop(self.counts.insert((*name).to_owned(), count)),
+            }
         }
     }
 
@@ -235,6 +277,7 @@ impl ServerState {
     /// Leaves out the collections that a job has `blocked`.
     pub fn judge_shards(&self, client: &Client, blocked: &BTreeSet<String>) -> Vec<Finding> {
         let all = match &self.read_only {
+            Ok(all) if all.is_empty() && !self.unloaded.is_empty() => return Vec::new(),
             Ok(all) if all.is_empty() => return vec![Finding::fact("shards", "none is read-only")],
             Ok(all) => all,
             Err(error) if error.kind() == Kind::Unauthorised => {

@@ -133,6 +133,9 @@ fn one_class(call: &Call<'_>, root: &Field, field: &Field) -> Result<Value, Fail
         path: Some([root.shown.clone(), field.shown.clone()]),
     };
     let partition = class.partition(tenant).map_err(failed)?;
+    if let Some(text) = data.search_failure(&class.name, tenant) {
+        return Err(failed(text));
+    }
     let filter = field
         .argument("where")
         .map(|condition| Filter::read(condition, class))

@@ -81,7 +81,11 @@ pub(in crate::sandbox) fn nodes(call: &Call<'_>, class: Option<&str>) -> Answer 
     }
     let data = call.store.read();
     let classes: Vec<&Class> = match class {
-        None => data.classes.values().collect(),
+        None => data
+            .classes
+            .values()
+            .filter(|it| !data.lacks_index(it))
+            .collect(),
         Some(name) => match data.class(name) {
             Some(class) => vec![class],
             None => {
@@ -120,10 +124,16 @@ pub(in crate::sandbox) fn nodes(call: &Call<'_>, class: Option<&str>) -> Answer 
 fn shards(class: &Class) -> Vec<Value> {
     let shown = |shard: &Shard| {
         let queued = class.queue_length(&shard.name);
+        let is_loaded = !class.is_damaged(&shard.name);
+        let status = if is_loaded {
+            shard.status(queued)
+        } else {
+            "LAZY_LOADING"
+        };
         json!({
-            "asyncReplicationStatus": [], "class": class.name, "compressed": shard.is_trained, "loaded": true,
+            "asyncReplicationStatus": [], "class": class.name, "compressed": shard.is_trained, "loaded": is_loaded,
             "name": shard.name, "numberOfReplicas": 1, "objectCount": 0, "replicationFactor": 1,
-            "vectorIndexingStatus": shard.status(queued), "vectorQueueLength": queued,
+            "vectorIndexingStatus": status, "vectorQueueLength": queued,
         })
     };
     // An inactive tenant has no shard on the node.

@@ -81,6 +81,13 @@ impl Service {
             local: request.consistency.as_deref() == Some("false"),
             exchange,
         };
+        if matches!(method, "GET" | "HEAD") {
+            let listed = call.query("class").unwrap_or_default();
+            let reply = store
+                .read()
+                .reply_if_unloaded(&parts, listed, call.tenant());
+            reply.map_or(Ok(()), Err)?;
+        }
         self.handle(&call, method, &parts)
     }
 

@@ -140,6 +140,8 @@ pub(in crate::sandbox) struct Partition {
     /// The newest version of each object.
     pub(in crate::sandbox) objects: Objects,
     pub(in crate::sandbox) lags: Lags,
+    /// True if its shard fails to load.
+    pub(in crate::sandbox) is_damaged: bool,
     /// The number of dimensions of each vector index, set by its first vector. The unnamed index has the name `""`.
     pub(in crate::sandbox) dimensions: BTreeMap<Box<str>, usize>,
 }
@@ -150,6 +152,7 @@ impl Partition {
             activity,
             objects: Objects::new(),
             lags: Lags::default(),
+            is_damaged: false,
             dimensions: BTreeMap::new(),
         }
     }

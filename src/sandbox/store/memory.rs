@@ -27,6 +27,8 @@ pub(in crate::sandbox) struct Data {
     pub(in crate::sandbox) rbac: Option<Rbac>,
     /// Set if vectors are queued: see [`Store::queue_vectors`].
     pub(in crate::sandbox) indexed_per_poll: Option<usize>,
+    /// True if a damaged shard leaves the other shards of its class intact.
+    pub(in crate::sandbox) loads_lazily: bool,
     /// How far the server's clock is ahead of this machine's, in milliseconds.
     clock_ahead: i64,
 }

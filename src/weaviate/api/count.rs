@@ -41,8 +41,12 @@ impl Client {
     /// The number of objects. If gRPC is confirmed, gRPC counts them. To check objects that were read over gRPC, use
     /// [`Client::counts_of`] instead.
     pub async fn count(&self, name: &CollectionName, tenant: &Tenant) -> Result<u64> {
-        self.look_for_maintenance(name, tenant).await?;
-        self.count_these(&self.all_objects(name, tenant)).await
+        let count = erased(async move {
+            self.look_for_maintenance(name, tenant).await?;
+            self.count_these(&self.all_objects(name, tenant)).await
+        });
+        self.count_if_loaded(name, slice::from_ref(tenant), count)
+            .await
     }
 
     /// The server asks every replica for a count without a filter, and only one for a count with a filter (1.39).
@@ -103,7 +107,8 @@ impl Client {
         let mut counts = Vec::with_capacity(tenants.len());
         while let left @ [_, ..] = &tenants[counts.len()..] {
             // Another method may become available after the first tenants.
-            counts.extend(self.count_some(name, left).await?);
+            let some = erased(self.count_some(name, left));
+            counts.extend(self.count_if_loaded(name, left, some).await?);
         }
         Ok(counts)
     }

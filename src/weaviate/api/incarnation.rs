@@ -36,7 +36,9 @@ impl Incarnation {
                 // The key may not have permission to list shards.
                 Err(error) if error.kind() == Kind::Unauthorised => None,
                 // The server returns 404 while it creates or deletes a definition and its shards.
-                Err(error) if error.reaction() == Reaction::Permanent => {
+                Err(error)
+                    if error.reaction() == Reaction::Permanent && error.unloaded().is_none() =>
+                {
                     return Err(error.with_reaction(Reaction::Suspect));
                 }
                 shards => Some(shards?),

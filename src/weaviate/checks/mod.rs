@@ -1,4 +1,4 @@
-//! The checks before a server is used: permissions, replicas, readiness, and that REST and gRPC reach the same
+//! The checks before a server is used: permissions, replicas, readiness, loaded shards, and that REST and gRPC reach the same
 //! server.
 
 pub(super) mod endpoint_check;
@@ -7,3 +7,4 @@ pub(super) mod permissions;
 mod read_only;
 pub(super) mod ready;
 pub(super) mod replicas;
+pub(super) mod unloaded;

@@ -37,9 +37,9 @@ impl Client {
             if method.patience() == Patience::Write {
                 self.may_write(false)?;
             }
-            match self.call_with_key(grpc, method, message).await {
+            match self.call_with_key(grpc, method, message.clone()).await {
                 Ok(reply) => Ok(reply),
-                Err(status) => Err(self.believe(self.refusal(grpc, &status)).await),
+                Err(status) => Err(self.failure(grpc, &message, &status).await),
             }
         })
         .await
@@ -52,10 +52,10 @@ impl Client {
         method: Method,
         message: Bytes,
     ) -> Result<Option<Bytes>> {
-        match self.call_with_key(grpc, method, message).await {
+        match self.call_with_key(grpc, method, message.clone()).await {
             Ok(reply) => Ok(Some(reply)),
             Err(status) if status.code() == Code::Unimplemented => Ok(None),
-            Err(status) => Err(self.believe(self.refusal(grpc, &status)).await),
+            Err(status) => Err(self.failure(grpc, &message, &status).await),
         }
     }
 
@@ -70,10 +70,19 @@ impl Client {
         let method = Method::Search;
         let begin = || grpc.begin(method, message.clone(), self.key());
         let pending = before.unwrap_or_else(begin);
-        match self.finish(grpc, method, (pending, message), next).await {
+        match self
+            .finish(grpc, method, (pending, message.clone()), next)
+            .await
+        {
             Ok(replies) => Ok(replies),
-            Err(status) => Err(self.believe(self.refusal(grpc, &status)).await),
+            Err(status) => Err(self.failure(grpc, &message, &status).await),
         }
+    }
+
+    /// The error for a call with this message that has ended with this status.
+    async fn failure(&self, grpc: &Grpc, message: &[u8], status: &Status) -> Error {
+        let error = self.believe(self.refusal(grpc, status)).await;
+        self.explain_call(message, error).await
     }
 
     async fn call_with_key(

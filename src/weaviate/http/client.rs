@@ -18,6 +18,7 @@ use crate::error::{Error, Kind, Reaction, Result};
 use crate::retry::Policy;
 use crate::sync::{Mutex, erased};
 use crate::weaviate::capabilities::Release;
+use crate::weaviate::checks::unloaded::Loading;
 use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
 use crate::weaviate::http::connection::{Connection, Patience, Transport};
 use crate::weaviate::http::key::RenewableKey;
@@ -94,6 +95,7 @@ pub struct Client {
     pub(in crate::weaviate) missing: MissingReplicas,
     /// True once the server has kept a list of shards waiting for inactive tenants.
     pub(in crate::weaviate) lists_shards_late: AtomicBool,
+    pub(in crate::weaviate) loading: Loading,
     replicas: Replicas,
     /// A client for the address of each node, if they were given.
     pub(in crate::weaviate) nodes: Vec<Client>,
@@ -171,6 +173,7 @@ impl Client {
             count_methods: CountMethods::default(),
             missing: MissingReplicas::default(),
             lists_shards_late: AtomicBool::new(false),
+            loading: Loading::default(),
             replicas: Replicas::default(),
             nodes: Vec::new(),
             replicated: ReplicatedCollections::default(),
@@ -448,10 +451,12 @@ impl Client {
                     }
                 }
             }
-            match answer {
+            let answer = match answer {
+                Ok(reply) if reply.status.is_success() => return Ok(reply),
                 Ok(reply) => Ok(reply),
                 Err(error) => Err(self.believe(error).await),
-            }
+            };
+            erased(self.explain_reply(path, answer)).await
         })
         .await
     }

@@ -6,6 +6,7 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::Key;
 use crate::pipe::server_time;
+use crate::weaviate::checks::unloaded::Sign;
 use crate::weaviate::http::text::clean;
 use crate::weaviate::wire::protobuf::{Fields, Wire, malformed};
 
@@ -206,7 +207,7 @@ pub(in crate::weaviate) fn of_result(result: &StoredResult) -> Result<Outcome> {
 
 /// True if the state of the server has caused a failure, and not the object.
 pub(in crate::weaviate) fn is_passing(reason: &str) -> bool {
-    PASSING.iter().any(|passing| reason.contains(passing))
+    PASSING.iter().any(|passing| reason.contains(passing)) || Sign::of(reason).is_some()
 }
 
 /// A rejection, or a transient error if the reason may disappear.

@@ -318,7 +318,10 @@ impl CollectionSink {
         {
             Box::pin(self.renew_entry_points(batch)).await?;
         }
-        sent
+        match sent {
+            Err(error) => Err(self.client.explain_error(&self.name, error).await),
+            sent => sent,
+        }
     }
 
     async fn displace_and_store(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {

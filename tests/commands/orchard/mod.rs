@@ -4,6 +4,7 @@
 
 mod dumps;
 mod flags;
+mod unloaded;
 
 use std::path::Path;
 

@@ -118,6 +118,31 @@ fn the_sandbox_answers_exchanges_of_our_own() {
     }
 }
 
+/// `tests/scripts/unloaded.py --record` has recorded these on Weaviate 1.39.
+#[test]
+fn the_sandbox_answers_like_a_server_with_a_damaged_shard() {
+    for (text, is_lazy) in [
+        (include_str!("exchanges/no_index.jsonl"), false),
+        (include_str!("exchanges/unloaded_shard.jsonl"), true),
+    ] {
+        let store = Store::new();
+        let definition =
+            serde_json::json!({"class": "Crate", "multiTenancyConfig": {"enabled": true}});
+        store.create(&definition).unwrap();
+        for tenant in ["east", "west"] {
+            store.add_tenant("Crate", tenant, elysiactl::sandbox::Activity::Hot);
+        }
+        store.damage("Crate", "west", is_lazy);
+        let outcome = replay_over("damaged", text, Settings::default(), store);
+        assert!(
+            outcome.failures.is_empty(),
+            "{}",
+            outcome.failures.join("\n")
+        );
+        assert_eq!(outcome.replayed, text.lines().count());
+    }
+}
+
 /// `tests/scripts/record_exchanges.py` has recorded these on Weaviate 1.40.
 #[test]
 fn the_sandbox_knows_roles_users_and_vector_searches() {

@@ -246,6 +246,25 @@ impl Recreation {
         }
     }
 
+    /// Deletes the collection, if it still has the planned definition and is still not loaded.
+    pub async fn delete_unloaded(&self) -> Result<()> {
+        let Collection::Found(found) = self.client.collection(&self.name).await? else {
+            return self.note_deletion();
+        };
+        if found.value()? != self.kept()?.definition.value()? {
+            return Err(self.changed("it has another definition"));
+        }
+        match self.client.expect_loaded(&self.name, None).await {
+            Ok(()) => return Err(self.changed("the server has loaded it")),
+            Err(error) if error.unloaded().is_none() => return Err(error),
+            Err(_) => self.client.delete(&self.name).await?,
+        }
+        match self.client.collection(&self.name).await? {
+            Collection::Found(_) => Err(still_there(&self.name)),
+            _ => self.note_deletion(),
+        }
+    }
+
     /// Discharges the job's obligations: deletes scratch collections and re-creates a deleted collection. An obligation
     /// that fails stays recorded.
     pub async fn discharge(&self, policy: &Policy) -> Result<Undone> {

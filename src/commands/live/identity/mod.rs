@@ -226,6 +226,9 @@ async fn check_witnesses(
             }
         }
     }
+    if asked > 0 {
+        client.expect_index(name).await?;
+    }
     Ok(Same::Unknown(match asked {
         0 => Doubt::Inactive(name.clone()),
         _ => Doubt::NotFound(name.clone(), asked),

@@ -23,6 +23,9 @@ pub(in crate::sandbox::grpc) fn aggregate(
     let partition = class
         .partition(&request.tenant)
         .map_err(|text| format!("aggregate: {text}"))?;
+    if let Some(text) = data.search_failure(&class.name, &request.tenant) {
+        return Err(format!("aggregate: {text}"));
+    }
     let count = match filter {
         _ if !request.objects_count => 0,
         None => call.count(&class.name, &request.tenant, partition.objects.len()),

@@ -41,6 +41,9 @@ pub(in crate::sandbox::grpc) fn search(
         .classes
         .get(&name)
         .ok_or_else(|| format!("could not find class {name} in schema"))?;
+    if let Some(text) = data.search_failure(&name, &request.tenant) {
+        return Err(text);
+    }
     let page = Page {
         call,
         data: &data,

@@ -1,0 +1,93 @@
+//! Plans `col rm` for a collection that the server lists and has not loaded.
+//!
+//! Its objects cannot be counted, and nothing identifies it. So the user confirms every attempt, and the collection is
+//! deleted only while it is still not loaded.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::commands::clear::plan::ClearPlan;
+use crate::commands::clear::selected::Selected;
+use crate::commands::clear::{ClearMethod, ClearOptions};
+use crate::commands::live::handle::Handle;
+use crate::commands::live::identity::Marks;
+use crate::commands::live::permissions::{self, Step};
+use crate::commands::live::{lookup, source};
+use crate::commands::session::Session;
+use crate::error::{Error, Result};
+use crate::event::Plan;
+use crate::weaviate::{Client, Incarnation};
+
+/// The plan, after the usual one has failed with this error.
+pub(super) async fn plan_removal(
+    session: &Session,
+    client: &Arc<Client>,
+    request: &ClearOptions,
+    error: &Error,
+) -> Result<ClearPlan> {
+    let name = &request.collection;
+    let found = lookup::find(session, client, name).await?;
+    let mut tenants = Vec::new();
+    if found.definition.has_tenants()? {
+        tenants = session.at(client).tenants(name).await?;
+    }
+    permissions::check(
+        session,
+        client,
+        name.as_str(),
+        &[Some(Step::DeleteCollection)],
+    )
+    .await?;
+    let mut plan = Plan::new(format!("delete collection `{name}`"));
+    plan.typed("exists", "yes", true)
+        .server(client.address(), &found.version)
+        .field("type", "objects and definition")
+        .typed("objects", "could not be counted", Value::Null)
+        .field("not loaded", error.message());
+    lookup::describe_definition(&mut plan, &found.definition);
+    plan.number("tenants", tenants.len() as u64)
+        .member("deletes_collection", true)
+        .field("method", "delete the collection");
+    let is_whole = error.unloaded().is_some_and(|it| it.is_whole);
+    if !is_whole {
+        plan.words("intact shards", "also deleted, on every node");
+    }
+    plan.words(
+        "later writes",
+        "what no archive holds is lost, unless you have copied the server's data folder",
+    );
+    lookup::describe_referring(session, client, name, &mut plan).await?;
+    source::describe_aliases(
+        session,
+        client,
+        name,
+        "will lead to no collection",
+        &mut plan,
+    )
+    .await?;
+    session.warn(&format!("{error}; its objects could not be counted"));
+    if !tenants.is_empty() {
+        session.warn(&format!(
+            "the server may leave the damaged files of tenants behind; if a restore of `{name}` meets them, cancel its job, remove `{name}` once more, and repeat the restore"
+        ));
+    }
+    Ok(ClearPlan {
+        plan,
+        is_resumed: false,
+        undone: None,
+        archived: None,
+        method: ClearMethod::Recreate,
+        tenants,
+        to_activate: BTreeSet::new(),
+        counts: Vec::new(),
+        client: client.clone(),
+        incarnation: Incarnation { shards: Vec::new() },
+        marks: Marks::of_shards(Vec::new()),
+        live: Handle::new(session, client, name, &found.definition),
+        server_time: None,
+        selected: Selected::unread(request, &found)?,
+        found,
+    })
+}

@@ -1,0 +1,134 @@
+//! Continues a copy or a sync of several collections without those that a server has not loaded.
+//!
+//! The command first waits for them, because the server may still be starting. Then it leaves them out, with those that refer
+//! to them, and runs a job for the others. That job records what is left out, so no run of it exits with 0.
+
+use std::collections::BTreeSet;
+
+use crate::commands::copy::{CopyOptions, attempt};
+use crate::commands::driver::Driver;
+use crate::commands::live::lookup;
+use crate::commands::request::{LeftOut, Work};
+use crate::commands::session::Outcome;
+use crate::commands::session::server::Server;
+use crate::error::{Error, Result};
+use crate::model::{CollectionName, Tenant};
+use crate::weaviate::{Client, Role, TenantStatus};
+
+/// The result of the job, and the collections that it has left out.
+pub(in crate::commands) async fn copy_what_loads(
+    driver: &Driver<'_>,
+    [source, target]: [&Server; 2],
+    requests: &[CopyOptions],
+) -> (Result<Outcome>, Vec<LeftOut>) {
+    let (mut request, mut all) = (driver.request.clone(), requests.to_vec());
+    let mut left_out = Vec::new();
+    // Applications move to all collections at once, or to none.
+    let moves_together = |it: &CopyOptions| it.switch_alias.is_some() || it.block_writes.is_some();
+    let is_divisible = !driver.is_by_id && !requests.iter().any(moves_together);
+    loop {
+        let driver = Driver {
+            request: &request,
+            ..driver.clone()
+        };
+        let error = match attempt(&driver, source, target, &all).await {
+            (Err(error), true) if is_divisible && all.len() > 1 && error.unloaded().is_some() => {
+                error
+            }
+            (outcome, _) => return (outcome, left_out),
+        };
+        let more = match find_left_out(&driver, [source, target], &all, &error).await {
+            Ok(more) if (1..all.len()).contains(&more.len()) => more,
+            Ok(_) => return (Err(error), left_out),
+            Err(other) => return (Err(other), left_out),
+        };
+        all.retain(|it| {
+            more.iter()
+                .all(|part| part.subject != it.collection.as_str())
+        });
+        request.work = Work::Copy(all.clone());
+        request.left_out.extend(more.iter().cloned());
+        left_out.extend(more);
+    }
+}
+
+/// The collections that are not loaded at one of their ends, after those that refer to them. `first` is the error of one.
+async fn find_left_out(
+    driver: &Driver<'_>,
+    [source, target]: [&Server; 2],
+    all: &[CopyOptions],
+    first: &Error,
+) -> Result<Vec<LeftOut>> {
+    let (source, target) = (source.client(Role::Source)?, target.client(Role::Target)?);
+    let (mut left_out, mut intact) = (Vec::new(), Vec::new());
+    for request in all {
+        let mut found = None;
+        for (client, name) in [(&source, &request.collection), (&target, &request.name)] {
+            let is_first = first
+                .unloaded()
+                .is_some_and(|it| it.server == client.address() && it.collection == name.as_str());
+            if is_first {
+                found = Some(part_for(request, first));
+            } else if found.is_none() {
+                let error = unloaded_end(client, name, request).await;
+                found = error.map(|it| part_for(request, &it));
+            }
+        }
+        match found {
+            Some(part) => left_out.push(part),
+            None => {
+                let live = lookup::find(driver.session, &source, &request.collection).await?;
+                let referred = live.definition.referred_collections()?.into_iter();
+                intact.push((
+                    request,
+                    BTreeSet::from_iter(referred.filter(|_| !request.skip_references)),
+                ));
+            }
+        }
+    }
+    while let Some((at, cause)) = intact.iter().enumerate().find_map(|(at, (_, referred))| {
+        let is_left_out =
+            |name: &&CollectionName| left_out.iter().any(|it| it.subject == name.as_str());
+        Some((at, referred.iter().find(is_left_out)?.clone()))
+    }) {
+        let name = &intact.remove(at).0.collection;
+        let error = Error::new(
+            first.kind(),
+            format!("`{name}` is left out, because it refers to `{cause}`"),
+        );
+        // The last error is that of the command, and should be a cause.
+        left_out.insert(0, LeftOut::of(name.as_str(), &error));
+    }
+    Ok(left_out)
+}
+
+/// The error if the selected part of a collection is not loaded. The job reports any other error.
+async fn unloaded_end(
+    client: &Client,
+    name: &CollectionName,
+    request: &CopyOptions,
+) -> Option<Error> {
+    let mut chosen = None;
+    if !request.tenants.is_empty() {
+        let mut all = client.tenants(name).await.ok()?;
+        all.retain(|it| it.status == TenantStatus::Hot && request.selects_tenant(&it.name));
+        chosen = Some(Vec::from_iter(all.iter().map(|it| Tenant::named(&it.name))));
+    }
+    let error = client.expect_loaded(name, chosen.as_deref()).await.err()?;
+    error.unloaded().is_some().then_some(error)
+}
+
+fn part_for(request: &CopyOptions, error: &Error) -> LeftOut {
+    let name = request.collection.as_str();
+    let next = match request.sync {
+        Some(_) => format!("until it is back, --exclude {name} spares each sync the wait"),
+        None => format!("once it is back, copy `{name}` in a command of its own"),
+    };
+    let hint = Vec::from_iter(error.hint().into_iter().chain([next.as_str()])).join("; ");
+    let error = Error::new(error.kind(), error.message())
+        .with_kept(format!(
+            "`{name}` is left out, and the others were not stopped by it"
+        ))
+        .with_hint(hint);
+    LeftOut::of(name, &error)
+}

@@ -1,0 +1,40 @@
+//! The way back for a restore whose target the server lists and has not loaded.
+
+use crate::archive::Contents;
+use crate::commands::inventory::{SAME_SERVER, minute};
+use crate::commands::restore::RestoreOperation;
+use crate::error::Error;
+
+impl RestoreOperation<'_> {
+    /// Adds `col rm` to the hint, if no node has loaded a shard of the target and its archive has all of it.
+    pub(super) fn offer_removal(&self, error: Error) -> Error {
+        let Some(unloaded) = error.unloaded().filter(|it| it.is_whole) else {
+            return error;
+        };
+        let mut all = self.requests.iter().zip(&self.group.parts);
+        let Some((request, part)) = all.find(|it| it.1.name.as_str() == unloaded.collection) else {
+            return error;
+        };
+        let (archive, header) = (&part.archive, part.archive.header());
+        let rules = request.rules(archive);
+        let is_whole = archive.is_ours()
+            && archive.is_complete()
+            && header.collection == part.name
+            && header.contents == Contents::Full
+            && header.options.tenants.is_empty()
+            && archive.skipped_tenants().is_empty();
+        let restores_all = rules.with_vectors
+            && !(rules.is_selection || rules.is_narrowed || request.skip_data)
+            && request.tenants.is_empty();
+        if !is_whole || !restores_all {
+            return error;
+        }
+        let hint = format!(
+            "{}; as the last resort, run `elysiactl col rm {}{SAME_SERVER}` and repeat this restore, which loses the writes since {}",
+            error.hint().unwrap_or_default(),
+            part.name,
+            minute(header.started)
+        );
+        error.with_hint(hint)
+    }
+}

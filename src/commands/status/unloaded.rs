@@ -1,0 +1,76 @@
+//! What `status` says about collections that the server lists and has not loaded.
+//!
+//! Their intact shards may have writes that no archive holds. So every remedy begins with steps that lose nothing, and
+//! `col rm` is offered only if no node has loaded a shard and an archive can restore the collection.
+
+use super::finding::Finding;
+use super::scene::Scene;
+use super::server::ServerState;
+use crate::commands::inventory::minute;
+use crate::error::Unloaded;
+use crate::weaviate::Client;
+
+const RUNBOOK: &str = "docs/howto/runbook.md";
+
+impl ServerState {
+    /// One problem for each collection that is not loaded. `scene` is `None` if the destination cannot be read.
+    pub fn judge_unloaded(&self, client: &Client, scene: Option<&Scene<'_>>) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (name, error) in &self.unloaded {
+            let Some(unloaded) = error.unloaded() else {
+                continue;
+            };
+            let mut steps = vec![Client::FIRST_STEPS_IF_UNLOADED.to_owned()];
+            if let Some(command) = client.deactivation(unloaded) {
+                steps.push(format!(
+                    "backups with --skip-inactive save the other tenants after {command}"
+                ));
+            } else if self.tenants_exist_in(name) {
+                steps.push("if the server's log names tenants, deactivate these and restart it, which brings the others back".to_owned());
+            }
+            let removal = scene.and_then(|it| it.removal(unloaded));
+            steps.push(removal.unwrap_or_else(|| format!("then follow {RUNBOOK}")));
+            findings
+                .push(Finding::problem("shards", error.message(), steps.join("; ")).about(&[name]));
+        }
+        findings
+    }
+
+    fn tenants_exist_in(&self, name: &str) -> bool {
+        let schema = self.schemas.get(name);
+        schema.is_some_and(|it| it.has_tenants().is_ok_and(|has_tenants| has_tenants))
+    }
+}
+
+impl Scene<'_> {
+    /// The commands that replace the collection by its archive, if they may be offered.
+    fn removal(&self, unloaded: &Unloaded) -> Option<String> {
+        let name = unloaded.collection.as_str();
+        let chosen = self
+            .choice
+            .collections
+            .get(name)
+            .filter(|_| unloaded.is_whole)?;
+        let place = chosen.archive.filter(|_| chosen.is_restored())?;
+        let (entry, stock) = (self.entry(place), &self.overview?.stock);
+        let is_restorable = self.choice.obstacle(chosen).is_none()
+            && !self.recovery.forecast.refusals.contains_key(name)
+            && stock
+                .listing
+                .in_cold_storage(&*stock.storage, &[entry.file.as_str()])
+                .is_empty()
+            && stock
+                .open(entry)
+                .is_ok_and(|it| it.skipped_tenants().is_empty());
+        let words = &self.request.words;
+        is_restorable.then(|| {
+            format!(
+                "as the last resort, run `elysiactl col rm {name}{}{}` and {}, which loses the writes since {}; see {RUNBOOK}",
+                words.profile,
+                words.server,
+                self.recovery.of_names(&[name]),
+                minute(entry.timestamp)
+            )
+        })
+    }
+}

@@ -1,0 +1,516 @@
+//! Recognises a collection that the server lists and has not loaded, and tells it from an outage and from a deletion.
+//!
+//! A shard whose files are damaged does not load, and the server is ready all the same (1.39). Without lazy loading, the
+//! node then has no index of the whole collection: objects give 404 like deleted ones, and other requests say "non-existing
+//! index". With lazy loading, only requests for that shard fail. In both cases a count may get no reply, because the node
+//! keeps asking the damaged replica. A server that is still starting can look the same, so the error is transient.
+
+mod signs;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use reqwest::{Method, StatusCode};
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::count::some_of;
+use crate::error::{Error, Reaction, Result, Unloaded};
+use crate::model::{CollectionName, Definition, Tenant};
+use crate::sync::{Mutex, erased};
+use crate::weaviate::api::calls::{Collection, TenantStatus};
+use crate::weaviate::http::client::Client;
+use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::reply::Reply;
+use crate::weaviate::index::state::ShardIndexes;
+use crate::weaviate::wire::protobuf::{Fields, Wire};
+pub(in crate::weaviate) use signs::Sign;
+
+/// A count that takes longer may be waiting for a shard that does not load.
+const LATE: Duration = Duration::from_secs(3);
+/// No server restarts within this time, so an index that it had is still there.
+const FRESH: Duration = Duration::from_secs(2);
+/// The maximum number of tenants that one check makes the server load.
+const MOST_TENANTS: usize = 1_000;
+const AT_ONCE: usize = 8;
+
+/// The first steps for the user. Nothing may be deleted before them.
+const FIRST_STEPS: &str = "let the server finish starting; if that does not help, a shard is damaged: copy the server's data folder, which may have writes that no archive holds";
+
+/// What a client knows and does about collections that are not loaded.
+#[derive(Default)]
+pub(in crate::weaviate) struct Loading {
+    /// True if the error is permanent.
+    is_final: AtomicBool,
+    /// The age of the client when each collection last had its index.
+    last_seen: Mutex<BTreeMap<CollectionName, Duration>>,
+}
+
+#[derive(Deserialize)]
+struct Nodes {
+    nodes: Vec<Node>,
+}
+
+#[derive(Deserialize)]
+struct Node {
+    #[serde(default)]
+    name: String,
+    #[serde(default)]
+    status: String,
+    shards: Option<Vec<Replica>>,
+}
+
+#[derive(Deserialize)]
+struct Replica {
+    #[serde(default)]
+    class: String,
+    #[serde(flatten)]
+    shard: ShardIndexes,
+}
+
+impl Node {
+    fn shards_of(&self, name: &CollectionName) -> impl Iterator<Item = &ShardIndexes> {
+        let all = self.shards.iter().flatten();
+        all.filter(move |it| it.class == name.as_str())
+            .map(|it| &it.shard)
+    }
+}
+
+/// What has shown that a collection is not loaded.
+enum Evidence {
+    /// A node has no index of it.
+    NoIndex,
+    /// These shards have failed to load; with the server's words about the first one.
+    Failed(Vec<String>, String),
+    /// These shards stay unloaded on other nodes, although a count has asked for them.
+    Silent(Vec<String>),
+}
+
+impl Client {
+    /// The first steps for the user of a collection that is not loaded.
+    pub(crate) const FIRST_STEPS_IF_UNLOADED: &str = FIRST_STEPS;
+
+    /// From now on, a collection that is not loaded gives a permanent error.
+    pub(crate) fn stop_waiting_for_shards(&self) {
+        self.loading.is_final.store(true, Ordering::Relaxed);
+    }
+
+    /// Those of these collections of which a shard may not be loaded. Takes one request for all.
+    pub(crate) async fn perhaps_unloaded(
+        &self,
+        all: Vec<CollectionName>,
+    ) -> Result<Vec<CollectionName>> {
+        let nodes = self.verbose_nodes("nodes").await?.unwrap_or_default();
+        let mut seen: BTreeMap<&str, (BTreeSet<&str>, bool)> = BTreeMap::new();
+        for node in &nodes {
+            for replica in node.shards.iter().flatten() {
+                let (holders, is_lazy) = seen.entry(&replica.class).or_default();
+                holders.insert(&node.name);
+                *is_lazy |= !replica.shard.is_loaded();
+            }
+        }
+        let is_loaded = |name: &CollectionName| {
+            let seen = seen.get(name.as_str());
+            seen.is_some_and(|(holders, is_lazy)| holders.len() == nodes.len() && !is_lazy)
+        };
+        Ok(all.into_iter().filter(|it| !is_loaded(it)).collect())
+    }
+
+    /// Fails if the collection is listed and a node has not loaded one of the `chosen` tenants, or else one of the active
+    /// ones. [`Tenant::NONE`] stands for a collection without tenants. The server is made to load them.
+    pub(crate) fn expect_loaded<'a>(
+        &'a self,
+        name: &'a CollectionName,
+        chosen: Option<&'a [Tenant]>,
+    ) -> BoxFuture<'a, Result<()>> {
+        erased(async move {
+            let evidence = self.find_evidence(name, chosen).await?;
+            self.refuse_if_listed(name, evidence).await
+        })
+    }
+
+    /// Fails if the collection is listed and the node has no index of it. The node then says that no object exists.
+    pub(crate) fn expect_index<'a>(
+        &'a self,
+        name: &'a CollectionName,
+    ) -> BoxFuture<'a, Result<()>> {
+        erased(async move {
+            let asked = self.age();
+            if self.lacks_index(name).await? == Some(true) {
+                return self.refuse_if_listed(name, Some(Evidence::NoIndex)).await;
+            }
+            self.loading.last_seen.lock().insert(name.clone(), asked);
+            Ok(())
+        })
+    }
+
+    /// Replaces the answer to a REST request by the error for a collection that is not loaded, if that is its cause.
+    pub(in crate::weaviate) async fn explain_reply(
+        &self,
+        path: &str,
+        answer: Result<Reply>,
+    ) -> Result<Reply> {
+        let Some(Ok(name)) = signs::collection_in(path).map(CollectionName::parse) else {
+            return answer;
+        };
+        let reply = match answer {
+            Ok(reply) => reply,
+            Err(error) => return Err(self.explain_error(&name, error).await),
+        };
+        let mut evidence = Evidence::in_words(&reply.words());
+        if evidence.is_none() && reply.status == StatusCode::NOT_FOUND {
+            let last_seen = self.loading.last_seen.lock().get(&name).copied();
+            let is_stale = self.age() > last_seen.unwrap_or_default() + FRESH;
+            // A list gives 404 only if the index is missing.
+            if path.starts_with("objects?") && self.lacks_index(&name).await? != Some(false) {
+                evidence = Some(Evidence::NoIndex);
+            } else if path.starts_with("objects/") && is_stale {
+                self.expect_index(&name).await?;
+            }
+        }
+        self.refuse_if_listed(&name, evidence).await.map(|()| reply)
+    }
+
+    /// The same for the error of a gRPC call. Searches and counts have the collection as the first field of their message.
+    pub(in crate::weaviate) async fn explain_call(&self, message: &[u8], error: Error) -> Error {
+        let Some(Ok((1, Wire::Bytes(name)))) = Fields::of(message).next() else {
+            return error;
+        };
+        match CollectionName::parse(&String::from_utf8_lossy(name)) {
+            Ok(name) => self.explain_error(&name, error).await,
+            Err(_) => error,
+        }
+    }
+
+    /// The same for any error about this collection that quotes the server.
+    pub(in crate::weaviate) async fn explain_error(
+        &self,
+        name: &CollectionName,
+        error: Error,
+    ) -> Error {
+        if error.unloaded().is_some() {
+            return error;
+        }
+        let evidence = Evidence::in_words(error.message());
+        let explained = self.refuse_if_listed(name, evidence).await;
+        explained.err().unwrap_or(error)
+    }
+
+    /// Runs a count of these tenants, and ends it once it is known to wait for a shard that is not loaded.
+    pub(in crate::weaviate) async fn count_if_loaded<T>(
+        &self,
+        name: &CollectionName,
+        tenants: &[Tenant],
+        count: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let cause = async || {
+            let error = self.expect_loaded(name, Some(tenants)).await.err()?;
+            error.unloaded().is_some().then_some(error)
+        };
+        let if_late = async {
+            tokio::time::sleep(LATE).await;
+            // The other replicas may still answer.
+            let may_succeed = self.allows_degraded() && self.replication(name).is_some();
+            if may_succeed && !self.loading.is_final.load(Ordering::Relaxed) {
+                return None;
+            }
+            cause().await
+        };
+        let counted = tokio::select! {
+            biased;
+            counted = count => counted,
+            Some(error) = if_late => Err(error),
+        };
+        match counted {
+            Err(error) if error.is_time_out() => Err(cause().await.unwrap_or(error)),
+            Err(error) => Err(self.explain_error(name, error).await),
+            counted => counted,
+        }
+    }
+
+    async fn find_evidence(
+        &self,
+        name: &CollectionName,
+        chosen: Option<&[Tenant]>,
+    ) -> Result<Option<Evidence>> {
+        if self.lacks_index(name).await? == Some(true) {
+            return Ok(Some(Evidence::NoIndex));
+        }
+        let Collection::Found(definition) = self.collection(name).await? else {
+            return Ok(None);
+        };
+        let reply = self.look(&format!("nodes/{name}?output=verbose")).await?;
+        // One node without the index makes the whole list fail.
+        if reply.status == StatusCode::NOT_FOUND && reply.words().starts_with("class \"") {
+            return Ok(Some(Evidence::NoIndex));
+        }
+        let (loaded, lazy) = shards_by_state(&nodes_in(&reply).unwrap_or_default(), name);
+        let mut suspects = match chosen {
+            Some(chosen) => chosen.to_vec(),
+            None => self.active_tenants(name, &definition).await?,
+        };
+        suspects.retain(|tenant| match tenant.name() {
+            Some(shard) => lazy.contains(shard) || !loaded.contains(shard),
+            None => !lazy.is_empty() || loaded.is_empty(),
+        });
+        suspects.truncate(MOST_TENANTS);
+        if let Some(evidence) = self.load(name, &suspects).await? {
+            return Ok(Some(evidence));
+        }
+        if definition.replicas()? < 2 || lazy.is_empty() {
+            return Ok(None);
+        }
+        self.load_replicas(name, &suspects).await
+    }
+
+    async fn active_tenants(
+        &self,
+        name: &CollectionName,
+        definition: &Definition,
+    ) -> Result<Vec<Tenant>> {
+        if !definition.has_tenants()? {
+            return Ok(vec![Tenant::NONE]);
+        }
+        let mut all = self.tenants(name).await?;
+        all.retain(|it| it.status == TenantStatus::Hot);
+        Ok(all.iter().map(|it| Tenant::named(&it.name)).collect())
+    }
+
+    /// Makes the server load one replica of each of these tenants.
+    async fn load(&self, name: &CollectionName, tenants: &[Tenant]) -> Result<Option<Evidence>> {
+        let list = |tenant: &Tenant| {
+            let tenant = tenant.name().map(|it| format!("&tenant={it}"));
+            let path = format!("objects?class={name}&limit=1{}", tenant.unwrap_or_default());
+            erased(async move {
+                let reply = self.look(&path).await?;
+                let has_failed = !reply.status.is_success();
+                Ok::<_, Error>(
+                    has_failed
+                        .then(|| Evidence::in_words(&reply.words()))
+                        .flatten(),
+                )
+            })
+        };
+        let lists = Vec::from_iter(tenants.iter().map(list));
+        let found: Vec<_> = stream::iter(lists).buffered(AT_ONCE).try_collect().await?;
+        Ok(found.into_iter().flatten().reduce(|mut first, next| {
+            if let (Evidence::Failed(all, _), Evidence::Failed(more, _)) = (&mut first, next) {
+                all.extend(more);
+            }
+            first
+        }))
+    }
+
+    /// Makes the server load every replica. No reply says why another node fails to, so only its silence tells.
+    async fn load_replicas(
+        &self,
+        name: &CollectionName,
+        tenants: &[Tenant],
+    ) -> Result<Option<Evidence>> {
+        let mut silent = Vec::new();
+        for some in tenants.chunks(AT_ONCE) {
+            let is_counted = |tenant: &Tenant| {
+                let tenant = tenant.name().map(|it| format!("(tenant:\"{it}\")"));
+                let query = format!(
+                    "{{Aggregate{{{name}{}{{meta{{count}}}}}}}}",
+                    tenant.unwrap_or_default()
+                );
+                let body = Some(json!({"query": query}).to_string().into());
+                let count = self.exchange(&Method::POST, "graphql", body, Patience::Read);
+                async { tokio::time::timeout(LATE, count).await.is_ok() }
+            };
+            let answers = futures_util::future::join_all(some.iter().map(is_counted)).await;
+            silent.extend(some.iter().zip(answers).filter(|it| !it.1).map(|it| it.0));
+            if !silent.is_empty() {
+                break;
+            }
+        }
+        if silent.is_empty() {
+            return Ok(None);
+        }
+        let nodes = self.verbose_nodes(&format!("nodes/{name}")).await?;
+        let (_, mut lazy) = shards_by_state(&nodes.unwrap_or_default(), name);
+        lazy.retain(|shard| {
+            silent
+                .iter()
+                .any(|it| it.name().is_none_or(|it| it == shard))
+        });
+        Ok((!lazy.is_empty()).then(|| Evidence::Silent(lazy.into_iter().collect())))
+    }
+
+    /// `None` if the key may not ask.
+    async fn lacks_index(&self, name: &CollectionName) -> Result<Option<bool>> {
+        // The name of a missing tenant keeps the server from loading any shard for this.
+        let reply = self.look(&format!("schema/{name}/shards?tenant=-")).await?;
+        let is_told = reply.status != StatusCode::FORBIDDEN;
+        let is_missing =
+            !reply.status.is_success() && Sign::of(&reply.words()) == Some(Sign::NoIndex);
+        Ok(is_told.then_some(is_missing))
+    }
+
+    async fn verbose_nodes(&self, path: &str) -> Result<Option<Vec<Node>>> {
+        Ok(nodes_in(
+            &self.look(&format!("{path}?output=verbose")).await?,
+        ))
+    }
+
+    /// A request whose reply is not evaluated.
+    async fn look(&self, path: &str) -> Result<Reply> {
+        self.exchange(&Method::GET, path, None, Patience::Read)
+            .await
+    }
+
+    /// Fails with the error for this evidence, unless the collection was deleted.
+    fn refuse_if_listed<'a>(
+        &'a self,
+        name: &'a CollectionName,
+        evidence: Option<Evidence>,
+    ) -> BoxFuture<'a, Result<()>> {
+        erased(async move {
+            let Some(evidence) = evidence else {
+                return Ok(());
+            };
+            let reply = self.look(&format!("schema/{name}")).await?;
+            let listed = Definition::parse(String::from_utf8_lossy(&reply.body).trim().to_owned());
+            let Some(definition) = listed.ok().filter(|_| reply.status.is_success()) else {
+                return Ok(());
+            };
+            let has_tenants = definition.has_tenants()?;
+            let (name, nodes) = (definition.name()?, self.verbose_nodes("nodes").await?);
+            let nodes = nodes.unwrap_or_default();
+            let tenants = match &evidence {
+                Evidence::Failed(shards, _) | Evidence::Silent(shards) if has_tenants => {
+                    shards.clone()
+                }
+                _ => Vec::new(),
+            };
+            let members = self.members().await?;
+            // A key may be shown nodes without their shards.
+            let is_shown = nodes
+                .iter()
+                .any(|it| it.shards.as_ref().is_some_and(|it| !it.is_empty()));
+            let is_known = members.are_all_up()
+                && nodes.iter().all(|it| it.status == "HEALTHY")
+                && (is_shown || members.is_single() && matches!(evidence, Evidence::NoIndex));
+            let unloaded = Unloaded {
+                server: self.address().to_owned(),
+                collection: name.to_string(),
+                is_whole: is_known
+                    && tenants.is_empty()
+                    && shards_by_state(&nodes, &name).0.is_empty(),
+                tenants,
+            };
+            let message = evidence.describe(&unloaded, &name, &nodes);
+            let hint = self.hint_for(&unloaded, has_tenants);
+            let mut error = Error::transient(message).with_hint(hint);
+            if self.loading.is_final.load(Ordering::Relaxed) {
+                error = error.with_reaction(Reaction::Permanent);
+            }
+            Err(error.of_unloaded(Some(unloaded)))
+        })
+    }
+
+    fn hint_for(&self, unloaded: &Unloaded, has_tenants: bool) -> String {
+        let way_back = "`elysiactl status` and docs/howto/runbook.md show the way back";
+        match self.deactivation(unloaded) {
+            Some(command) => format!(
+                "{FIRST_STEPS}; to continue with the other tenants, deactivate the damaged ones with {command}, and pass --skip-inactive; {way_back}"
+            ),
+            None if has_tenants => format!(
+                "{FIRST_STEPS}; to continue with the other tenants, deactivate those that the server's log names, restart the server, and pass --skip-inactive; {way_back}"
+            ),
+            None => format!("{FIRST_STEPS}; then {way_back}"),
+        }
+    }
+
+    /// The command that deactivates the tenants which do not load, between backticks; `None` if none is known.
+    pub(crate) fn deactivation(&self, unloaded: &Unloaded) -> Option<String> {
+        // The server changes at most 100 tenants in one request.
+        let tenants = unloaded.tenants.iter().take(100);
+        let body =
+            Vec::from_iter(tenants.map(|it| json!({"name": it, "activityStatus": "INACTIVE"})));
+        let url = format!(
+            "{}/v1/schema/{}/tenants",
+            self.address(),
+            unloaded.collection
+        );
+        let url = shlex::try_quote(&url).ok().filter(|_| !body.is_empty())?;
+        Some(format!(
+            "`curl -X PUT {url} -H 'Content-Type: application/json' -d '{}'`, with your key",
+            json!(body)
+        ))
+    }
+}
+
+impl Evidence {
+    fn in_words(said: &str) -> Option<Self> {
+        Some(match Sign::of(said)? {
+            Sign::NoIndex => Evidence::NoIndex,
+            Sign::Shard(name) => {
+                // What precedes the last of these words only repeats names.
+                let why = said
+                    .rsplit_once("init shard \"")
+                    .and_then(|it| it.1.split_once(": "));
+                Evidence::Failed(
+                    vec![name.to_owned()],
+                    why.map_or(said, |it| it.1).to_owned(),
+                )
+            }
+        })
+    }
+
+    fn describe(&self, unloaded: &Unloaded, name: &CollectionName, nodes: &[Node]) -> String {
+        let named = |word: &str, names: &[String]| {
+            let names = Vec::from_iter(names.iter().map(|it| format!("`{it}`")));
+            let plural = if names.len() == 1 { "" } else { "s" };
+            let names = some_of(&Vec::from_iter(names.iter().map(String::as_str)));
+            format!("{word}{plural} {names}")
+        };
+        let shards = match self {
+            Evidence::NoIndex => &[][..],
+            Evidence::Failed(shards, _) | Evidence::Silent(shards) => shards,
+        };
+        let what = match (shards, &unloaded.tenants[..]) {
+            ([], _) => "it".to_owned(),
+            (shards, []) => named("its shard", shards),
+            (_, tenants) => named("its tenant", tenants),
+        };
+        let lacks_it = |node: &&Node| match shards {
+            [] => node.shards_of(name).next().is_none(),
+            _ => node
+                .shards_of(name)
+                .any(|it| !it.is_loaded() && shards.contains(&it.name)),
+        };
+        let lacking = Vec::from_iter(nodes.iter().filter(lacks_it).map(|it| it.name.clone()));
+        let mut text = format!(
+            "{} lists collection `{name}`, but has not loaded {what}",
+            unloaded.server
+        );
+        if (1..nodes.len()).contains(&lacking.len()) {
+            text += &format!(" on {}", named("node", &lacking));
+        }
+        if let Evidence::Failed(_, why) = self {
+            text += &format!(": {why}");
+        }
+        text
+    }
+}
+
+fn nodes_in(reply: &Reply) -> Option<Vec<Node>> {
+    let listed: Nodes = serde_json::from_slice(&reply.body).ok()?;
+    Some(listed.nodes)
+}
+
+/// The names of the shards of a collection that have a loaded replica, and of those that have one which is not loaded.
+fn shards_by_state(nodes: &[Node], name: &CollectionName) -> (BTreeSet<String>, BTreeSet<String>) {
+    let names = |is_loaded: bool| {
+        let all = nodes.iter().flat_map(|it| it.shards_of(name));
+        all.filter(|it| it.is_loaded() == is_loaded)
+            .map(|it| it.name.clone())
+            .collect()
+    };
+    (names(true), names(false))
+}

@@ -1,0 +1,83 @@
+//! The words in which a server says that it has not loaded a collection or a shard (1.27 to 1.39).
+
+/// What a text of the server says is not loaded.
+#[derive(Debug, PartialEq, Eq)]
+pub(in crate::weaviate) enum Sign<'a> {
+    /// The node has no index of the collection. It says the same of a collection that does not exist.
+    NoIndex,
+    /// The shard with this name has failed to load. A tenant's shard has the name of the tenant.
+    Shard(&'a str),
+}
+
+const NO_INDEX: [&str; 3] = [
+    "non-existing index",
+    "could not find index for class",
+    "cannot find index for",
+];
+/// Each is followed by the name of a shard.
+const BEFORE_SHARD: [&str; 2] = ["Unable to load shard ", "init shard "];
+/// A shard also fails to load for these reasons, which say nothing about its files.
+const PASSING: [&str; 5] = [
+    "memory pressure",
+    "too many open files",
+    "context canceled",
+    "deadline exceeded",
+    "already registered",
+];
+
+impl<'a> Sign<'a> {
+    pub fn of(said: &'a str) -> Option<Self> {
+        if NO_INDEX.iter().any(|words| said.contains(words)) {
+            return Some(Sign::NoIndex);
+        }
+        if PASSING.iter().any(|words| said.contains(words)) {
+            return None;
+        }
+        let rest = BEFORE_SHARD
+            .iter()
+            .find_map(|it| Some(said.split_once(it)?.1))?;
+        let is_of_name = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');
+        let name = rest.split(|it| !is_of_name(it)).next()?;
+        (!name.is_empty()).then_some(Sign::Shard(name))
+    }
+}
+
+/// The collection that a REST path is about.
+pub(super) fn collection_in(path: &str) -> Option<&str> {
+    let prefixes = ["schema/", "objects/", "objects?class="];
+    let rest = prefixes.iter().find_map(|it| path.strip_prefix(it))?;
+    rest.split(['/', '?', '&']).next()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recorded_texts_name_what_is_not_loaded() {
+        let west = || Some(Sign::Shard("west"));
+        for (said, sign) in [
+            (
+                "tried to browse non-existing index for Apple",
+                Some(Sign::NoIndex),
+            ),
+            (
+                r#"updating db: TYPE_UPDATE_TENANT: cannot find index for "Crate""#,
+                Some(Sign::NoIndex),
+            ),
+            (
+                r#"shard west: get/init local shard "west", no shutdown: LazyLoadShard::preventShutdown: Unable to load shard west: init shard "crate_west": create objects bucket"#,
+                west(),
+            ),
+            (
+                r#"init local shard "west" of index crate: init shard west of index crate: init shard "crate_west": create objects bucket"#,
+                west(),
+            ),
+            ("Unable to load shard west: open: too many open files", None),
+            ("memory pressure: cannot init shard", None),
+            (r#"tenant not found: "west""#, None),
+        ] {
+            assert_eq!(Sign::of(said), sign, "{said}");
+        }
+    }
+}
