@@ -47,7 +47,9 @@ async fn restore(run: &Run, args: &RestoreArgs) -> Result<Done> {
     };
     let (mut requests, mut left_out) = (Vec::new(), Vec::new());
     if !chosen.paths.is_empty() {
-        OpenedArchives { requests, left_out } = requests_for(run, &session, &ends, args, &chosen)?;
+        let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
+        Box::pin(opened.share_tenant_words(&session, earlier.is_some())).await?;
+        OpenedArchives { requests, left_out } = opened;
     }
     for request in &mut requests {
         request.everything = Some(everything.clone());

@@ -78,6 +78,9 @@ pub struct RestoreOptions {
     /// Where those tenants come from, once the restore has searched for them. The job records that in a file of its own.
     #[serde(skip)]
     pub(crate) tenant_sources: Option<Arc<TenantSources>>,
+    /// For the plan: the collections of the same command that `--tenant` does not fit.
+    #[serde(skip)]
+    pub(crate) untouched: Vec<String>,
     /// True if the merge goes into a collection that was found empty, so that nobody has to confirm it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) fills: bool,
@@ -143,6 +146,7 @@ impl RestoreOptions {
             everything: None,
             is_restore_point: false,
             tenant_sources: None,
+            untouched: Vec::new(),
             fills: false,
             emptied: None,
             retry: None,

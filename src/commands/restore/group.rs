@@ -86,8 +86,15 @@ impl Group {
                 wanted,
             });
         }
+        let mut identity = identity(requests, &parts)?;
+        // Each collection has only the words of `--tenant` that fit it.
+        let mut known = BTreeSet::from_iter(identity.tenants.clone());
+        let words = requests.iter().flat_map(|it| it.tenants.clone());
+        identity
+            .tenants
+            .extend(words.filter(|it| known.insert(it.clone())));
         Ok(Group {
-            identity: identity(requests, &parts)?,
+            identity,
             parts,
             stored,
             renames,

@@ -30,6 +30,7 @@ mod searchable;
 mod switch;
 mod tenant_marks;
 mod tenant_move;
+mod tenant_words;
 mod unloaded;
 mod verb;
 

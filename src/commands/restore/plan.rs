@@ -61,6 +61,13 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
             plan.words("incomplete", gap.sentence());
         }
     }
+    if !request.untouched.is_empty() {
+        let names = request.untouched.join(", ");
+        plan.words(
+            "not touched",
+            format!("{names}, which --tenant does not fit"),
+        );
+    }
     if request.skip_vectors {
         plan.field("vectors of objects", "left out");
     }

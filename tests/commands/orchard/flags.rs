@@ -1,5 +1,6 @@
 //! One flag for several collections need not fit each of them.
 
+use elysiactl::sandbox::Activity;
 use support::program::World;
 
 use super::{NIGHT, assert_says, file, orchard, properties};
@@ -31,4 +32,63 @@ fn a_property_of_a_patch_must_fit_one_collection() {
         .run(&format!("col restore --all --from n --verify {patch}"))
         .with(0);
     assert_lacks_only_email(&world, "");
+}
+
+#[test]
+fn a_word_of_tenant_must_fit_one_collection() {
+    let world = orchard("crates growers ladders");
+    world.run(NIGHT).with(0);
+    let crates = world.store().dump("Crate");
+    world.store().remove_tenant("Crate", "west");
+    // A restore of all tenants would bring this one back.
+    world.store().remove_tenant("Ladder", "east");
+    let restore = "col restore --all --from n --merge --force --verify --tenant";
+    let typo = world.run(&format!("{restore} west,wset")).with(10);
+    assert_says(&typo, "none of the archives has a tenant `wset`");
+    let plan = world.run(&format!("{restore} west --dry-run")).with(0);
+    assert_says(&plan, "not touched Ladder");
+    assert_eq!(world.store().count("Crate"), 2);
+    world.run(&format!("{restore} w*")).with(0);
+    assert!(world.store().dump("Crate") == crates && world.store().tenants("Ladder").is_empty());
+    world.run(&format!("{restore} west,east")).with(0);
+    assert_eq!(world.store().count("Ladder"), 1);
+}
+
+#[test]
+fn a_word_of_tenant_must_fit_one_file_of_another_program() {
+    let world = World::new(Default::default());
+    let files = format!("{} {}", file("crates.json"), file("ladders.json"));
+    world
+        .run(&format!("col restore {files} --tenant west --verify"))
+        .with(0);
+    assert_eq!(world.store().collections(), ["Crate"]);
+    assert_eq!(properties(&world, "Crate"), [r#"{"name":"flat"}"#]);
+}
+
+#[test]
+fn a_tenant_that_only_an_older_archive_has_is_no_success() {
+    let world = orchard("crates ladders");
+    world.store().add_tenant("Ladder", "west", Activity::Hot);
+    let older = world.run("col backup Crate -o n").path();
+    let older = older.file_name().unwrap().to_string_lossy();
+    world.store().remove_tenant("Crate", "west");
+    world.run(NIGHT).with(0);
+    world.store().remove_tenant("Ladder", "west");
+    let restore = "col restore --from n --tenant west --merge --force";
+    let alone = world.run(&format!("{restore} --latest Crate")).with(10);
+    assert_says(
+        &alone,
+        &format!("has no tenant `west`, but the older `{older}`"),
+    );
+    let all = world.run(&format!("{restore} --all")).with(10);
+    assert_says(&all, &older);
+    assert!(world.store().tenants("Ladder").contains_key("west"));
+    let hint = all
+        .stderr
+        .split('`')
+        .find_map(|it| it.strip_prefix("elysiactl col restore"));
+    world
+        .run(&format!("col restore {} --force", hint.unwrap()))
+        .with(0);
+    assert_eq!(world.store().count("Crate"), 3);
 }

@@ -1,0 +1,252 @@
+//! Shares the words of `--tenant` among the archives of one restore.
+//!
+//! Each name or pattern must fit one collection, and each request keeps the words that fit its own. A collection with tenants
+//! that none fits is taken out of the restore, because a request without words would restore all its tenants. If an older
+//! archive of a collection has what the chosen one lacks, the customer may not be back whole, so the restore fails for it.
+
+use std::collections::BTreeSet;
+
+use super::opening::OpenedArchives;
+use crate::archive::Archive;
+use crate::catalog::{Holding, TenantHash};
+use crate::commands::inventory::points::point_words;
+use crate::commands::inventory::{SAME_SERVER, Stock, minute, quoted};
+use crate::commands::listing::pages::Pages;
+use crate::commands::request::{LeftOut, RestoreOptions};
+use crate::commands::session::{Session, apart};
+use crate::count::some_of;
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::model::{matches_glob, selected_by};
+use crate::pipe::{Budget, Source as _};
+
+const PAGE: Budget = Budget::of(1_000, 4 << 20);
+
+/// A collection with tenants, and the words that fit none in its archive.
+struct Misfit {
+    /// The place of its request.
+    place: usize,
+    request: RestoreOptions,
+    archive: Archive,
+    words: Vec<String>,
+}
+
+impl OpenedArchives {
+    /// Gives each request the words that fit its archive. `is_continued` if these are only the archives of an unfinished job,
+    /// whose first attempt has judged the words.
+    pub async fn share_tenant_words(
+        &mut self,
+        session: &Session,
+        is_continued: bool,
+    ) -> Result<()> {
+        let (mut misfits, mut fitting) = (Vec::new(), BTreeSet::new());
+        for (place, request) in self.requests.iter().enumerate() {
+            let Some(archive) = request
+                .opened
+                .as_ref()
+                .filter(|_| !request.tenants.is_empty())
+            else {
+                continue;
+            };
+            // A single file of another program is judged when it is read.
+            if !archive.is_ours() && self.requests.len() == 1 {
+                return Ok(());
+            }
+            let Some(names) = tenants_in(session, request, archive).await? else {
+                continue;
+            };
+            let fits =
+                |word: &String| !selected_by(word, names.iter().map(String::as_str)).is_empty();
+            let (own, words): (Vec<_>, Vec<_>) = request.tenants.iter().cloned().partition(fits);
+            fitting.extend(own);
+            if !words.is_empty() {
+                let (request, archive) = (request.clone(), archive.clone());
+                misfits.push(Misfit {
+                    place,
+                    request,
+                    archive,
+                    words,
+                });
+            }
+        }
+        if !is_continued && !misfits.is_empty() {
+            let own = session.clone();
+            let search = move || Ok((in_older_archives(&own, &misfits)?, misfits));
+            let (mut older, searched) = apart(search).await?;
+            misfits = searched;
+            let mut words = misfits.iter().flat_map(|it| &it.words);
+            if let Some(word) = words.find(|it| !fitting.contains(*it)) {
+                let found = older
+                    .drain(..)
+                    .find(|it| it.word == *word)
+                    .map(|it| it.error);
+                let error = found.unwrap_or_else(|| fits_nothing(word, &misfits));
+                return Err(error.with_kept("nothing was written"));
+            }
+            let parts = older.iter().map(|it| LeftOut::of(&it.subject, &it.error));
+            self.left_out.extend(parts);
+        }
+        self.narrow(session, &misfits);
+        Ok(())
+    }
+
+    fn narrow(&mut self, session: &Session, misfits: &[Misfit]) {
+        let (mut places, mut untouched) = (BTreeSet::new(), Vec::new());
+        for misfit in misfits {
+            let words = &mut self.requests[misfit.place].tenants;
+            if words.iter().all(|it| misfit.words.contains(it)) {
+                let name = &misfit.archive.header().collection;
+                let note = format!(
+                    "the archive of `{name}` has none of these tenants, so it stays as it is"
+                );
+                session.reporter.event(&Event::Note(&note));
+                places.insert(misfit.place);
+                untouched.push(name.to_string());
+            } else {
+                words.retain(|it| !misfit.words.contains(it));
+            }
+        }
+        self.remove(&places);
+        if let Some(first) = self.requests.iter_mut().find(|it| !it.tenants.is_empty()) {
+            first.untouched = untouched;
+        }
+    }
+}
+
+/// The tenants that an archive has or lists; `None` for a collection without tenants.
+async fn tenants_in(
+    session: &Session,
+    request: &RestoreOptions,
+    archive: &Archive,
+) -> Result<Option<BTreeSet<String>>> {
+    let mut names = BTreeSet::from_iter(archive.tenants().iter().map(|it| it.name.clone()));
+    if !archive.is_ours() {
+        let (source, policy) = (archive.source(), session.context().policy);
+        let mut pages = Pages::of(&policy, "read the archive", &source, source.lanes(), PAGE);
+        while let Some(page) = pages.next().await? {
+            session.stop.check()?;
+            let keys = page
+                .keys
+                .iter()
+                .chain(page.unreadable.iter().map(|it| &it.key));
+            names.extend(keys.filter_map(|it| it.tenant.name()).map(str::to_owned));
+        }
+    }
+    let schema = request
+        .reshape
+        .schema
+        .as_ref()
+        .unwrap_or(archive.last_definition());
+    Ok((!names.is_empty() || schema.has_tenants()?).then_some(names))
+}
+
+/// A word that fits only an older archive of a collection.
+struct InOlderArchive {
+    word: String,
+    subject: String,
+    error: Error,
+}
+
+/// Searches the archives before those that the program has chosen. Blocks.
+fn in_older_archives(session: &Session, misfits: &[Misfit]) -> Result<Vec<InOlderArchive>> {
+    let chosen = misfits
+        .iter()
+        .filter(|it| it.request.is_restore_point && it.archive.is_ours());
+    let mut found = Vec::new();
+    if chosen.clone().next().is_none() {
+        return Ok(found);
+    }
+    let stock = Stock::around(session, chosen.clone().map(|it| &it.archive))?;
+    for misfit in chosen {
+        let earlier = stock
+            .place_of(&misfit.archive)
+            .map(|at| stock.holdings.searched_before(at));
+        let mut words = misfit.words.clone();
+        for holding in earlier
+            .iter()
+            .flatten()
+            .map(|at| &stock.holdings.archives[*at])
+        {
+            session.stop.check()?;
+            if words.iter().all(|it| is_known_to_lack(holding, it)) {
+                continue;
+            }
+            let read = match stock.open(&holding.entry) {
+                Ok(older) => Some(tenants_read_by(&older)),
+                Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
+                    return Err(error);
+                }
+                Err(_) => None,
+            };
+            let has_it = |word: &mut String| match &read {
+                Some(names) => names.iter().any(|it| matches_glob(word, it)),
+                None => holding
+                    .tenants
+                    .held
+                    .as_ref()
+                    .is_some_and(|it| it.contains_key(&TenantHash::of(word))),
+            };
+            found.extend(
+                words
+                    .extract_if(.., has_it)
+                    .map(|word| misfit.found_in(holding, word)),
+            );
+        }
+    }
+    Ok(found)
+}
+
+fn is_known_to_lack(holding: &Holding, word: &str) -> bool {
+    !word.contains(['*', '?']) && !holding.tenants.may_hold(&TenantHash::of(word))
+}
+
+fn tenants_read_by(archive: &Archive) -> Vec<String> {
+    let skipped = archive.skipped_tenants();
+    let names = archive.tenants().iter().map(|it| it.name.clone());
+    names.filter(|it| !skipped.contains(it)).collect()
+}
+
+impl Misfit {
+    fn found_in(&self, older: &Holding, word: String) -> InOlderArchive {
+        let (name, file) = (self.archive.header().collection.as_str(), &older.entry.file);
+        let message = format!(
+            "the archive `{}` has no tenant `{word}`, but the older `{file}` of {} has it",
+            self.archive.place().1,
+            minute(older.entry.timestamp)
+        );
+        let path = self.request.archive.with_file_name(file);
+        let renamed = self
+            .request
+            .name
+            .iter()
+            .map(|it| format!(" --name {name}={it}"));
+        let hint = format!(
+            "to restore it from there, run `elysiactl col restore {}{} --tenant {} --merge{SAME_SERVER}`, or choose an earlier backup with --at; to do without it, leave `{name}` out of the command",
+            point_words(&[(name, &path)]),
+            String::from_iter(renamed),
+            quoted(&word)
+        );
+        InOlderArchive {
+            subject: format!("{name}/{word}"),
+            error: Error::new(Kind::NotFound, message).with_hint(hint),
+            word,
+        }
+    }
+}
+
+fn fits_nothing(word: &str, misfits: &[Misfit]) -> Error {
+    let names = Vec::from_iter(
+        misfits
+            .iter()
+            .map(|it| it.archive.header().collection.as_str()),
+    );
+    let message = match &names[..] {
+        [name] => format!("the archive of collection `{name}` has no tenant `{word}`"),
+        _ => format!(
+            "none of the archives has a tenant `{word}`: {}",
+            some_of(&names)
+        ),
+    };
+    Error::new(Kind::NotFound, message)
+        .with_hint("check the name; if the tenant was deleted before this backup, choose an earlier one with --from and --at")
+}
