@@ -200,11 +200,12 @@ fn a_merge_notes_other_replication_and_tuning_and_refuses_another_distance() {
 fn a_refusal_of_a_loading_node_is_retried_although_another_node_is_ready() {
     let node = |ready| json!({"status": "HEALTHY", "ready": ready, "dbLoaded": ready});
     let loading = json!({"statistics": [node(true), node(false)]});
-    for (said, statistics) in [
-        ("shard not found", (200, loading)),
+    for (said, statistics, words) in [
+        ("shard not found", (200, loading), "is not ready"),
         (
             "tried to browse non-existing index for Article",
             (403, json!({})),
+            "has not loaded",
         ),
     ] {
         let world = World::with(20).over_rest();
@@ -221,9 +222,6 @@ fn a_refusal_of_a_loading_node_is_retried_although_another_node_is_ready() {
             When::Always,
             statistics,
         );
-        assert_said(
-            &world.run("col backup Article -o out").with(0),
-            "is not ready",
-        );
+        assert_said(&world.run("col backup Article -o out").with(0), words);
     }
 }

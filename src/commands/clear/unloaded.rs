@@ -70,10 +70,11 @@ pub(super) async fn plan_removal(
     session.warn(&format!("{error}; its objects could not be counted"));
     if !tenants.is_empty() {
         session.warn(&format!(
-            "the server may leave the damaged files of tenants behind; if a restore of `{name}` meets them, cancel its job, remove `{name}` once more, and repeat the restore"
+            "the server may leave the damaged files of tenants behind; if a restore of `{name}` meets them, run it again with --restart"
         ));
     }
     Ok(ClearPlan {
+        clears_inactive_tenants: false,
         plan,
         is_resumed: false,
         undone: None,

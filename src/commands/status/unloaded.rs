@@ -53,6 +53,8 @@ impl Scene<'_> {
             .filter(|_| unloaded.is_whole)?;
         let place = chosen.archive.filter(|_| chosen.is_restored())?;
         let (entry, stock) = (self.entry(place), &self.overview?.stock);
+        let point = self.recovery.points.get(name);
+        let has_all_holders = point.is_some_and(|it| it.sources.gaps.is_empty());
         let is_restorable = self.choice.obstacle(chosen).is_none()
             && !self.recovery.forecast.refusals.contains_key(name)
             && stock
@@ -61,7 +63,7 @@ impl Scene<'_> {
                 .is_empty()
             && stock
                 .open(entry)
-                .is_ok_and(|it| it.skipped_tenants().is_empty());
+                .is_ok_and(|it| has_all_holders || it.skipped_tenants().is_empty());
         let words = &self.request.words;
         is_restorable.then(|| {
             format!(

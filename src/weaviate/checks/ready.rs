@@ -12,7 +12,7 @@
 //!
 //! Behind a load balancer, the node that says it is ready need not be the one that has refused. So a refusal that a loading
 //! node may have caused also needs the statistics of all nodes. They may be hidden from the key, or come a moment too late;
-//! so a missing index is also transient for as long as the cluster has the definition of its collection.
+//! so `unloaded` also judges a refusal that names a missing index.
 //!
 //! A gateway may answer 404 to everything while the server restarts, with any body. So "not found" counts only while the
 //! server itself is found.
@@ -25,7 +25,6 @@ use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 
 use crate::error::{Error, Kind, Reaction, Result};
-use crate::model::CollectionName;
 use crate::sync::erased;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
@@ -61,7 +60,8 @@ impl Client {
     pub(in crate::weaviate) async fn expect_all_ready(&self, said: &str) -> Result<()> {
         erased(async move {
             self.expect_ready().await?;
-            if !self.lacks_index_of_collection(said).await? && !self.has_loading_node().await {
+            self.refuse_missing_index(said).await?;
+            if !self.has_loading_node().await {
                 return Ok(());
             }
             self.is_known_ready.store(false, Ordering::Relaxed);
@@ -71,17 +71,6 @@ impl Client {
             )))
         })
         .await
-    }
-
-    /// True if a node has said that it lacks the index of a collection which the cluster's leader knows.
-    async fn lacks_index_of_collection(&self, said: &str) -> Result<bool> {
-        let Some(name) = collection_without_index(said) else {
-            return Ok(false);
-        };
-        let path = format!("schema/{name}");
-        let reply = self.exchange(&Method::GET, &path, None, Patience::Read);
-        let reply = reply.await?;
-        Ok(reply.status == StatusCode::OK || reply.status.is_server_error())
     }
 
     /// True if the server has several nodes, and one of them answers and is not ready.
@@ -157,13 +146,6 @@ impl Client {
         })
         .await
     }
-}
-
-/// The collection in the words with which a node says that it has not opened its index (1.27 to 1.39).
-fn collection_without_index(said: &str) -> Option<CollectionName> {
-    let (_, rest) = said.split_once("non-existing index for ")?;
-    let is_of_name = |it: char| it.is_ascii_alphanumeric() || it == '_';
-    CollectionName::parse(rest.split(|it| !is_of_name(it)).next()?).ok()
 }
 
 #[derive(Deserialize)]

@@ -61,8 +61,9 @@ fn rm_keeps_a_protected_collection_and_one_that_loads_after_its_plan() {
         "[profile.p]\nurl = \"{}\"\nprotect = [\"Crate\"]\n",
         world.sandbox.url()
     );
-    std::fs::write(world.at("c.toml"), profile).unwrap();
-    let refused = world.run("col rm Crate --force --config c.toml --profile p");
+    std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+    std::fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
+    let refused = world.run("col rm Crate --force --profile p");
     assert_says(&refused, "protect");
     let store = world.store().clone();
     // The plan asks for the aliases last.
@@ -134,7 +135,7 @@ fn a_job_waits_for_a_server_that_is_still_loading() {
     let world = orchard("apples");
     let (store, intact) = (world.store().clone(), world.store().snapshot());
     world.store().damage("Apple", "", false);
-    let backup = world.start("col backup Apple -o m --verify");
+    let backup = world.start("col backup Apple -o m --verify --retry-for 1m");
     backup.says(APPLE);
     store.restore(&intact);
     backup.wait().with(0);

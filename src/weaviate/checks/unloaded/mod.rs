@@ -147,6 +147,14 @@ impl Client {
         })
     }
 
+    /// Fails if these words of a node say that it has no index of a collection which is listed.
+    pub(in crate::weaviate) async fn refuse_missing_index(&self, said: &str) -> Result<()> {
+        match signs::collection_without_index(said).map(CollectionName::parse) {
+            Some(Ok(name)) => self.refuse_if_listed(&name, Some(Evidence::NoIndex)).await,
+            _ => Ok(()),
+        }
+    }
+
     /// Replaces the answer to a REST request by the error for a collection that is not loaded, if that is its cause.
     pub(in crate::weaviate) async fn explain_reply(
         &self,
@@ -374,6 +382,14 @@ impl Client {
                 return Ok(());
             };
             let reply = self.look(&format!("schema/{name}")).await?;
+            if reply.status.is_server_error() {
+                let address = self.address();
+                let message = format!(
+                    "{address} cannot tell whether `{name}` still exists: {}",
+                    reply.status
+                );
+                return Err(Error::transient(message));
+            }
             let listed = Definition::parse(String::from_utf8_lossy(&reply.body).trim().to_owned());
             let Some(definition) = listed.ok().filter(|_| reply.status.is_success()) else {
                 return Ok(());
@@ -417,10 +433,10 @@ impl Client {
         let way_back = "`elysiactl status` and docs/howto/runbook.md show the way back";
         match self.deactivation(unloaded) {
             Some(command) => format!(
-                "{FIRST_STEPS}; to continue with the other tenants, deactivate the damaged ones with {command}, and pass --skip-inactive; {way_back}"
+                "{FIRST_STEPS}; backups and copies with --skip-inactive take the other tenants after {command}; {way_back}"
             ),
             None if has_tenants => format!(
-                "{FIRST_STEPS}; to continue with the other tenants, deactivate those that the server's log names, restart the server, and pass --skip-inactive; {way_back}"
+                "{FIRST_STEPS}; if the server's log names tenants, deactivate these and restart it, so that backups and copies with --skip-inactive take the others; {way_back}"
             ),
             None => format!("{FIRST_STEPS}; then {way_back}"),
         }

@@ -42,6 +42,13 @@ impl<'a> Sign<'a> {
     }
 }
 
+/// The collection of which a node says that it has no index.
+pub(super) fn collection_without_index(said: &str) -> Option<&str> {
+    let (_, rest) = said.split_once("non-existing index for ")?;
+    let is_of_name = |it: char| it.is_ascii_alphanumeric() || it == '_';
+    rest.split(|it| !is_of_name(it)).next()
+}
+
 /// The collection that a REST path is about.
 pub(super) fn collection_in(path: &str) -> Option<&str> {
     let prefixes = ["schema/", "objects/", "objects?class="];
