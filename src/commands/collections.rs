@@ -410,13 +410,13 @@ pub(crate) async fn create_defined(
         return Err(Error::new(
             Kind::Incompatible,
             format!(
-                "the server ignored or changed settings of the definition: {}",
+                "the server ignored or changed settings of the schema: {}",
                 listed.join("; ")
             ),
         )
         .with_kept(format!("collection `{name}` was created without them"))
         .with_hint(format!(
-            "if that is wrong, run `elysiactl col rm {name}` and correct the definition"
+            "if that is wrong, run `elysiactl col rm {name}` and correct the schema"
         )));
     }
     session

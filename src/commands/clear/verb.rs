@@ -416,7 +416,7 @@ impl Verb for Clear<'_> {
             ));
         }
         if let Some(first) = &facts.differs {
-            notes.push(format!("the re-created definition differs: {first}"));
+            notes.push(format!("the re-created schema differs: {first}"));
         }
         let verdict = match notes.is_empty() {
             true => Verdict::Complete,

@@ -72,7 +72,7 @@ impl Recreation {
         Kept::read(&self.folder)?.ok_or_else(|| {
             Error::new(
                 Kind::JournalDamaged,
-                "the definition that the job recorded is missing",
+                "the schema that the job recorded is missing",
             )
             .with_hint("restore definition.json in the job folder; if the collection still exists, you can start over with --restart")
         })
@@ -201,7 +201,7 @@ impl Recreation {
         }
         let path = self.folder.path().join("definition.json");
         error.with_kept(format!(
-            "collection `{}` is deleted and not yet re-created; its definition and tenants are in `{}`",
+            "collection `{}` is deleted and not yet re-created; its schema and tenants are in `{}`",
             self.name,
             path.display()
         ))
@@ -252,7 +252,7 @@ impl Recreation {
             return self.note_deletion();
         };
         if found.value()? != self.kept()?.definition.value()? {
-            return Err(self.changed("it has another definition"));
+            return Err(self.changed("it has another schema"));
         }
         match self.client.expect_loaded(&self.name, None).await {
             Ok(()) => return Err(self.changed("the server has loaded it")),
@@ -274,7 +274,7 @@ impl Recreation {
             let met = met.await.map_err(|error| {
                 let path = self.folder.path().join("definition.json");
                 error.with_kept(format!(
-                    "the job is kept; the definition is in `{}`",
+                    "the job is kept; the schema is in `{}`",
                     path.display()
                 ))
             })?;
@@ -343,7 +343,7 @@ impl Recreation {
             Kind::TargetRefused,
             format!("another program created a new collection `{}` meanwhile", self.name),
         )
-        .with_kept(format!("the old definition is in `{}`; the new collection was not changed", path.display()))
+        .with_kept(format!("the old schema is in `{}`; the new collection was not changed", path.display()))
         .with_hint(format!(
             "stop the program that writes to it (auto-schema creates collections); delete the new collection: DELETE {}/v1/schema/{}; then run `elysiactl jobs resume {}` to re-create the old one; to keep the new collection instead, run `elysiactl jobs cancel {} --moved`",
             self.client.address(), self.name, self.folder.id(), self.folder.id()
@@ -388,7 +388,7 @@ impl Recreation {
             ),
         )
         .with_kept(format!(
-            "it was not changed; the definition is in `{}`",
+            "it was not changed; the schema is in `{}`",
             path.display()
         ))
         .with_hint(hint)

@@ -160,7 +160,7 @@ pub(crate) async fn look_at(
             .find(|it| !(marks.may_gain_properties && it.added_property().is_some()))
     {
         return Ok(Same::No(format!(
-            "the definition of collection `{name}` was changed: {first}"
+            "the schema of collection `{name}` was changed: {first}"
         )));
     }
     if are_told {
