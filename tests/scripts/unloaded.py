@@ -99,6 +99,7 @@ def whole_collections(site):
     restore = f"col restore --from n --latest Crate --verify {BRIEFLY}"
     code, text = site.run(restore, 0, 5, 7)
     if code != 0:
+        site.run("col rm Crate --force", 0)
         site.run(f"{restore} --restart --force", 0)
     assert site.contents() == site.intact, text
 
