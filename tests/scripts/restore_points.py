@@ -274,25 +274,28 @@ def change(site, tenants, ledger, chance):
         site.server.call("POST", "batch/objects", {"objects": part})
 
 
-def is_any_active(site, tenants):
-    status, _ = site.server.send("GET", "/v1/schema/Doc")
-    now = states(site) if status == 200 else {}
-    return any(now.get(it) == "HOT" for it in tenants)
+def has_active_tenants(site):
+    return site.server.send("GET", "/v1/schema/Doc")[0] == 200 and any(it == "HOT" for it in states(site).values())
 
 
-def measured(site, line, kill_at=()):
-    """Runs a command with few open files, and kills it once it has activated one of the tenants `kill_at`. Returns its seconds and megabytes."""
+def has_references(site, tenant):
+    status, reply = site.server.send("GET", f"/v1/objects?class=Doc&tenant={tenant}")
+    return status == 200 and b"beacon" in reply
+
+
+def measured(site, line, kill_when=None):
+    """Runs a command with few open files, and kills it once `kill_when` is true. Returns its seconds and megabytes."""
     line += " --decrypt-with key" if site.key else ""
     log, usage, start = site.home / "restore.log", site.home / "usage", time.monotonic()
     words = ["prlimit", f"--nofile={OPEN_FILES}", "time", "-o", usage, "-f", "%M", site.options.program, *shlex.split(line)]
     with log.open("w") as file:
         process = subprocess.Popen(words, cwd=site.home, env=site.environment(), stdout=file, stderr=file)
-    if kill_at:
-        wait_until(line, lambda: process.poll() is not None or is_any_active(site, kill_at), 3600)
+    if kill_when:
+        wait_until(line, lambda: process.poll() is not None or kill_when(), 3600)
         kill_child(process)
     code = process.wait()
     site.story.append(f"$ {line}\n{log.read_text()}exit code {code}")
-    assert code == (137 if kill_at else 0)
+    assert code == (137 if kill_when else 0)
     return time.monotonic() - start, int(usage.read_text().split()[-1]) / 1000
 
 
@@ -315,8 +318,9 @@ def sixty_nights(site, days_apart):
     before = states(site)
 
     site.lose_server()
-    inactive = [it for it in names if before[it] != "HOT"]
-    runs = [measured(site, RUNBOOK, kill_at=inactive[len(inactive) * third // 3 :]) for third in (1, 2)]
+    active = next(it for it in names if before[it] == "HOT")
+    moments = [lambda: has_active_tenants(site), lambda: has_references(site, active)]
+    runs = [measured(site, RUNBOOK, kill_when=it) for it in moments]
     runs.append(measured(site, RUNBOOK))
     assert states(site) == before
     assert contents(site) == ledger
