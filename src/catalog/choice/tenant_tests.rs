@@ -134,7 +134,7 @@ impl History {
         let mut restored = Restored::new();
         for at in [place].into_iter().chain(holdings.searched_before(place)) {
             let Holding { entry, tenants, .. } = &self.archives[at];
-            let held = search.visit(tenants).held;
+            let held = search.visit(tenants, &BTreeSet::new()).held;
             search.end_for(&held);
             // Only the key shows whether an encrypted archive has read a tenant that it has not left out.
             let read = self.expected[&entry.seal].iter();
