@@ -55,6 +55,9 @@ impl RestoreOperation<'_> {
             all.push(
                 match Box::pin(self.judge(planned, restarted, &finished)).await {
                     Err(error) if is_decision(&error) => Triage::Held(error),
+                    Err(error) if error.unloaded().is_some() => {
+                        Triage::Held(self.offer_removal(error))
+                    }
                     judged => judged?,
                 },
             );

@@ -346,6 +346,7 @@ pub(super) fn restore<'a>(
             let error = operation.requests.iter().fold(error, |error, request| {
                 rollback::complete_hint(request, error)
             });
+            let error = operation.offer_exclusion(error);
             operation.explain_damage(driver, operation.offer_removal(error))
         });
         if let Some(in_use) = &mut operation.in_use {

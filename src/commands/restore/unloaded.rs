@@ -6,6 +6,24 @@ use crate::commands::restore::RestoreOperation;
 use crate::error::Error;
 
 impl RestoreOperation<'_> {
+    /// Adds to the hint how the other collections of the job can be restored meanwhile.
+    pub(super) fn offer_exclusion(&self, error: Error) -> Error {
+        let mut parts = self.group.parts.iter();
+        let broken = error
+            .unloaded()
+            .and_then(|unloaded| parts.find(|it| it.name.as_str() == unloaded.collection));
+        let is_chosen = self.requests.iter().all(|it| it.is_restore_point);
+        let Some(part) = broken.filter(|_| is_chosen && self.requests.len() > 1) else {
+            return error;
+        };
+        let hint = format!(
+            "{}; to restore only the other collections, add --exclude {}",
+            error.hint().unwrap_or_default(),
+            part.archive.header().collection
+        );
+        error.with_hint(hint)
+    }
+
     /// Adds `col rm` to the hint, if no node has loaded a shard of the target and its archive has all of it.
     pub(super) fn offer_removal(&self, error: Error) -> Error {
         let Some(unloaded) = error.unloaded().filter(|it| it.is_whole) else {

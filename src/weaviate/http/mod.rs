@@ -5,6 +5,7 @@ pub(super) mod client;
 pub(super) mod connection;
 mod errors;
 mod key;
+pub(super) mod loading;
 pub(super) mod proxy;
 pub(in crate::weaviate) mod reply;
 pub(super) mod secret;

@@ -55,6 +55,20 @@ fn only_rm_deletes_it_and_says_that_nothing_was_counted() {
 }
 
 #[test]
+fn a_restore_of_everything_continues_with_the_collections_that_load() {
+    let world = orchard("growers crates");
+    world.run(NIGHT).with(0);
+    let before = world.store().dump("Grower");
+    world.run("col rm Grower --force").with(0);
+    world.store().damage("Crate", "west", false);
+    let all = format!("col restore --all --from n --verify --resume {BRIEFLY}");
+    assert_says(&world.run(&all).with(5), CRATE);
+    assert_eq!(world.store().dump("Grower"), before);
+    let merged = world.run(&format!("{all} --merge --force")).with(5);
+    assert_says(&merged, "--exclude Crate");
+}
+
+#[test]
 fn rm_keeps_a_protected_collection_and_one_that_loads_after_its_plan() {
     let world = damaged(true);
     let profile = format!(

@@ -8,7 +8,7 @@
 mod signs;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -20,7 +20,7 @@ use serde_json::json;
 use crate::count::some_of;
 use crate::error::{Error, Reaction, Result, Unloaded};
 use crate::model::{CollectionName, Definition, Tenant};
-use crate::sync::{Mutex, erased};
+use crate::sync::erased;
 use crate::weaviate::api::calls::{Collection, TenantStatus};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
@@ -38,16 +38,8 @@ const MOST_TENANTS: usize = 1_000;
 const AT_ONCE: usize = 8;
 
 /// The first steps for the user. Nothing may be deleted before them.
+const SKIPPING: &str = "with --skip-inactive and without --activate-tenants, and with --restart if a job is unfinished";
 const FIRST_STEPS: &str = "let the server finish starting; if that does not help, a shard is damaged: copy the server's data folder, which may have writes that no archive holds";
-
-/// What a client knows and does about collections that are not loaded.
-#[derive(Default)]
-pub(in crate::weaviate) struct Loading {
-    /// True if the error is permanent.
-    is_final: AtomicBool,
-    /// The age of the client when each collection last had its index.
-    last_seen: Mutex<BTreeMap<CollectionName, Duration>>,
-}
 
 #[derive(Deserialize)]
 struct Nodes {
@@ -433,10 +425,10 @@ impl Client {
         let way_back = "`elysiactl status` and docs/howto/runbook.md show the way back";
         match self.deactivation(unloaded) {
             Some(command) => format!(
-                "{FIRST_STEPS}; backups and copies with --skip-inactive take the other tenants after {command}; {way_back}"
+                "{FIRST_STEPS}; after {command}, backups and copies take the other tenants {SKIPPING}; {way_back}"
             ),
             None if has_tenants => format!(
-                "{FIRST_STEPS}; if the server's log names tenants, deactivate these and restart it, so that backups and copies with --skip-inactive take the others; {way_back}"
+                "{FIRST_STEPS}; if the server's log names tenants, deactivate these and restart it, so that backups and copies take the others {SKIPPING}; {way_back}"
             ),
             None => format!("{FIRST_STEPS}; then {way_back}"),
         }
