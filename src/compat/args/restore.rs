@@ -94,10 +94,10 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "none", conflicts_with_all = ["merge", "revectorize"], value_parser = ["none"])]
     pub vectorizer: Option<String>,
     /// Replication factor of the new collection [default: as archived]
-    #[arg(long, value_name = "N", conflicts_with = "merge", value_parser = values::at_least_one)]
+    #[arg(long, value_name = "N", value_parser = values::at_least_one)]
     pub replication_factor: Option<NonZeroU32>,
     /// Shards of the new collection [default: as archived]
-    #[arg(long, value_name = "N", conflicts_with = "merge", value_parser = values::at_least_one)]
+    #[arg(long, value_name = "N", value_parser = values::at_least_one)]
     pub shards: Option<NonZeroU32>,
     /// Only these tenants: a comma list, a glob, or @FILE
     #[arg(long = "tenant", value_name = "TENANT")]
