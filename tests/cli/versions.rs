@@ -69,7 +69,7 @@ fn a_module_is_found_under_its_earlier_name() {
         ..Settings::default()
     });
     world
-        .run("col create Article --vectorizer text2vec-palm")
+        .run("col create --name Article --vectorizer text2vec-palm")
         .with(0);
     world
         .run("col copy Article Copy --revectorize --force")

@@ -91,6 +91,19 @@ def a_script_deletes_the_inactive_tenants(site):
 
 
 @case
+def a_script_deletes_inactive_tenants_with_few_objects(site):
+    tenants_site(site, "abcz")
+    site.write("Doc", 200, "z")
+    for days_ago, tenant in zip(range(5, 0, -1), "abczz"):
+        night(site, {tenant, "z"}, days_ago)
+    before = contents(site)
+    remove_tenants(site, "abc")
+    night(site, "z")
+    site.run("col restore Doc --at 12h --merge --force")
+    assert contents(site) == before
+
+
+@case
 def a_tenant_wakes_and_gets_a_bad_import(site):
     tenants_site(site, "abz")
     for days_ago, active in (20, "abz"), (3, "bz"), (2, "z"), (1, "z"):

@@ -321,7 +321,7 @@ fn a_copy_that_may_not_add_references_says_how_to_add_them() {
     import(&world, "", &[1], &referring_to(0));
     let copy = kept_in("collection", &world) + " --merge --force --on-conflict";
     import(&world, "", &[1], &json!({}));
-    let ended = world.run(&format!("{copy} skip")).with(0);
+    let ended = world.run(&format!("{copy} skip")).with(3);
     assert_says(&ended, "--on-conflict overwrite --ids @");
     assert!(!refers_to(&world, 1, 0));
     let id = sample_id("Article", 1, 1);

@@ -111,11 +111,12 @@ fn the_manifest_is_written_after_all_other_files_of_an_archive() {
 #[test]
 fn a_store_that_never_answers_is_a_time_out_that_is_tried_again() {
     let desk = Desk::with(30);
-    let is_first = std::sync::atomic::AtomicBool::new(true);
+    let seen = std::sync::atomic::AtomicU32::new(0);
     desk.store.fail(move |method, _| {
-        let is_first =
-            method.as_str() == "PUT" && is_first.swap(false, std::sync::atomic::Ordering::SeqCst);
-        is_first.then_some(StoreFault::Silence)
+        // The reason is announced from the second failure on.
+        let is_silent =
+            method.as_str() == "PUT" && seen.fetch_add(1, std::sync::atomic::Ordering::SeqCst) < 2;
+        is_silent.then_some(StoreFault::Silence)
     });
     let mut command = desk.command(BACKUP);
     command.env("AWS_TIMEOUT", "1s");

@@ -1,6 +1,6 @@
 //! Settings and answers that the official tools of the stores know.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use support::program::start;
 
@@ -56,10 +56,11 @@ fn the_variables_of_the_az_tool_sign_requests() {
 
 #[test]
 fn an_identity_provider_that_cannot_be_reached_is_tried_again() {
-    let (desk, is_first) = (Desk::with(3), AtomicBool::new(true));
+    let (desk, seen) = (Desk::with(3), AtomicU32::new(0));
     let away = StoreFault::Answer(400, "<Error><Code>IDPCommunicationError</Code></Error>");
     desk.store.fail(move |_, path| {
-        (path == "/backups" && is_first.swap(false, Ordering::SeqCst)).then_some(away)
+        // The reason is announced from the second failure on.
+        (path == "/backups" && seen.fetch_add(1, Ordering::SeqCst) < 2).then_some(away)
     });
     let ended = desk.run("col backup Article -o s3://backups").with(0);
     assert!(ended.stderr.contains("IDPCommunicationError"), "{ended:#?}");
