@@ -99,7 +99,7 @@ def a_script_deletes_inactive_tenants_with_few_objects(site):
     before = contents(site)
     remove_tenants(site, "abc")
     night(site, "z")
-    site.run("col restore Doc --at 12h --merge --force")
+    site.run("col restore Doc --at 12h --merge")
     assert contents(site) == before
 
 
