@@ -5,7 +5,7 @@
 //! are a *restore point*.
 //!
 //! The search for a holder ends at an archive that does not list the tenant, because older archives can only have a deleted
-//! tenant of that name. It goes on if a restore has brought that tenant back.
+//! tenant of that name. It continues if a restore has brought that tenant back.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -111,7 +111,7 @@ impl TenantSearch {
         self.0.iter().all(|it| archive.leaves_out(it))
     }
 
-    /// Looks for the wanted tenants in the next older archive. The search goes on for those that were `restored` after it.
+    /// Looks for the wanted tenants in the next older archive. The search continues for those that were `restored` after it.
     pub fn visit(&mut self, archive: &Tenants, restored: &BTreeSet<TenantHash>) -> MetTenants {
         let met = self.0.difference(restored);
         let met = met.filter(|it| !archive.leaves_out(it));

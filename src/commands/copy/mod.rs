@@ -108,7 +108,7 @@ pub(super) fn copy<'a>(
     Box::pin(async move { attempt(driver, source, target, requests).await.0 })
 }
 
-/// Like [`copy`]. Also returns true if no unfinished job stands in the way of a job for only some of the collections.
+/// Like [`copy`]. Also returns true if no unfinished job prevents a job for only some of the collections.
 async fn attempt(
     driver: &Driver<'_>,
     source: &Server,

@@ -37,7 +37,7 @@ pub(in crate::commands) struct UsedHolder {
     pub tenants: Vec<String>,
 }
 
-/// Tenants that do not come back as they were last saved. Each gap makes a restore incomplete.
+/// Tenants that are not restored as they were last saved. Each gap makes a restore incomplete.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(in crate::commands) struct Gap {
     pub cause: GapCause,
