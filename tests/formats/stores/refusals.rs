@@ -1,6 +1,6 @@
 //! Each refusal of a store gets its true cause, its exit code and its remedy; what a store merely lacks is done without.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use axum::http::Method;
@@ -273,9 +273,10 @@ fn an_error_within_the_reply_to_a_bulk_delete_is_retried() {
     let desk = Desk::with(3);
     let failed = "<DeleteResult><Error><Key>a/.elysiactl-probe</Key><Code>InternalError</Code>\
         <Message>Try again</Message></Error></DeleteResult>";
-    let is_first = AtomicBool::new(true);
+    let seen = AtomicU32::new(0);
     desk.store.fail(move |method, _| {
-        let fails = method == Method::POST && is_first.swap(false, Ordering::SeqCst);
+        // The reason is announced from the second failure on.
+        let fails = method == Method::POST && seen.fetch_add(1, Ordering::SeqCst) < 2;
         fails.then_some(StoreFault::Answer(200, failed))
     });
     let ended = desk.run(BACKUP).with(0);
