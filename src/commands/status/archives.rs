@@ -1,4 +1,9 @@
-//! What `status` says about the archives: missing and old ones, drills, and what can be restored.
+//! The findings of `status` about the archives at the backup destination.
+//!
+//! This module checks that each collection has a recent and verified archive, that no needed archive is in cold
+//! storage, and that the drills (test restores) have passed. It also sums up what the destination can restore.
+//! [`StatusContext::destination_findings`] puts these findings in order with those of the neighbouring modules, which
+//! find lost data and the obstacles to a restore.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,14 +15,15 @@ use crate::commands::inventory::{CheckedCollection, Status};
 use crate::count::counted;
 
 impl Scene<'_> {
-    /// All findings about the destination. A loss comes before the backup that would save it.
+    /// All findings about the backup destination: lost data, missing or old backups, obstacles to a restore, and
+    /// drills. A loss is listed before any advice to make a backup, because that backup would save the damaged state.
     pub fn judge(&self) -> Vec<Finding> {
         let (checked, mut expected) = (self.checked(), self.expected());
         let (mut all, to_restore) = self.losses_since_backup();
         all.extend(self.lost_collections());
         all.extend(self.open_losses());
         all.extend(self.undecided(&all));
-        // Their command adds all tenants at once, which may also undo the other losses.
+        // Awaited tenants come first: their command adds all tenants at once, which may also undo the other losses.
         all.splice(..0, self.awaited_tenants());
         self.postpone_backups(&mut all);
         let obstacles = [self.obstacles(&expected), self.abandoned(&expected)].concat();
@@ -50,7 +56,8 @@ impl Scene<'_> {
         all
     }
 
-    /// The archives that `--all` needs and that the store would not hand out.
+    /// The problem, if there is one, that archives which `col restore --all` needs are in cold storage, from where the
+    /// object store does not serve them.
     fn cold_archives(&self) -> Option<Finding> {
         let (stock, restored) = (
             &self.overview?.stock,
@@ -74,6 +81,9 @@ impl Scene<'_> {
         Some(Finding::problem("destination", message, remedy).about(&names))
     }
 
+    /// Checks that each of the `expected` collections has a complete, recent and verified archive. Returns one finding
+    /// for each kind of fault, one for the collections without a fault, and one if the saved roles and users are
+    /// damaged.
     fn backups(
         &self,
         checked: &BTreeMap<&str, &CheckedCollection>,
@@ -96,7 +106,8 @@ impl Scene<'_> {
                     && self.request.is_recent(self.entry(at).timestamp)
             })
         };
-        // It has come back since a run found it gone.
+        // The collection is on the server again, but a restore would leave it out, because a backup run has found it
+        // deleted.
         let is_left_out = |name: &str| {
             self.choice
                 .named(name)
@@ -161,7 +172,9 @@ impl Scene<'_> {
         all
     }
 
-    /// Leaves out the collections that the restore would stop for, such as those in `cold` storage.
+    /// Sums up what the destination can restore: the collections, their number of objects, their age, and the restore
+    /// command. Collections that the restore would stop for are not counted, such as those in `cold`, whose archives
+    /// are in cold storage. Notes follow about the archives of other servers, and about files that cannot be opened.
     fn restorable(&self, cold: &[String]) -> Vec<Finding> {
         let forecast = &self.recovery.forecast;
         let archived = self
@@ -236,7 +249,8 @@ impl Scene<'_> {
     }
 }
 
-/// `last` has the last drill of each collection.
+/// The findings about drills (test restores) of the `expected` collections: whose last drill has not passed, whose
+/// drill is overdue, and how many have passed. `last` has the record of the last drill of each collection.
 fn drills(
     request: &StatusRequest,
     last: &BTreeMap<&str, &DrillMark>,

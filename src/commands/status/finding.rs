@@ -1,4 +1,7 @@
-//! One line of the answer of `status` or `config init`.
+//! The findings that make up the answer of `status` and `config init`.
+//!
+//! A finding is a good fact, a neutral note or a problem, and every problem has a remedy. This module also shortens the
+//! lists of names and the durations in their messages. `cli` prints the findings as text or JSON.
 
 use std::time::Duration;
 
@@ -8,24 +11,30 @@ use serde::Serialize;
 use crate::count::grouped;
 use crate::error::Error;
 
-/// The number of names in a message.
+/// The greatest number of names that a message lists before it says "and N more".
 const MOST_NAMED: usize = 3;
 
-/// A fact or a problem. Commands in its texts stand between backticks.
+/// One result of `status` or `config init`: a good fact, a neutral note, or a problem with its remedy. Commands in its
+/// texts are enclosed in backticks.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Finding {
+    /// The area that the finding is about, such as `server`, `backups` or `jobs`.
     pub topic: &'static str,
+    /// True if the finding reports something that the user must fix.
     pub is_problem: bool,
-    /// True for what is neither a problem nor good news.
+    /// True if the finding is only information: neither a problem nor good news.
     #[serde(skip)]
     pub is_note: bool,
     pub message: String,
+    /// The names of the collections or aliases that the finding is about.
     pub collections: Vec<String>,
-    /// Every problem has one.
+    /// What the user should do about the finding, usually a command. Every problem has a remedy, and other findings may
+    /// have one.
     pub remedy: Option<String>,
 }
 
 impl Finding {
+    /// Creates a finding that reports good news, which is printed as "ok".
     pub fn fact(topic: &'static str, message: impl Into<String>) -> Self {
         Finding {
             topic,
@@ -37,6 +46,7 @@ impl Finding {
         }
     }
 
+    /// Creates a finding that is only information: neither a problem nor good news.
     pub fn note(topic: &'static str, message: impl Into<String>) -> Self {
         Finding {
             is_note: true,
@@ -44,6 +54,7 @@ impl Finding {
         }
     }
 
+    /// Creates a finding that reports a problem, with the remedy that the user should apply.
     pub fn problem(
         topic: &'static str,
         message: impl Into<String>,
@@ -56,18 +67,19 @@ impl Finding {
         }
     }
 
-    /// `remedy` is for an error without a hint.
+    /// Creates a problem from an error. Its remedy is the error's hint, or `remedy` if the error has none.
     pub fn failure(topic: &'static str, error: &Error, remedy: &str) -> Self {
         Finding::problem(topic, error.to_string(), error.hint().unwrap_or(remedy))
     }
 
+    /// Sets the names of the collections that the finding is about.
     pub(super) fn about(mut self, collections: &[&str]) -> Self {
         self.collections = collections.iter().map(|it| (*it).to_owned()).collect();
         self
     }
 }
 
-/// "A, B, C and 997 more"
+/// Joins names for a message, and shortens a long list to the first few: "A, B, C and 997 more".
 pub(super) fn few(names: &[&str]) -> String {
     match names.split_at_checked(MOST_NAMED) {
         Some((first, rest @ [_, ..])) => format!(
@@ -79,7 +91,7 @@ pub(super) fn few(names: &[&str]) -> String {
     }
 }
 
-/// The time since then; zero for the future.
+/// The time that has passed since `time`, or zero if `time` is in the future.
 pub(super) fn since(time: Timestamp) -> Duration {
     Timestamp::now()
         .duration_since(time)
@@ -87,7 +99,7 @@ pub(super) fn since(time: Timestamp) -> Duration {
         .unwrap_or_default()
 }
 
-/// A time in its largest useful unit, such as `26h`.
+/// Formats a duration for a message, rounded down to its largest useful unit, such as `90s`, `26h` or `4d`.
 pub(super) fn roughly(time: Duration) -> String {
     match time.as_secs() {
         seconds @ ..120 => format!("{seconds}s"),

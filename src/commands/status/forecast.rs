@@ -1,11 +1,16 @@
-//! Turns the answers of the restore's own checks into findings.
+//! Reports what `col restore --all` would refuse, have to compute, or be unable to bring back.
+//!
+//! The checks are the restore's own, and `recovery.rs` has run them on the chosen archives. This module only turns
+//! their results into findings: a refusal is a problem, and a cost or an omission is a note.
 
 use super::finding::Finding;
 use super::scene::Scene;
 use crate::error::Kind;
 
 impl Scene<'_> {
-    /// What the restore of everything would refuse, compute or leave out.
+    /// The findings about what `col restore --all` would do with each chosen archive: the collections that it would
+    /// refuse, the vectors that the server may have to compute, and the data or inactive tenants that it would leave
+    /// out.
     pub fn forecast(&self) -> Vec<Finding> {
         let forecast = &self.recovery.forecast;
         let mut findings = Vec::new();

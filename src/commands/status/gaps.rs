@@ -1,4 +1,8 @@
-//! What a restore of everything would lack or refuse, although every backup has succeeded.
+//! Finds what `col restore --all` would lack or refuse, even if every backup has succeeded.
+//!
+//! That happens if the newest archive cannot be read, if a collection or the target of a reference has no archive, or
+//! if an alias has moved since the backup. `catalog` and the restore's own checks detect the obstacles; this module
+//! turns them into findings with remedies. Lost objects are left to `losses.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +14,7 @@ use crate::commands::inventory::quoted;
 use crate::error::Error;
 
 impl Scene<'_> {
-    /// The command that saves these collections once.
+    /// The `col backup` command, without backticks, that makes one backup of the collections in `names`.
     fn backup_of(&self, names: &[&str]) -> String {
         let RemedyWords {
             profile,
@@ -26,7 +30,12 @@ impl Scene<'_> {
         )
     }
 
-    /// `expected` are the collections that have a finding of their own if they lack an archive.
+    /// The findings about what would stop `col restore --all`: a newest archive that cannot be read, a collection
+    /// without a complete archive, or a reference to such a collection. Also notes collections that refer to each other
+    /// but come from different runs.
+    ///
+    /// A missing archive of one of the `expected` collections is not reported here, because it has a finding of its
+    /// own.
     pub fn obstacles(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
         let (mut findings, mut targets) = (Vec::new(), BTreeMap::new());
         for chosen in self.restored() {
@@ -97,7 +106,8 @@ impl Scene<'_> {
         findings
     }
 
-    /// The saved collections that applications have left, because their alias leads to one that is not saved.
+    /// The problems about backups that still save an old collection, although its alias now points to another
+    /// collection that is not backed up. Applications that use the alias write to the unsaved one.
     pub fn abandoned(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
         let Some(server) = self.server else {
             return Vec::new();
@@ -140,7 +150,8 @@ impl Scene<'_> {
         had.into_iter().filter_map(judge).collect()
     }
 
-    /// The aliases of saved collections that were created or switched since the last backup.
+    /// A note that lists the aliases of backed-up collections that were created or switched since the last backup, and
+    /// which a restore would therefore not set as they are now. `None` if there are none.
     pub fn changed_aliases(&self) -> Option<Finding> {
         let archives = &self.choice.holdings.archives;
         let is_changed = |(alias, target): &(&String, &String)| {

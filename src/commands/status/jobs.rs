@@ -1,4 +1,8 @@
-//! What the state directory says about a server: unfinished jobs, the changes that they still owe, and standbys.
+//! The findings of `status` that come from the state directory.
+//!
+//! They report the unfinished jobs of a server, the temporary changes that jobs have not undone (blocked writes and
+//! activated tenants), and how far each standby is behind its source. A run over several collections is reported once,
+//! in the place of its jobs. Nothing is resumed or cancelled here: each problem names the command that does so.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,16 +19,20 @@ use crate::job::{JobId, JobKind};
 use crate::journal::{Obligation, State, StateDir};
 use crate::model::CollectionName;
 
+/// What `status` has learned from the state directory about one server: the findings about jobs and standbys, and the
+/// collections that jobs have blocked or are still filling.
 #[derive(Default)]
 pub(super) struct LocalState {
     pub findings: Vec<Finding>,
-    /// The collections whose writes a job has blocked.
+    /// The collections of the server that a job has made read-only to block writes.
     pub blocked: BTreeSet<String>,
-    /// The collections that an unfinished restore or copy fills.
+    /// The collections of the server that an unfinished restore or copy writes to.
     pub written: BTreeSet<String>,
 }
 
 impl LocalState {
+    /// Adds findings for the unfinished runs and jobs of the server at `address`, for jobs that cannot be read, and for
+    /// temporary changes that jobs have not undone. Also notes which collections these jobs block or write to.
     pub fn read_jobs(
         &mut self,
         state: &StateDir,
@@ -39,7 +47,7 @@ impl LocalState {
                 .filter(|it| it.address == address)
                 .map(|it| (&it.key, it)),
         );
-        // The runs that are reported in the place of their jobs, and whether each is running.
+        // The runs that are reported instead of their single jobs, and whether each run is running.
         let mut reported = BTreeMap::new();
         for run in last.into_values() {
             let is_running = state.is_run_locked(&run.id)?;
@@ -107,6 +115,8 @@ impl LocalState {
         Ok(())
     }
 
+    /// Adds the finding for an unfinished job or run: a fact if it is running, and otherwise a problem that `jobs
+    /// resume` solves. `noun` is the kind of work, such as "backup", and `names` are its collections.
     fn add_unfinished(&mut self, id: &JobId, noun: &str, names: &[&str], is_running: bool) {
         let what = format!("{noun} {id} of {}", few(names));
         let finding = if is_running {
@@ -121,6 +131,9 @@ impl LocalState {
         self.findings.push(finding.about(names));
     }
 
+    /// Adds the finding for a temporary change that `job` has not undone: blocked writes on the server at `address`, or
+    /// tenants that a stopped job has left active. Blocked writes are no problem while the job runs, or if they were
+    /// meant to outlast it.
     fn add_owed(&mut self, job: &State, owed: &Obligation, address: &str, is_running: bool) {
         let id = &job.job;
         let (topic, name, message) = match owed {
@@ -153,6 +166,8 @@ impl LocalState {
         self.findings.push(finding.about(&[name]));
     }
 
+    /// Adds a finding for each standby whose source or target is the server at `address`. It is a problem if the
+    /// standby is more than `max_lag` behind, has had no complete sync, or was written to by another program.
     pub fn read_standbys(
         &mut self,
         state: &StateDir,
@@ -195,7 +210,8 @@ impl LocalState {
     }
 }
 
-/// A target that the job has seen and the server lacks. What the job has written there is gone.
+/// Finds a target collection of the unfinished `job` that has been deleted: the job has recorded its identity, but the
+/// server no longer has it. The objects that the job wrote to that collection are gone.
 fn lost_target<'a>(state: &StateDir, job: &'a State, server: &ServerState) -> Option<&'a str> {
     let identity = &job.spec.identity;
     let was_seen = |name: &str| {
@@ -207,7 +223,8 @@ fn lost_target<'a>(state: &StateDir, job: &'a State, server: &ServerState) -> Op
     targets.find(|name| !server.has(name) && was_seen(name) == Some(true))
 }
 
-/// A drill runs on a spare server, but for the sake of this one.
+/// True if the `status` of the server at `address` should report `job`: the job uses that server, has recorded no
+/// address, or is a drill. A drill runs on a spare server, but tests the backups of the checked one.
 fn concerns(job: &State, address: &str) -> bool {
     job.address.as_ref().is_none_or(|it| it == address)
         || job
@@ -217,6 +234,8 @@ fn concerns(job: &State, address: &str) -> bool {
         || job.spec.identity.is_drill()
 }
 
+/// The remedy for a standby that is too far behind: the `col copy --sync` command that updates it, and the record to
+/// remove if it is no longer a standby. `address` is that of the server that `status` checks.
 fn sync_remedy(
     standby: &StandbyLag,
     state: &StateDir,

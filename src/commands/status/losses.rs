@@ -1,4 +1,10 @@
-//! What the server has lost: since the last backup, and before it.
+//! Detects the data that the server has lost, and suggests how to get it back or how to accept the loss.
+//!
+//! A collection has a loss if half of its objects or more are gone, or if it is gone itself. Losses since the last
+//! backup are found by comparing the server with the newest archives. Earlier losses show between two archives;
+//! `catalog` finds those, and they are reported until somebody accepts them.
+//!
+//! The remedies take into account the objects that `col restore --replace` has deleted on purpose.
 
 use std::collections::BTreeSet;
 
@@ -11,16 +17,20 @@ use crate::commands::inventory::{Shrinkage, accept_command, quoted};
 use crate::count::{counted, grouped};
 use crate::weaviate::definitions_match;
 
-/// A collection with an archive, under the name by which it is backed up.
+/// A collection that has a usable archive, together with the newest such archive.
 struct Archived<'a> {
+    /// The name by which the collection is backed up: its own name or an alias.
     name: &'a str,
+    /// The collection's archives, and which of them a restore would take.
     chosen: &'a Chosen<'a>,
+    /// The index of the collection's newest usable archive in the destination's `Holdings`.
     place: usize,
-    /// The entry of its archive, with the objects of the whole restore point.
+    /// The catalog entry of the collection's newest usable archive, with the object count of its whole restore point.
     last: Entry,
 }
 
 impl<'a> Scene<'a> {
+    /// The selected collections that have a usable archive, except those that an unfinished job writes to.
     fn archived(&self) -> Vec<Archived<'a>> {
         let with_archive = |(name, chosen): (&'a str, &'a Chosen<'a>)| {
             let place = chosen.newest?;
@@ -37,11 +47,13 @@ impl<'a> Scene<'a> {
         all.filter_map(with_archive).collect()
     }
 
+    /// True if the archives of the collection show a loss of half of its objects or more, which nobody has accepted.
     fn has_shrunk(&self, chosen: &Chosen<'_>) -> bool {
         matches!(self.choice.obstacle(chosen), Some(Obstacle::Shrunk { .. }))
     }
 
-    /// What the server lacks of the last archives. The names are those that a restore must bring back before any backup.
+    /// Compares the server with the newest archives, and reports the collections that are missing or have lost half of
+    /// their objects or more. Also returns the names of the collections that must be restored before the next backup.
     pub fn losses_since_backup(&self) -> (Vec<Finding>, BTreeSet<String>) {
         let Some(server) = self.server else {
             return Default::default();
@@ -62,6 +74,8 @@ impl<'a> Scene<'a> {
                 && server.has(it.collection)
                 && !counted_here.contains(it.collection)
         };
+        /// The server looks new or wiped: its archived collections are all missing or empty. One restore of everything
+        /// is the remedy.
         let is_bare = self.unfinished.is_empty()
             && !self.request.is_narrowed
             && !self.restored().iter().any(is_in_the_way)
@@ -106,9 +120,10 @@ impl<'a> Scene<'a> {
             .map(|it| count(it).unwrap_or(u64::MAX).min(it.last.object_count));
         let left = left.fold(0, u64::saturating_add);
         let is_large = there.is_empty() || is_loss(sum(&there).saturating_add(sum(&lost)), left);
-        // One that had shrunk before gets its commands with that loss.
+        // A collection that had shrunk before it disappeared gets its commands in the finding about that earlier loss.
         missing.retain(|it| !self.has_shrunk(it.chosen));
-        // Applications delete collections. That is a problem only if one is named, or if half of the objects are gone.
+        // Applications delete collections routinely. That is a problem only if the request names the collection, or if
+        // half of all objects are gone.
         let (wanted, routine): (Vec<_>, Vec<_>) = missing
             .into_iter()
             .partition(|it| named.contains(it.name) || is_large && it.chosen.absence.is_none());
@@ -155,7 +170,8 @@ impl<'a> Scene<'a> {
         (findings, to_restore)
     }
 
-    /// Lets only the last of these losses offer the backup, which would save what the others have not brought back yet.
+    /// Rewrites the remedies of `losses` so that only the last one that suggests a backup keeps the backup command. An
+    /// earlier backup would save the collections that the other remedies have not repaired yet.
     pub fn postpone_backups(&self, losses: &mut [Finding]) {
         let backup = format!("`{}`", self.backup_command());
         let remedies = losses.iter_mut().flat_map(|it| &mut it.remedy);
@@ -164,7 +180,8 @@ impl<'a> Scene<'a> {
         }
     }
 
-    /// The losses between archives that nobody has accepted.
+    /// The problems about collections that lost half of their objects or more between two archives, where nobody has
+    /// accepted the loss.
     pub fn open_losses(&self) -> Vec<Finding> {
         let Some(overview) = self.overview else {
             return Vec::new();
@@ -194,7 +211,7 @@ impl<'a> Scene<'a> {
                 let until = holdings.archives[loss.proof].finished;
                 let [then, now] =
                     [loss.before, loss.proof].map(|at| &holdings.archives[at].tenants);
-                // The counts of one archive say nothing about the tenants in its holders.
+                // The tenant counts of one archive say nothing about the tenants that it has left to older archives.
                 let shrunk_by = then.shrinkage_in(now).filter(|_| !earlier.lacks_tenants());
                 let left = shrunk_by.map_or(later.object_count, |it| {
                     earlier.object_count.saturating_sub(it)
@@ -223,7 +240,8 @@ impl<'a> Scene<'a> {
                     continue;
                 }
                 let mut accept = format!("`{}`", accept_command(storage, [earlier]));
-                // After the acceptance, a restore takes the newest archive without a word.
+                // Once the loss is accepted, a restore takes the newest archive without a warning. If that archive is
+                // still small, a new backup must come first.
                 if loss.unexplained > 0
                     && newest.is_some_and(|it| is_loss(earlier.object_count, it.object_count))
                 {
@@ -241,8 +259,9 @@ impl<'a> Scene<'a> {
         findings
     }
 
-    /// The finding for an open loss whose collection again has as many objects as the `earlier` archive. Only their number
-    /// is known, so the merge is still offered, after the command that ends the alarm.
+    /// The problem for an unaccepted loss whose collection again has at least as many objects as the `earlier` archive;
+    /// otherwise `None`. Only the number of objects is known, not whether they are the lost ones. So the remedy still
+    /// offers the merge, after the commands in `accept` that end the alarm.
     fn regrown(&self, name: &str, loss: &Loss, earlier: &Entry, accept: &str) -> Option<Finding> {
         let server = self.server?;
         let now = *server.counts.get(name)?.as_ref().ok()?.as_ref()?;
@@ -259,7 +278,8 @@ impl<'a> Scene<'a> {
         })
     }
 
-    /// The collections that a backup has found gone together with half of the server's objects.
+    /// The problems about deleted collections with which half of the server's objects or more were lost, as a backup
+    /// run has found. Collections that disappeared together share one finding.
     pub fn lost_collections(&self) -> Vec<Finding> {
         let Some(storage) = self.overview.map(|it| &*it.stock.storage) else {
             return Vec::new();
@@ -283,7 +303,7 @@ impl<'a> Scene<'a> {
             let mut gone = names.clone();
             gone.retain(|it| self.server.is_none_or(|server| !server.has(it)));
             if gone.is_empty() || names.iter().any(|it| self.is_unfinished(it)) {
-                // The next backup shows that they are back.
+                // The collections are back or are being restored, which the next backup will record.
                 continue;
             }
             let restore = self.recovery.of_names(&gone);
@@ -298,7 +318,8 @@ impl<'a> Scene<'a> {
         findings
     }
 
-    /// The loss since the archive `before`, if `left` objects were left at the time `until`.
+    /// Works out how many objects were lost since the archive at index `before`, given that `left` objects remained at
+    /// the time `until`, and how many of them restores with `--replace` have deleted.
     fn loss(&self, before: usize, left: u64, until: Timestamp) -> Loss {
         let point = self.choice.holdings.entry_of_point(before);
         let gone = point.object_count.saturating_sub(left);
@@ -311,7 +332,8 @@ impl<'a> Scene<'a> {
         }
     }
 
-    /// False if a merge may refuse the collection for its schema, as after an application has created it again.
+    /// True if the collection on the server has the same schema as the archive `entry`, or if the server could not be
+    /// read. Otherwise a merge may need `--force-schema`, as after an application has created the collection again.
     fn has_schema_of(&self, entry: &Entry) -> bool {
         let Some(live) = self.server.and_then(|it| it.schemas.get(&entry.collection)) else {
             return self.server.is_none();
@@ -322,7 +344,8 @@ impl<'a> Scene<'a> {
         })
     }
 
-    /// The command that adds the objects of this restore point to its collection.
+    /// The `col restore --merge` command, between backticks, that adds the objects of the archive at index `place` and
+    /// of its restore point to the existing collection.
     pub fn merge_of(&self, place: usize) -> String {
         let (entry, from) = (self.entry(place), &self.request.words.from);
         let (file, flags) = (
@@ -343,8 +366,9 @@ impl<'a> Scene<'a> {
         )
     }
 
-    /// `accept` has the commands for a loss that is intended. No merge is offered that would only bring back what the operator
-    /// has removed, or that would go into a collection which applications have left.
+    /// Builds the problem for a collection that has lost objects, and chooses its remedy. `accept` has the commands for
+    /// a loss that is intended. No merge is offered if it would only bring back what the operator has removed with
+    /// `--replace`, or if it would write to a collection from which the alias has moved away.
     fn shrunk(&self, name: &str, loss: &Loss, message: String, accept: &str) -> Finding {
         let before = self.entry(loss.before);
         let behind = self
@@ -365,17 +389,23 @@ impl<'a> Scene<'a> {
     }
 }
 
-/// What has become of the objects of the archive `before`, in numbers.
+/// What has become of the objects of an archive after a loss: how many remain, how many were deleted on purpose, and
+/// how many are gone without an explanation.
 struct Loss {
+    /// The index of the last archive before the loss, in the destination's `Holdings`.
     before: usize,
+    /// The number of objects that remained in the collection after the loss.
     left: u64,
-    /// Restores with `--replace` have recorded their deletion.
+    /// The number of lost objects whose deletion restores with `--replace` have recorded.
     deleted: u64,
+    /// The number of lost objects whose deletion no job has recorded.
     unexplained: u64,
 }
 
 impl Loss {
-    /// Both choices, with what each does. The merge comes first, unless it would mostly undo a `--replace`.
+    /// The remedy for a loss, which offers two choices and says what each does: the `merge` command that brings the
+    /// objects back, and the `accept` command that gives them up. The merge comes first, unless it would mostly undo a
+    /// `--replace`.
     fn choices(&self, merge: &str, accept: &str) -> String {
         let afterwards =
             format!("afterwards, or if the loss is intended, clear this problem with {accept}");

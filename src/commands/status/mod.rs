@@ -1,6 +1,11 @@
-//! `status`: is the data safe? And for `config init`: would a backup work?
+//! The command `status`, which says whether the data of a server is safe, and the checks of `config init`, which say
+//! whether a backup would work.
 //!
-//! A source of facts that cannot be read is a problem of its own, and the others are still shown.
+//! `status` reads three sources of facts: the server, the backup destination and the state directory. Its answer is a
+//! list of findings, in which every problem has a remedy. A source that cannot be read is a problem of its own, and the
+//! findings of the other sources are still shown.
+//!
+//! `catalog` decides which archives a restore would take, and `cli` prints the findings and sets the exit code.
 
 mod archives;
 mod finding;
@@ -37,49 +42,66 @@ use scene::Scene;
 use server::{LastBackup, ServerState};
 pub(crate) use trial::Trial;
 
-/// What counts as safe.
+/// The options of `status`: which destination and collections it checks, and how old a backup, a drill or the last sync
+/// of a standby may be before that is a problem.
 #[derive(Clone)]
 pub(crate) struct StatusRequest {
+    /// The backup destination whose archives are checked: a folder or the URL of an object store.
     pub from: PathBuf,
-    /// The label of the cluster in the archives, if it is not its address.
+    /// The `--cluster-label` under which the server's archives are stored. `None` if they are stored under the server's
+    /// address.
     pub label: Option<String>,
-    /// True if `from` is the destination of the profile.
+    /// True if the checked destination, `from`, is the backup destination of the user's profile.
     pub is_of_profile: bool,
     /// True if the profile tells backups to leave inactive tenants out.
     pub skips_inactive: bool,
+    /// The collections whose backups `status` checks.
     pub selector: Selector,
-    /// True if the user asks only about the selected collections. A profile's list leaves the others in a restore.
+    /// True if the user has selected other collections than the profile does, and so asks only about those. Otherwise
+    /// the collections outside the profile's list count too, because `col restore --all` also restores them.
     pub is_narrowed: bool,
+    /// The greatest age at which an archive still counts as a recent backup (`--max-age`).
     pub max_age: Duration,
+    /// The greatest age at which a drill (a test restore) still counts. With `None`, a missing or old drill is no
+    /// problem.
     pub max_drill_age: Option<Duration>,
+    /// The longest time that a standby may be behind its source before `status` reports a problem.
     pub max_lag: Duration,
+    /// The flags that `status` puts into the commands that it suggests.
     pub words: RemedyWords,
 }
 
 impl StatusRequest {
+    /// True if a backup that started at `start` is at most `max_age` old, and is not dated in the future.
     fn is_recent(&self, start: Timestamp) -> bool {
         is_recent(start, self.max_age, Timestamp::now())
     }
 }
 
-/// The words that printed commands need. Each text is empty or starts with a blank.
+/// The command-line flags that `status` puts into the commands it suggests as remedies, so that they reach the same
+/// server and destination. Each text is empty or starts with a space.
 #[derive(Clone)]
 pub(crate) struct RemedyWords {
+    /// The flags that select the user's profile and environment file, such as ` --profile prod`.
     pub profile: String,
-    /// What reaches the server, besides the profile.
+    /// The flags that connect to the server, such as `--url`, as far as the profile does not supply them.
     pub server: String,
-    /// What finds the destination, besides the profile.
+    /// The `--from` flag that names the backup destination. Empty if the profile supplies the destination.
     pub from: String,
+    /// The `--cluster-label` flag. Empty if no label was given, or if the profile has the same one.
     pub label: String,
-    /// What a verified backup of all selected collections needs besides these.
+    /// The arguments of `col backup` for a verified backup of all selected collections: the selection, followed by the
+    /// flags in `output`. They do not include `profile`, `server` and `label`.
     pub backup: String,
-    /// The same for collections that the command names.
+    /// The flags of `col backup` for a verified backup of collections that the suggested command names itself, such as
+    /// `--verify` and `--output`. They do not include `profile`, `server` and `label`.
     pub output: String,
-    /// What a backup needs besides these if tenants are offloaded.
+    /// The additional flags that `col backup` needs if the server has offloaded tenants, such as `--skip-inactive`.
     pub offloaded: &'static str,
 }
 
-/// All findings. Problems come first, and causes before their symptoms.
+/// Runs the command `status`: reads the server, the destination and the state directory, and returns all findings.
+/// Problems come first, and causes come before their symptoms.
 pub(crate) async fn find_status(
     session: &Session,
     connection: &Connection,
@@ -144,7 +166,8 @@ pub(crate) async fn find_status(
         }
         let mut recovery = Recovery::new(request, &choice);
         if let (Ok(server), Some(Overview { stock, .. })) = (&server, overview) {
-            // It knows the modules of the server, and does not ask again for each collection.
+            // A client that is derived from the first one knows the server's modules, and does not ask for them again
+            // for each collection.
             let target = || Client::after(Some(&client), connection, Role::Target);
             let mut checked = recovery.check(session, stock, server, target()?).await;
             let others = others_with_archives(&choice, &request.selector);
@@ -193,7 +216,8 @@ pub(crate) async fn find_status(
     Ok(all)
 }
 
-/// If the `own` server has no archive: the other servers that have selected ones, the largest first.
+/// Finds the other servers whose archives a new server could be restored from: those with a restorable archive of a
+/// selected collection, the one with the most objects first. Empty if the checked server, `own`, has an archive itself.
 fn others_with_archives<'a>(own: &Choice<'a>, selector: &Selector) -> Vec<Choice<'a>> {
     if own.last_archive().is_some() {
         return Vec::new();

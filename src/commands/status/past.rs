@@ -1,4 +1,8 @@
-//! What the finished jobs of the state directory have recorded about a server. Another machine knows none of it.
+//! Reads what finished restores and copies have done to a server, from their records in the state directory.
+//!
+//! `status` uses this history to explain what it sees: objects that `--replace` has deleted, aliases that were
+//! switched, and collections that `col restore --all` has held back. The history is local, so `status` on another
+//! machine knows none of it.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +16,17 @@ use crate::commands::session::notes::{DELETED_OBJECTS, OWN_TIME, REPLACING_OBJEC
 use crate::job::JobKind;
 use crate::journal::{State, StateDir};
 
+/// What the finished restores and copies in the state directory have done to one server: the objects they deleted, the
+/// aliases they switched, and the collections they did not restore.
 #[derive(Default)]
 pub(super) struct Past {
+    /// The deletions of the finished restores with `--replace`, oldest first.
     replacements: Vec<Replacement>,
-    /// Each alias that was switched, with the collection whose data its new collection has.
+    /// Each alias that a restore or a copy has switched to its target, with the name of the source collection whose
+    /// data that target received.
     pub switched: Vec<(String, String)>,
-    /// The collections that a restore of everything has held back, with its start. No later job has restored them.
+    /// The collections that `col restore --all` has held back (not restored), each with the start time of that restore.
+    /// A collection is removed from the map when a later job restores it.
     pub held: BTreeMap<String, Timestamp>,
 }
 
@@ -25,13 +34,15 @@ pub(super) struct Past {
 struct Replacement {
     collection: String,
     started: Timestamp,
+    /// The number of objects that the restore deleted because its archive lacked them.
     deleted: u64,
-    /// The number of objects in its archive.
+    /// The number of objects in the archive that the restore has read.
     archived: u64,
 }
 
 impl Past {
-    /// A job that cannot be read says nothing.
+    /// Reads the history of the server at `address` from the finished restores and copies in the state directory. Jobs
+    /// that cannot be read are skipped.
     pub fn read(state: &StateDir, address: &str) -> Self {
         let all = state.jobs().into_iter().flatten().flat_map(|it| it.state);
         let mut jobs = Vec::from_iter(all.filter(|job| {
@@ -59,6 +70,8 @@ impl Past {
         past
     }
 
+    /// Adds one finished restore to the history: the collections that it held back or restored, the objects that it
+    /// deleted with `--replace`, and the aliases that it switched.
     fn add_restore(
         &mut self,
         job: &State,
@@ -89,8 +102,9 @@ impl Past {
         }
     }
 
-    /// How many objects of this archive `--replace` may have deleted up to the time `until`. A job also deletes objects
-    /// that were created after the archive, so it counts only as far as its own archive is smaller.
+    /// The number of objects of `archive` that restores with `--replace` may have deleted between its backup and the
+    /// time `until`. Such a restore also deletes objects that were created after `archive`, so its deletions count only
+    /// as far as the archive that it restored is smaller.
     pub fn deleted_of(&self, archive: &Entry, until: Timestamp) -> u64 {
         let jobs = self.replacements.iter().filter(|it| {
             it.collection == archive.collection && (archive.timestamp..=until).contains(&it.started)

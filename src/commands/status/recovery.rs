@@ -1,4 +1,8 @@
-//! Asks the restore what it would do with the chosen archives, and words the commands that it accepts.
+//! Forecasts a disaster recovery: what `col restore --all` would do with the archives that are chosen for a server.
+//!
+//! The archives are opened and given to the restore's own checks, so that `status` and the restore cannot disagree. No
+//! objects are read, and nothing is written. This module also builds the restore commands that `status` suggests, with
+//! the flags that these checks have shown to be necessary.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,18 +20,21 @@ use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::weaviate::Client;
 
-/// The number of archives that are open at the same time.
+/// The greatest number of archives that are open at the same time while a restore is forecast.
 const OPEN_AT_ONCE: usize = 32;
 
 /// Where a restore would find the tenants that the chosen archive of a collection has left out.
 pub(super) struct CheckedPoint {
+    /// The older archives that would supply the left-out tenants, and the tenants for which there is no good copy.
     pub sources: TenantSources,
-    /// False if the key of the archive is missing. The `sources` then have hashes in the place of names.
+    /// True if the names of the archive's tenants can be read. If the archive is encrypted and its key is missing,
+    /// `sources` has hashes instead of names.
     pub shows_names: bool,
 }
 
 impl CheckedPoint {
-    /// `None` if the archive has left out no tenant, or hides even their hashes.
+    /// Searches the older archives for the tenants that `archive` has left out. `place` is its index in the holdings of
+    /// `stock`. Returns `None` if the archive has left out no tenant, or hides even the hashes of their names.
     fn of(
         session: &Session,
         stock: &Stock,
@@ -60,19 +67,24 @@ impl CheckedPoint {
     }
 }
 
-/// The restore of everything that one server has archived.
+/// The forecast of a recovery, which is a restore of all collections that one server has archived. It holds the results
+/// of the restore's checks, and builds the restore commands that `status` suggests.
 pub(super) struct Recovery<'a> {
     request: &'a StatusRequest,
+    /// The archive that the recovery would take for each collection.
     pub choice: &'a Choice<'a>,
+    /// What the restore's checks have found for each collection: refusals, missing reference targets, costs and
+    /// omissions.
     pub forecast: Forecast,
-    /// By the names of the collections.
+    /// For each collection whose chosen archive has left out tenants: where a restore would find these tenants.
     pub points: BTreeMap<String, CheckedPoint>,
-    /// True if the archives are not those of the server that `status` looks at.
+    /// True if the archives were made from another server than the one that `status` checks.
     is_of_another_server: bool,
 }
 
 impl<'a> Recovery<'a> {
-    /// Nothing is checked yet.
+    /// Starts the forecast of a recovery from the chosen archives. It has no results until [`Self::run_restore_checks`]
+    /// has run.
     pub fn new(request: &'a StatusRequest, choice: &'a Choice<'a>) -> Self {
         Recovery {
             request,
@@ -83,6 +95,8 @@ impl<'a> Recovery<'a> {
         }
     }
 
+    /// Marks the archives of the recovery as those of another server than the checked one, so that the suggested
+    /// commands name that server with `--cluster-label`.
     pub fn of_another_server(self) -> Self {
         Recovery {
             is_of_another_server: true,
@@ -90,7 +104,8 @@ impl<'a> Recovery<'a> {
         }
     }
 
-    /// Runs the restore's checks on the chosen archives. A fix may restore a deleted collection, so those count too.
+    /// Runs the restore's own checks on the chosen archives, and records the results in `forecast` and `points`. The
+    /// archives of deleted collections are checked too, because a remedy may suggest restoring one.
     pub async fn check(
         &mut self,
         session: &Session,
@@ -115,7 +130,7 @@ impl<'a> Recovery<'a> {
                     Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
                         return Err(error);
                     }
-                    // A backup has replaced and pruned it meanwhile.
+                    // A backup has replaced and pruned the archive since the destination was listed.
                     Err(error) if error.kind() == Kind::NotFound => {}
                     Err(error) => drop(self.forecast.refusals.insert(name.clone(), error)),
                 }
@@ -132,7 +147,8 @@ impl<'a> Recovery<'a> {
         Ok(())
     }
 
-    /// The flags that a restore of these collections needs besides its archives.
+    /// The flags that a suggested restore of `collections` needs besides its archives: those for the profile and the
+    /// server, and `--revectorize` if the server may have to compute vectors.
     pub fn flags<'n>(&self, collections: impl IntoIterator<Item = &'n str>) -> String {
         let RemedyWords {
             profile, server, ..
@@ -144,28 +160,33 @@ impl<'a> Recovery<'a> {
         format!("{cost}{profile}{server}")
     }
 
-    /// The command that restores everything, between backticks.
+    /// The `col restore --all` command, between backticks, that restores and verifies all archived collections.
     pub fn of_everything(&self) -> String {
         self.command("--all --verify --resume", &self.restored())
     }
 
-    /// The same command as a dry run.
+    /// The `col restore --all --dry-run` command, between backticks, which shows what a restore of all collections
+    /// would do.
     pub fn dry_run_of_everything(&self) -> String {
         self.command("--all --dry-run", &self.restored())
     }
 
+    /// The collections that `col restore --all` would try to restore.
     fn restored(&self) -> Vec<&Chosen<'_>> {
         let all = self.choice.collections.values();
         all.filter(|it| it.is_restored()).collect()
     }
 
-    /// The same for some collections or aliases.
+    /// The `col restore --latest` command, between backticks, that restores and verifies the collections or aliases in
+    /// `names`.
     pub fn of_names(&self, names: &[&str]) -> String {
         let all = Vec::from_iter(names.iter().filter_map(|it| self.choice.named(it)));
         let words = format!("--latest {} --verify", names.join(" "));
         self.command(&words, &all)
     }
 
+    /// Builds a `col restore` command, between backticks, from the arguments in `words` and the flags that the
+    /// `restored` collections need. Adds a reminder to pass the key if an archive is encrypted and could not be opened.
     fn command(&self, words: &str, restored: &[&Chosen<'_>]) -> String {
         let (holdings, server) = (self.choice.holdings, self.choice.server);
         let RemedyWords { from, label, .. } = &self.request.words;
@@ -186,7 +207,8 @@ impl<'a> Recovery<'a> {
     }
 }
 
-/// The problem of a server that has neither objects nor archives, beside the archives of this `other` one.
+/// The problem that the checked server is empty and has no backups, while the destination has archives of the `other`
+/// server. The checked server may be its replacement, so the remedy suggests restoring those archives.
 pub(super) fn of_other_server(other: &Recovery<'_>) -> Finding {
     let selected = other.choice.selected(&other.request.selector).into_iter();
     let names = Vec::from_iter(selected.filter(|it| it.1.is_restored()).map(|it| it.0));

@@ -1,4 +1,9 @@
-//! What `status` compares: the choice that a restore would make, and the server.
+//! The facts that `status` compares: the archives that a restore would choose, the state of the server, and the local
+//! jobs.
+//!
+//! [`StatusContext`] holds these facts once they are read, and answers the questions that several checks share, such as
+//! which collections should have a backup. The checks that produce findings are further methods of that type, in the
+//! neighbouring modules.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,23 +16,29 @@ use crate::commands::inventory::{CheckedCollection, Overview};
 use crate::model::CollectionName;
 use crate::weaviate::TenantStatus;
 
+/// Everything that `status` has read about the destination, the server and the local jobs. Its methods compare these
+/// facts and produce the findings about backups.
 pub(super) struct Scene<'a> {
     pub request: &'a StatusRequest,
-    /// `None` if the destination does not exist.
+    /// The archives and the records of drills at the backup destination. `None` if the destination does not exist.
     pub overview: Option<&'a Overview>,
+    /// The archive that a restore would take for each collection of the checked server.
     pub choice: &'a Choice<'a>,
-    /// The address of the server.
+    /// The address of the server that `status` checks.
     pub address: &'a str,
-    /// `None` if it cannot be reached.
+    /// The collections, aliases and object counts of the checked server. `None` if the server could not be read.
     pub server: Option<&'a ServerState>,
-    /// The collections that an unfinished job writes to. What they lack is a symptom.
+    /// The collections that an unfinished restore or copy writes to. Objects that these collections lack are a symptom
+    /// of the unfinished job, and are not reported as a loss.
     pub unfinished: &'a BTreeSet<String>,
+    /// What the finished restores and copies in the state directory have done to the server.
     pub past: &'a Past,
+    /// The forecast of a restore from the chosen archives, which also builds the restore commands for remedies.
     pub recovery: &'a Recovery<'a>,
 }
 
 impl<'a> Scene<'a> {
-    /// The names in the request that are no patterns.
+    /// The collections and aliases that the request selects by their exact names, and not by a pattern.
     pub fn named(&self) -> BTreeSet<String> {
         let names = self.request.selector.names.iter();
         let names = names.flat_map(|it| CollectionName::parse(it));
@@ -37,7 +48,8 @@ impl<'a> Scene<'a> {
             .collect()
     }
 
-    /// The names that the next backup is to save. Without a server, the archives say which there are.
+    /// The names of the collections and aliases that the next backup should save, and which therefore need a recent
+    /// archive. If the server could not be read, the archives say which collections exist.
     pub fn expected(&self) -> BTreeSet<String> {
         let (selector, mut all) = (&self.request.selector, self.named());
         match self.server {
@@ -59,7 +71,8 @@ impl<'a> Scene<'a> {
         all
     }
 
-    /// The judged collections, by the names in their backups and by their own.
+    /// The result of the freshness check for each selected collection. A collection that is backed up by an alias is
+    /// found both under the alias and under its own name.
     pub fn checked(&self) -> BTreeMap<&'a str, &'a CheckedCollection> {
         let all = || self.overview.into_iter().flat_map(|it| &it.collections);
         let by_own =
@@ -71,7 +84,9 @@ impl<'a> Scene<'a> {
             .collect()
     }
 
-    /// The collections whose obstacles count. `col restore --all` does not look at the profile's list.
+    /// The collections for which `status` checks whether a restore would work: the selected ones if the user has
+    /// narrowed the request, and otherwise all that the destination knows, because `col restore --all` ignores the
+    /// profile's list.
     pub fn restored(&self) -> Vec<&'a Chosen<'a>> {
         match self.request.is_narrowed {
             true => Vec::from_iter(
@@ -84,17 +99,20 @@ impl<'a> Scene<'a> {
         }
     }
 
+    /// The catalog entry of the archive at index `place` in the destination's `Holdings`.
     pub fn entry(&self, place: usize) -> &'a Entry {
         self.choice.holdings.entry(place)
     }
 
-    /// True if an unfinished job writes to this collection, or to the one behind this alias.
+    /// True if an unfinished restore or copy writes to the collection `name`, or to the collection behind the alias
+    /// `name`.
     pub fn is_unfinished(&self, name: &str) -> bool {
         let behind = self.server.and_then(|it| it.aliases.get(name));
         self.unfinished
             .contains(behind.map_or(name, String::as_str))
     }
 
+    /// The `col backup` command, without backticks, that makes a verified backup of all selected collections.
     pub fn backup_command(&self) -> String {
         let RemedyWords {
             profile,
@@ -107,7 +125,8 @@ impl<'a> Scene<'a> {
         format!("elysiactl col backup{backup}{offloaded}{profile}{server}{label}")
     }
 
-    /// The flags without which a backup of this server would exit with 3.
+    /// The flags without which a backup would exit with 3 because the server has offloaded tenants. Empty if it has
+    /// none.
     pub fn flags_for_offloaded(&self) -> &str {
         if self.has_offloaded_tenants() {
             self.request.words.offloaded
@@ -116,6 +135,8 @@ impl<'a> Scene<'a> {
         }
     }
 
+    /// True if a counted collection has a tenant that is neither active nor inactive: one that is offloaded, or on its
+    /// way to or from cloud storage.
     pub fn has_offloaded_tenants(&self) -> bool {
         let tenants = self.server.into_iter().flat_map(|it| it.tenants.values());
         let mut states = tenants.flatten();

@@ -1,4 +1,9 @@
-//! What `status` asks the server.
+//! Reads what `status` needs to know about the Weaviate server: its version, nodes, schemas, aliases, shards and object
+//! counts.
+//!
+//! It also produces the findings about the server's health and about read-only shards. No request changes data or
+//! activates a tenant, so the objects of inactive tenants are estimated from the last backup. `losses.rs` compares the
+//! counts with the archives.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -19,41 +24,56 @@ use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, TenantStatus};
 
-/// The number of shards that one printed command sets ready.
+/// The greatest number of read-only shards that one suggested `curl` command sets to `READY`.
 const MOST_SHARDS: usize = 20;
 
-/// The number of collections that are counted at the same time.
+/// The number of collections that `status` counts, or checks for unloaded shards, at the same time.
 const AT_ONCE: usize = 8;
 
-/// The number of tenants after which the count may already be enough.
+/// The number of tenants whose objects are counted in one step. After each step, counting stops if the sum already
+/// rules out a loss.
 const TENANTS_AT_ONCE: usize = 500;
 
+/// The activity status of each tenant of one collection, by the tenant's name.
 type TenantStates = BTreeMap<String, TenantStatus>;
 
+/// What `status` has read from the Weaviate server: its version, collections, aliases, tenants and object counts, and
+/// the health of its nodes and shards.
 pub(super) struct ServerState {
     pub version: String,
+    /// The schema of each collection on the server, by the collection's name.
     pub schemas: BTreeMap<String, Definition>,
-    /// The tenants of the counted collections that have tenants.
+    /// The tenants and their states, for each multi-tenant collection whose objects `status` has counted.
     pub tenants: BTreeMap<String, TenantStates>,
+    /// The names of the collections on the server, without the scratch collections of drills.
     pub collections: BTreeSet<String>,
-    /// The aliases, each with its collection.
+    /// The aliases on the server, each with the name of the collection that it points to.
     pub aliases: BTreeMap<String, String>,
-    /// The objects of archived collections and aliases; `None` if there are enough, or if inactive tenants hide them.
+    /// The number of objects on the server for each collection or alias that has an archive, or the error of counting
+    /// them. With tenants the number is `None` if counting stopped early because a loss was ruled out, or if the
+    /// objects of inactive tenants could not be estimated.
     pub counts: BTreeMap<String, Result<Option<u64>>>,
-    /// The collections that are listed and not loaded, each with the error that says so.
+    /// The collections that the server lists in its schema but has not loaded, each with the error that says so.
     pub unloaded: BTreeMap<String, Error>,
+    /// The names of the cluster's nodes whose status is not `HEALTHY`. Empty if the API key may not list the nodes.
     unhealthy_nodes: Vec<String>,
+    /// The read-only shards of each collection, or the error of listing them.
     read_only: Result<ReadOnlyShards>,
 }
 
-/// The last restore point of a collection, with which the server's count is compared.
+/// The newest restore point of a collection. `status` compares the number of objects on the server with it to detect a
+/// loss.
 pub(super) struct LastBackup {
-    /// The entry of its archive, with the objects of the whole point.
+    /// The catalog entry of the newest archive. Its object count is that of the whole restore point, including the
+    /// tenants that come from older archives.
     point: Entry,
+    /// The object counts of the tenants that the newest archive has left out, taken from the older archives that hold
+    /// them.
     in_holders: TenantCounts,
 }
 
 impl LastBackup {
+    /// Describes the restore point that ends with the archive at index `place` in `holdings`.
     pub fn of(holdings: &Holdings, place: usize) -> Self {
         let lacks_tenants = holdings.entry(place).lacks_tenants();
         let in_holders = lacks_tenants.then(|| holdings.counts_in_holders(place));
@@ -64,6 +84,8 @@ impl LastBackup {
 }
 
 impl ServerState {
+    /// Reads the server's version, schemas, node states and read-only shards. Aliases, object counts and unloaded
+    /// collections stay empty until other methods read them.
     pub async fn read(session: &Session, client: &Client) -> Result<Self> {
         let version = lookup::version(session, client).await?;
         permissions::warn_of_hidden_collections(session, client).await?;
@@ -98,7 +120,8 @@ impl ServerState {
         })
     }
 
-    /// Finds the collections that are not loaded, among those that the request is about.
+    /// Finds the collections that the server lists but has not loaded, and records them in `unloaded`. If the user has
+    /// narrowed the request, only the selected collections are checked.
     pub async fn find_unloaded(
         &mut self,
         session: &Session,
@@ -128,14 +151,14 @@ impl ServerState {
         Ok(())
     }
 
-    /// True for a collection, and for an alias whose collection exists.
+    /// True if the server has a collection called `name`, or an alias of that name whose collection exists.
     pub fn has(&self, name: &str) -> bool {
         self.collections
             .contains(self.aliases.get(name).map_or(name, String::as_str))
     }
 
-    /// Reads all aliases, or those among these names if the key may not list them. One that cannot be read does not count
-    /// as a backup of its collection.
+    /// Reads all aliases of the server into `aliases`. If the API key may not list them, looks up each of `names` that
+    /// is no collection. The backup of an alias that cannot be read does not count as a backup of its collection.
     pub async fn add_aliases(&mut self, client: &Client, names: Vec<&str>) {
         if let Ok(all) = client.all_aliases().await {
             self.aliases = all;
@@ -154,7 +177,8 @@ impl ServerState {
         }
     }
 
-    /// Counts those of these collections and aliases that exist. Each has its last archive at `from`.
+    /// Counts the objects of each collection or alias in `all` that exists on the server and is loaded, and records the
+    /// counts and the tenants. Each name comes with its last backup, which is stored at the destination `from`.
     pub async fn add_counts(
         &mut self,
         client: &Client,
@@ -185,6 +209,8 @@ impl ServerState {
         }
     }
 
+    /// Returns the number of objects in the collection or alias `name`, and its tenants if it has any. With tenants the
+    /// number is an estimate, or `None` if a loss is ruled out early or no estimate is possible.
     async fn count(
         &self,
         client: &Client,
@@ -201,7 +227,8 @@ impl ServerState {
         Ok((count, tenants))
     }
 
-    /// `None` for a collection without tenants.
+    /// Reads the tenants of the collection `name` and their states from the server. `None` if the collection is not
+    /// multi-tenant.
     async fn tenants_of(
         &self,
         client: &Client,
@@ -215,7 +242,8 @@ impl ServerState {
         Ok(Some(all.map(|it| (it.name, it.status)).collect()))
     }
 
-    /// True if no collection has an object or a tenant. Applications may have created their collections already.
+    /// True if no collection on the server has an object or a tenant; false if a request fails. Empty collections are
+    /// allowed, because applications may have created them on a new server already.
     pub async fn is_empty(&self, client: &Client) -> bool {
         for name in &self.collections {
             let Ok(name) = CollectionName::parse(name) else {
@@ -232,7 +260,10 @@ impl ServerState {
         true
     }
 
-    /// No request activates a tenant. An inactive one is taken to hold what the restore point has of it.
+    /// Estimates the number of objects in a multi-tenant collection without activating a tenant. Active tenants are
+    /// counted on the server, and an inactive one is assumed to hold as many objects as in the `last` backup.
+    ///
+    /// Returns `None` as soon as the active tenants alone rule out a loss, and also if the archive cannot be opened.
     async fn count_tenants(
         client: &Client,
         name: &CollectionName,
@@ -274,7 +305,8 @@ impl ServerState {
         ))
     }
 
-    /// Leaves out the collections that a job has `blocked`.
+    /// The findings about read-only shards: one problem for each collection that refuses writes. The collections in
+    /// `blocked` are left out, because a job has made them read-only on purpose and has a finding of its own.
     pub fn judge_shards(&self, client: &Client, blocked: &BTreeSet<String>) -> Vec<Finding> {
         let all = match &self.read_only {
             Ok(all) if all.is_empty() && !self.unloaded.is_empty() => return Vec::new(),
@@ -317,6 +349,8 @@ impl ServerState {
     }
 }
 
+/// The finding about the server itself: its address, version and number of collections, or else the problem that it
+/// cannot be read or has unhealthy nodes.
 pub(super) fn describe(
     client: &Client,
     state: &Result<ServerState>,

@@ -1,4 +1,8 @@
-//! What `status` says about the tenants that backups have left out: where a restore finds them, and which a server awaits.
+//! The findings of `status` about the inactive or offloaded tenants that backups have left out.
+//!
+//! A restore takes such a tenant from an older archive, its holder. This module reports how old the holders are, and
+//! which tenants a restore would lack. It also reports awaited tenants: those that an earlier restore has left missing
+//! on the server, although an archive holds them. `commands/inventory/points` does the search for holders.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +15,8 @@ use crate::count::counted;
 use crate::weaviate::TenantStatus;
 
 impl Scene<'_> {
-    /// The backup that reads the inactive tenants of these collections, whatever the profile says.
+    /// The `col backup` command, between backticks, that saves the collection `name` with its inactive tenants by
+    /// activating them, whatever the profile says.
     fn activating_backup(&self, name: &str) -> String {
         let words = &self.request.words;
         let output = words.output.replace(" --activate-tenants", "");
@@ -26,7 +31,8 @@ impl Scene<'_> {
         )
     }
 
-    /// The age of the holders of a collection, and what a restore would lack of its inactive tenants.
+    /// The findings about the tenants that the chosen archive of a collection has left out: how old the archives are
+    /// from which a restore would take them, and which tenants it would lack or get only in an outdated copy.
     pub fn inactive_tenants(&self, chosen: &Chosen<'_>) -> Vec<Finding> {
         let name = chosen.collection;
         let Some(point) = self.recovery.points.get(name) else {
@@ -73,7 +79,8 @@ impl Scene<'_> {
         Vec::from_iter(findings.into_iter().map(|it| it.about(&[name])))
     }
 
-    /// True if the backups of the profile are meant to read one of these tenants.
+    /// True if the profile's backups should have saved at least one of these `tenants` of the collection `name`: the
+    /// tenant is inactive but not offloaded, and the profile does not skip inactive tenants.
     fn would_be_saved(&self, name: &str, tenants: &[String]) -> bool {
         let states = self.server.and_then(|it| it.tenants.get(name));
         let is_inactive =
@@ -83,7 +90,8 @@ impl Scene<'_> {
             && tenants.iter().any(is_inactive)
     }
 
-    /// The tenants that a restore has left missing on this server, although an archive holds them.
+    /// The problem, if there is one, that a restore has left tenants missing on the checked server although an archive
+    /// holds them. The remedy has the commands that add these tenants, and the command that accepts their loss.
     pub fn awaited_tenants(&self) -> Vec<Finding> {
         let Some((overview, server)) = self.overview.zip(self.server) else {
             return Vec::new();

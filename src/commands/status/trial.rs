@@ -1,4 +1,8 @@
-//! Tries what a nightly backup needs, before `config init` writes its profile. One failure does not hide the others.
+//! Tries what a nightly backup needs, before `config init` writes the profile for it.
+//!
+//! It connects to the server by REST and gRPC, checks the permissions of the API key, and checks that the destination
+//! can be written. Each result is a finding, and one failure does not hide the others. `cli` prints the findings and
+//! decides whether the profile is written.
 
 use std::path::PathBuf;
 
@@ -11,18 +15,20 @@ use crate::error::{Error, Kind, Result};
 use crate::storage::{Writing, open_for_backup};
 use crate::weaviate::{Client, Connection, Role, Transport};
 
-/// The results so far.
+/// The results of the checks with which `config init` tries whether a backup would work: the connection, the
+/// permissions and the destination.
 #[derive(Default)]
 pub(crate) struct Trial {
     pub findings: Vec<Finding>,
-    /// The kind of the first failure.
+    /// The error kind of the first check that has failed, which decides the exit code. `None` if no check has failed.
     pub failure: Option<Kind>,
-    /// True if the server has roles, and the key may read all of them.
+    /// True if the server has roles and the API key may read all of them, so that backups can include roles and users.
     pub reads_access: bool,
 }
 
 impl Trial {
-    /// `remedy` is for an error without a hint.
+    /// Records the outcome of one check: a fact with its message, or a problem with its error. `remedy` is shown if the
+    /// error has no hint of its own.
     pub fn add(&mut self, topic: &'static str, outcome: Result<String>, remedy: &str) {
         self.findings.push(match outcome {
             Ok(message) => Finding::fact(topic, message),
@@ -33,6 +39,8 @@ impl Trial {
         });
     }
 
+    /// Checks that the server answers by REST and gRPC, that the API key has the permissions for a backup, and whether
+    /// roles can be backed up. If REST fails, the other checks are skipped.
     pub async fn try_server(&mut self, session: &Session, connection: Result<Connection>) {
         let contact = async {
             let client = Client::new(&connection?, Role::Source)?;
@@ -75,7 +83,8 @@ impl Trial {
         self.findings.push(roles);
     }
 
-    /// Creates a folder that is missing.
+    /// Checks that backups can be written to the destination `place`, and warns if it is not empty. Creates the folder
+    /// if it is missing.
     pub async fn try_destination(
         &mut self,
         session: &Session,
@@ -109,6 +118,8 @@ impl Trial {
     }
 }
 
+/// Checks that the API key has the permissions to back up every collection that it can see. Returns the message for the
+/// finding, or an error that names the permissions that are missing on the first such collection.
 async fn permissions(client: &Client) -> Result<String> {
     let all = client.collections().await?;
     for definition in &all {

@@ -1,4 +1,8 @@
-//! What a restore of everything has left to the operator. A later backup does not decide it.
+//! Reports the collections that `col restore --all` has held back, and about which the operator has not decided yet.
+//!
+//! That restore holds a collection back, which means that it does not restore it, if for example the collection has
+//! shrunk or already exists on the server. The operator then either restores it or accepts the loss. A later backup
+//! does not count as a decision. Only the state directory of the machine that ran the restore knows these collections.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +15,8 @@ use crate::commands::inventory::accept_command;
 use crate::storage::Storage;
 
 impl Scene<'_> {
-    /// Leaves out the collections that have a problem among the `others` already.
+    /// The problems about collections that an earlier `col restore --all` did not restore, and which nobody has
+    /// restored or given up since. Collections that already have a problem among `others` are left out.
     pub fn undecided(&self, others: &[Finding]) -> Vec<Finding> {
         let Some(storage) = self.overview.map(|it| &*it.stock.storage) else {
             return Vec::new();
@@ -58,7 +63,9 @@ impl Scene<'_> {
         findings
     }
 
-    /// The last archive from before the restore that started at this time, unless its loss is accepted.
+    /// The index of the last usable archive of the collection `name` that was finished by `time`, the start of the
+    /// restore that held the collection back. `None` if there is none, or if the user has accepted the loss of its
+    /// objects.
     fn held_archive(&self, name: &str, time: Timestamp) -> Option<usize> {
         let archives = &self.choice.holdings.archives;
         let mut own = self.choice.collections.get(name)?.archives.iter().copied();
@@ -66,7 +73,9 @@ impl Scene<'_> {
         (!archives[last].is_accepted).then_some(last)
     }
 
-    /// The problem if the server seems to have another collection of this name than the archived one.
+    /// The problem, if there is one, that a collection which a restore has held back seems to have been created again
+    /// without its archived objects. `place` is the index of the archive that was held back. The signs are fewer
+    /// objects on the server, or a newer archive whose source has another identity.
     fn created_again(&self, place: usize, storage: &dyn Storage) -> Option<Finding> {
         let (archives, entry) = (&self.choice.holdings.archives, self.entry(place));
         let (name, traits) = (entry.collection.as_str(), &archives[place].traits);

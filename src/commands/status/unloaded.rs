@@ -1,7 +1,7 @@
-//! What `status` says about collections that the server lists and has not loaded.
+//! The findings of `status` about collections that the server lists in its schema but has not loaded.
 //!
-//! Their intact shards may have writes that no archive holds. So every remedy begins with steps that lose nothing, and
-//! `col rm` is offered only if no node has loaded a shard and an archive can restore the collection.
+//! The intact shards of such a collection may have writes that no archive holds. So every remedy begins with steps that
+//! lose nothing, and `col rm` is offered only if no node has loaded a shard and an archive can restore the collection.
 
 use super::finding::Finding;
 use super::scene::Scene;
@@ -10,10 +10,12 @@ use crate::commands::inventory::minute;
 use crate::error::Unloaded;
 use crate::weaviate::Client;
 
+/// The page of the manual to which the remedy for an unloaded collection refers.
 const RUNBOOK: &str = "docs/howto/runbook.md";
 
 impl ServerState {
-    /// One problem for each collection that is not loaded. `scene` is `None` if the destination cannot be read.
+    /// Returns one problem, with the steps to repair it, for each collection that the server lists but has not loaded.
+    /// `context` is `None` if the backup destination cannot be read, and then no restore is suggested.
     pub fn judge_unloaded(&self, client: &Client, scene: Option<&Scene<'_>>) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (name, error) in &self.unloaded {
@@ -36,6 +38,7 @@ impl ServerState {
         findings
     }
 
+    /// True if the schema of the collection `name` enables multi-tenancy.
     fn tenants_exist_in(&self, name: &str) -> bool {
         let schema = self.schemas.get(name);
         schema.is_some_and(|it| it.has_tenants().is_ok_and(|has_tenants| has_tenants))
@@ -43,7 +46,8 @@ impl ServerState {
 }
 
 impl Scene<'_> {
-    /// The commands that replace the collection by its archive, if they may be offered.
+    /// The last-resort remedy for an unloaded collection: the commands that delete it and restore it from its archive.
+    /// `None` unless it is certain that no shard is loaded, and the archive can restore the whole collection.
     fn removal(&self, unloaded: &Unloaded) -> Option<String> {
         let name = unloaded.collection.as_str();
         let chosen = self
