@@ -18,7 +18,8 @@ impl Scene<'_> {
     /// All findings about the backup destination: lost data, missing or old backups, obstacles to a restore, and
     /// drills. A loss is listed before any advice to make a backup, because that backup would save the damaged state.
     pub fn judge(&self) -> Vec<Finding> {
-        let (checked, mut expected) = (self.checked(), self.expected());
+        let checked = self.checked();
+        let mut expected = self.expected();
         let (mut all, to_restore) = self.losses_since_backup();
         all.extend(self.lost_collections());
         all.extend(self.open_losses());
@@ -59,23 +60,20 @@ impl Scene<'_> {
     /// The problem, if there is one, that archives which `col restore --all` needs are in cold storage, from where the
     /// object store does not serve them.
     fn cold_archives(&self) -> Option<Finding> {
-        let (stock, restored) = (
-            &self.overview?.stock,
-            self.restored().into_iter().filter(|it| it.is_restored()),
-        );
+        let stock = &self.overview?.stock;
+        let restored = self.restored().into_iter().filter(|it| it.is_restored());
         let needed = restored.filter_map(|it| Some(self.entry(it.archive?)));
         let needed =
             BTreeMap::from_iter(needed.map(|it| (it.file.as_str(), it.collection.as_str())));
         let cold = stock
             .listing
             .in_cold_storage(&*stock.storage, &Vec::from_iter(needed.keys().copied()));
-        let (error, names) = (
-            &cold.first()?.1,
-            Vec::from_iter(cold.iter().map(|it| needed[it.0])),
-        );
+        let error = &cold.first()?.1;
+        let names = Vec::from_iter(cold.iter().map(|it| needed[it.0]));
         let message = format!("a restore of {} would fail: {error}", few(&names));
         let remedy = format!(
-            "`{} --restart`, and let the lifecycle rule of the bucket spare the newest archives and their bases",
+            "`{} --restart`, and let the lifecycle rule of the bucket spare the newest archives \
+             and their bases",
             self.backup_command().replace(" --resume", "")
         );
         Some(Finding::problem("destination", message, remedy).about(&names))
@@ -89,7 +87,8 @@ impl Scene<'_> {
         checked: &BTreeMap<&str, &CheckedCollection>,
         expected: &BTreeSet<String>,
     ) -> Vec<Finding> {
-        let (command, age) = (self.backup_command(), roughly(self.request.max_age));
+        let command = self.backup_command();
+        let age = roughly(self.request.max_age);
         const UNKNOWN: &str = "not on the server, and no complete archive";
         const OFFLOADED: &str = "the last backup has failed to read offloaded tenants";
         let too_old = format!("no complete archive from the last {age}");
@@ -132,7 +131,8 @@ impl Scene<'_> {
         for name in expected {
             by_fault.entry(fault(name)).or_default().push(name);
         }
-        let (words, mut all) = (&self.request.words, Vec::new());
+        let words = &self.request.words;
+        let mut all = Vec::new();
         for (fault, names) in by_fault {
             let count = counted(names.len() as u64, "collection");
             let finding = match fault {
@@ -148,7 +148,8 @@ impl Scene<'_> {
                     "backups",
                     format!("{OFFLOADED}: {}", few(&names)),
                     format!(
-                        "`{command}`; give scheduled backups --skip-inactive, too, or set `skip_inactive` in the profile"
+                        "`{command}`; give scheduled backups --skip-inactive, too, or set \
+                         `skip_inactive` in the profile"
                     ),
                 ),
                 Some(fault) => Finding::problem(
@@ -256,7 +257,9 @@ fn drills(
     last: &BTreeMap<&str, &DrillMark>,
     expected: &BTreeSet<&str>,
 ) -> Vec<Finding> {
-    let (mut failed, mut due, mut passed) = (Vec::new(), Vec::new(), Vec::new());
+    let mut failed = Vec::new();
+    let mut due = Vec::new();
+    let mut passed = Vec::new();
     for &name in expected {
         match (last.get(name), request.max_drill_age) {
             (Some(mark), _) if !mark.is_passed() => failed.push(name),
@@ -290,10 +293,8 @@ fn drills(
         }
     }
     if let Some(oldest) = passed.iter().min() {
-        let (count, age) = (
-            counted(passed.len() as u64, "collection"),
-            roughly(since(*oldest)),
-        );
+        let count = counted(passed.len() as u64, "collection");
+        let age = roughly(since(*oldest));
         all.push(Finding::fact(
             "drill",
             format!("{count} passed, at most {age} ago"),

@@ -37,7 +37,8 @@ impl Scene<'_> {
     /// A missing archive of one of the `expected` collections is not reported here, because it has a finding of its
     /// own.
     pub fn obstacles(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
-        let (mut findings, mut targets) = (Vec::new(), BTreeMap::new());
+        let mut findings = Vec::new();
+        let mut targets = BTreeMap::new();
         for chosen in self.restored() {
             let name = chosen.collection;
             let lacking = self.recovery.forecast.lacking_targets.get(name);
@@ -50,7 +51,9 @@ impl Scene<'_> {
                         .and_then(|it| it.stock.error_of(self.entry(at)));
                     let why = error
                         .map_or_else(|| format!("`{}`", self.entry(at).file), Error::to_string);
-                    let hint = error.and_then(Error::hint).unwrap_or("check the access to it; if a later release has written it, upgrade this one");
+                    let default_hint = "check the access to it; if a later release has \
+                                        written it, upgrade this one";
+                    let hint = error.and_then(Error::hint).unwrap_or(default_hint);
                     (
                         format!("the newest archive of `{name}` cannot be read: {why}"),
                         hint.to_owned(),
@@ -67,7 +70,8 @@ impl Scene<'_> {
                             self.backup_command()
                         ),
                         false => format!(
-                            "if it was deleted on purpose, delete its archives with `elysiactl backups prune {name} --retire{profile}{from}`"
+                            "if it was deleted on purpose, delete its archives with `elysiactl \
+                             backups prune {name} --retire{profile}{from}`"
                         ),
                     };
                     (
@@ -91,7 +95,8 @@ impl Scene<'_> {
                     self.backup_of(&[target])
                 ),
                 false => format!(
-                    "create `{target}` again and back it up; or restore `{name}` with --skip-references"
+                    "create `{target}` again and back it up; or restore `{name}` with \
+                     --skip-references"
                 ),
             };
             findings.push(Finding::problem("backups", message, remedy).about(&[name, target]));
@@ -138,7 +143,8 @@ impl Scene<'_> {
             let new = server.aliases.get(alias)?;
             let is_left = expected.contains(old) && !expected.contains(alias) && !is_saved(new);
             let message = format!(
-                "the backups save `{old}`, but alias `{alias}` leads to `{new}`, which they do not save"
+                "the backups save `{old}`, but alias `{alias}` leads to `{new}`, which they do \
+                 not save"
             );
             let remedy = format!(
                 "`{}`, and let the nightly backup name {} in the place of `{old}`",

@@ -39,7 +39,8 @@ impl LocalState {
         address: &str,
         server: Option<&ServerState>,
     ) -> Result<()> {
-        let (listed, runs) = (state.unsettled_jobs()?, RunState::all(state)?);
+        let listed = state.unsettled_jobs()?;
+        let runs = RunState::all(state)?;
         // A later run with the same key has taken over the work of an earlier one.
         let mut last = BTreeMap::new();
         last.extend(
@@ -90,7 +91,8 @@ impl LocalState {
             }
             let run = run_of(job).and_then(|id| reported.get(&id).copied());
             if let Some(name) = lost {
-                let (id, noun) = (&it.id, identity.noun());
+                let id = &it.id;
+                let noun = identity.noun();
                 let message =
                     format!("{noun} {id} is unfinished, and its target `{name}` no longer exists");
                 let remedy = format!("`elysiactl jobs cancel {id}`");
@@ -104,8 +106,13 @@ impl LocalState {
                     it.is_running,
                 );
             }
-            for owed in state.obligations_of(&it.id)? {
-                self.add_owed(job, &owed, address, it.is_running || run == Some(true));
+            for obligation in state.obligations_of(&it.id)? {
+                self.add_owed(
+                    job,
+                    &obligation,
+                    address,
+                    it.is_running || run == Some(true),
+                );
             }
         }
         if self.findings.iter().all(|it| it.topic != "jobs") {
@@ -134,14 +141,14 @@ impl LocalState {
     /// Adds the finding for a temporary change that `job` has not undone: blocked writes on the server at `address`, or
     /// tenants that a stopped job has left active. Blocked writes are no problem while the job runs, or if they were
     /// meant to outlast it.
-    fn add_owed(&mut self, job: &State, owed: &Obligation, address: &str, is_running: bool) {
+    fn add_owed(&mut self, job: &State, obligation: &Obligation, address: &str, is_running: bool) {
         let id = &job.job;
-        let (topic, name, message) = match owed {
+        let (topic, name, message) = match obligation {
             Obligation::BlockedWrites {
                 url, collection, ..
             } if url == address => {
                 self.blocked.insert(collection.clone());
-                ("shards", collection, format!("{owed} by job {id}"))
+                ("shards", collection, format!("{obligation} by job {id}"))
             }
             Obligation::WokenTenants {
                 collection,
@@ -157,7 +164,7 @@ impl LocalState {
             }
             _ => return,
         };
-        let finding = if is_running || job.is_done && owed.may_stay() {
+        let finding = if is_running || job.is_done && obligation.may_stay() {
             Finding::fact(topic, format!("{message}, as requested"))
         } else {
             let verb = if job.is_done { "cancel" } else { "resume" };
@@ -179,10 +186,8 @@ impl LocalState {
             .iter()
             .filter(|it| it.source_address == address || it.address == address);
         for it in own.filter(|it| !all.iter().any(|other| it.is_reversed_by(other))) {
-            let (lag, what) = (
-                it.synced.map(since),
-                format!("`{}` at {}", it.name, it.address),
-            );
+            let lag = it.synced.map(since);
+            let what = format!("`{}` at {}", it.name, it.address);
             let message = match lag {
                 Some(lag) => format!("{what} is {} behind", roughly(lag)),
                 None => format!("{what} has had no complete sync"),
@@ -191,7 +196,8 @@ impl LocalState {
                 let message =
                     format!("{what} is no longer a standby: another program has written to it");
                 let remedy = format!(
-                    "if applications use it now, sync in the other direction with --adopt, or remove its record `{}`; otherwise delete that collection and sync again",
+                    "if applications use it now, sync in the other direction with --adopt, or \
+                     remove its record `{}`; otherwise delete that collection and sync again",
                     it.folder.display()
                 );
                 Finding::problem("standbys", message, remedy)
@@ -251,7 +257,8 @@ fn sync_remedy(
         flags += &format!(" --target-url {}", quoted(&standby.address));
     }
     format!(
-        "`elysiactl col copy {} {} --sync --resume{flags} --state-dir {}` with the other flags of its syncs; if it is no standby any more, remove its record `{}`",
+        "`elysiactl col copy {} {} --sync --resume{flags} --state-dir {}` with the other flags \
+         of its syncs; if it is no standby any more, remove its record `{}`",
         standby.source,
         standby.name,
         quoted(&state.lasting_path().to_string_lossy()),

@@ -58,7 +58,8 @@ impl<'a> Scene<'a> {
         let Some(server) = self.server else {
             return Default::default();
         };
-        let (all, named) = (self.archived(), self.named());
+        let all = self.archived();
+        let named = self.named();
         let (there, mut missing): (Vec<_>, Vec<_>) = all.iter().partition(|it| server.has(it.name));
         missing.retain(|it| !matches!(it.chosen.absence, Some(Absence::Replaced { .. })));
         let count = |it: &Archived<'_>| *server.counts.get(it.name)?.as_ref().ok()?;
@@ -74,15 +75,15 @@ impl<'a> Scene<'a> {
                 && server.has(it.collection)
                 && !counted_here.contains(it.collection)
         };
-        /// The server looks new or wiped: its archived collections are all missing or empty. One restore of everything
-        /// is the remedy.
-        let is_bare = self.unfinished.is_empty()
+        // The server looks new or wiped: its archived collections are all missing or empty. One restore of everything
+        // is the remedy.
+        let is_server_wiped = self.unfinished.is_empty()
             && !self.request.is_narrowed
             && !self.restored().iter().any(is_in_the_way)
             && there.iter().all(|it| count(it) == Some(0))
             && (!lost.is_empty() || there.len() > 1)
             && (there.is_empty() || there.iter().chain(&lost).any(|it| it.last.object_count > 0));
-        if is_bare {
+        if is_server_wiped {
             let names = Vec::from_iter(lost.iter().chain(&there).map(|it| it.name));
             let message = format!(
                 "archived, but {} the server: {}",
@@ -145,7 +146,8 @@ impl<'a> Scene<'a> {
         }
         let mut to_restore = BTreeSet::from_iter(wanted.into_iter().map(str::to_owned));
         for it in there {
-            let (name, last) = (it.name, &it.last);
+            let name = it.name;
+            let last = &it.last;
             if let Some(Err(error)) = server.counts.get(name) {
                 findings.push(
                     Finding::note("shrunk", format!("`{name}` was not counted: {error}"))
@@ -186,7 +188,8 @@ impl<'a> Scene<'a> {
         let Some(overview) = self.overview else {
             return Vec::new();
         };
-        let (holdings, storage) = (self.choice.holdings, &*overview.stock.storage);
+        let holdings = self.choice.holdings;
+        let storage = &*overview.stock.storage;
         let restored = self.restored();
         let counting = BTreeSet::from_iter(
             restored
@@ -194,7 +197,8 @@ impl<'a> Scene<'a> {
                 .filter(|it| it.is_restored() || self.has_shrunk(it))
                 .map(|it| it.collection),
         );
-        let (mut findings, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut findings = Vec::new();
+        let mut seen = BTreeSet::new();
         for loss in holdings.losses.all() {
             let shrinkage = Shrinkage::of(holdings, loss);
             let Shrinkage { later, earlier } = &shrinkage;
@@ -271,7 +275,8 @@ impl<'a> Scene<'a> {
         is_back.then(|| {
             let message = format!("`{name}` has its size again: {}", counted(now, "object"));
             let remedy = format!(
-                "to end this alarm, run {accept}; if the lost objects are not among these, first run {}",
+                "to end this alarm, run {accept}; if the lost objects are not among these, \
+                 first run {}",
                 self.merge_of(loss.before)
             );
             Finding::problem("shrunk", message, remedy).about(&[name])
@@ -284,12 +289,13 @@ impl<'a> Scene<'a> {
         let Some(storage) = self.overview.map(|it| &*it.stock.storage) else {
             return Vec::new();
         };
-        let (mut findings, mut told) = (Vec::new(), BTreeSet::new());
+        let mut findings = Vec::new();
+        let mut reported = BTreeSet::new();
         for chosen in self.restored() {
             let Some(Obstacle::Deleted(last)) = self
                 .choice
                 .obstacle(chosen)
-                .filter(|_| !told.contains(chosen.collection))
+                .filter(|_| !reported.contains(chosen.collection))
             else {
                 continue;
             };
@@ -299,7 +305,7 @@ impl<'a> Scene<'a> {
                     .into_iter()
                     .map(|at| self.entry(at).collection.as_str()),
             );
-            told.extend(names.iter().copied());
+            reported.extend(names.iter().copied());
             let mut gone = names.clone();
             gone.retain(|it| self.server.is_none_or(|server| !server.has(it)));
             if gone.is_empty() || names.iter().any(|it| self.is_unfinished(it)) {
@@ -347,11 +353,10 @@ impl<'a> Scene<'a> {
     /// The `col restore --merge` command, between backticks, that adds the objects of the archive at index `place` and
     /// of its restore point to the existing collection.
     pub fn merge_of(&self, place: usize) -> String {
-        let (entry, from) = (self.entry(place), &self.request.words.from);
-        let (file, flags) = (
-            quoted(&entry.file),
-            self.recovery.flags([entry.collection.as_str()]),
-        );
+        let entry = self.entry(place);
+        let from = &self.request.words.from;
+        let file = quoted(&entry.file);
+        let flags = self.recovery.flags([entry.collection.as_str()]);
         let force = if self.has_schema_of(entry) {
             ""
         } else {
@@ -412,9 +417,11 @@ impl Loss {
         if self.deleted == 0 {
             return format!("{merge} brings the objects back; {afterwards}");
         }
-        let (deleted, others) = (grouped(self.deleted), grouped(self.unexplained));
+        let deleted = grouped(self.deleted);
+        let others = grouped(self.unexplained);
         let facts = format!(
-            "a restore with --replace has removed {deleted} of these objects, and no job explains the other {others}"
+            "a restore with --replace has removed {deleted} of these objects, and no job \
+             explains the other {others}"
         );
         let merge = format!("{merge} brings all of them back, also the {deleted}");
         if self.unexplained >= self.deleted.min(self.left) {

@@ -113,10 +113,18 @@ pub(crate) async fn find_status(
         .as_deref()
         .unwrap_or(client.address())
         .to_owned();
-    let (own, asked, label) = (session.clone(), request.clone(), cluster.clone());
+    let own_session = session.clone();
+    let own_request = request.clone();
+    let label = cluster.clone();
     let (mut server, overview) = tokio::join!(
         ServerState::read(session, &client),
-        apart(move || Overview::read(&own, &asked.from, &label, &asked.selector, asked.max_age)),
+        apart(move || Overview::read(
+            &own_session,
+            &own_request.from,
+            &label,
+            &own_request.selector,
+            own_request.max_age
+        )),
     );
     let mut all = vec![server::describe(&client, &server, &request.words)];
     let overview = overview.and_then(|found| {
@@ -187,7 +195,7 @@ pub(crate) async fn find_status(
             };
             all.extend(checked.err().map(failure));
         }
-        let scene = Scene {
+        let context = Scene {
             request,
             overview: overview.as_ref(),
             choice: &choice,
@@ -198,12 +206,12 @@ pub(crate) async fn find_status(
             recovery: &recovery,
         };
         all.extend(
-            scene
+            context
                 .server
                 .iter()
-                .flat_map(|it| it.judge_unloaded(&client, Some(&scene))),
+                .flat_map(|it| it.judge_unloaded(&client, Some(&context))),
         );
-        all.extend(scene.judge());
+        all.extend(context.judge());
     } else if let Ok(server) = &server {
         all.extend(server.judge_unloaded(&client, None));
     }

@@ -113,7 +113,8 @@ impl<'a> Recovery<'a> {
         server: &ServerState,
         client: Client,
     ) -> Result<()> {
-        let (choice, holdings) = (self.choice, self.choice.holdings);
+        let choice = self.choice;
+        let holdings = self.choice.holdings;
         let places = Vec::from_iter(choice.collections.values().filter_map(|it| it.archive));
         let mut forecaster = Forecaster::new(session, client, &server.version);
         for some in places.chunks(OPEN_AT_ONCE) {
@@ -188,7 +189,8 @@ impl<'a> Recovery<'a> {
     /// Builds a `col restore` command, between backticks, from the arguments in `words` and the flags that the
     /// `restored` collections need. Adds a reminder to pass the key if an archive is encrypted and could not be opened.
     fn command(&self, words: &str, restored: &[&Chosen<'_>]) -> String {
-        let (holdings, server) = (self.choice.holdings, self.choice.server);
+        let holdings = self.choice.holdings;
+        let server = self.choice.server;
         let RemedyWords { from, label, .. } = &self.request.words;
         let is_ambiguous = self.request.label.is_none() && holdings.servers().len() > 1;
         let label = if is_ambiguous || self.is_of_another_server {
@@ -212,13 +214,15 @@ impl<'a> Recovery<'a> {
 pub(super) fn of_other_server(other: &Recovery<'_>) -> Finding {
     let selected = other.choice.selected(&other.request.selector).into_iter();
     let names = Vec::from_iter(selected.filter(|it| it.1.is_restored()).map(|it| it.0));
-    let (server, restore) = (other.choice.server, other.of_everything());
+    let server = other.choice.server;
+    let restore = other.of_everything();
     let message = format!(
         "the server is empty and was never backed up, and there are archives of {server}: {}",
         few(&names)
     );
     let remedy = format!(
-        "if it takes the place of that server, run {restore}; otherwise back it up once it has collections"
+        "if it takes the place of that server, run {restore}; otherwise back it up once it has \
+         collections"
     );
     Finding::problem("shrunk", message, remedy).about(&names)
 }

@@ -51,7 +51,8 @@ impl<'a> Scene<'a> {
     /// The names of the collections and aliases that the next backup should save, and which therefore need a recent
     /// archive. If the server could not be read, the archives say which collections exist.
     pub fn expected(&self) -> BTreeSet<String> {
-        let (selector, mut all) = (&self.request.selector, self.named());
+        let selector = &self.request.selector;
+        let mut all = self.named();
         match self.server {
             Some(server) => {
                 let behind =

@@ -135,9 +135,10 @@ impl ServerState {
         let suspects = policy
             .run("list shards", || client.perhaps_unloaded(asked.clone()))
             .await?;
-        let look = |name| policy.run("list shards", move || client.expect_loaded(name, None));
-        let looks = Vec::from_iter(suspects.iter().map(look));
-        let found: Vec<Result<()>> = stream::iter(looks).buffered(AT_ONCE).collect().await;
+        let check_loaded =
+            |name| policy.run("list shards", move || client.expect_loaded(name, None));
+        let requests = Vec::from_iter(suspects.iter().map(check_loaded));
+        let found: Vec<Result<()>> = stream::iter(requests).buffered(AT_ONCE).collect().await;
         for (name, found) in suspects.iter().zip(found) {
             match found {
                 Err(error) if error.unloaded().is_some() => {
@@ -190,11 +191,11 @@ impl ServerState {
             self.unloaded.contains_key(real)
         };
         all.retain(|it| self.has(it.0) && !is_unloaded(it.0));
-        let looks = Vec::from_iter(
+        let requests = Vec::from_iter(
             all.iter()
                 .map(|(name, last)| self.count(client, name, from, last)),
         );
-        let found: Vec<Result<_>> = stream::iter(looks).buffered(AT_ONCE).collect().await;
+        let found: Vec<Result<_>> = stream::iter(requests).buffered(AT_ONCE).collect().await;
         for ((name, _), found) in all.iter().zip(found) {
             let count = found.map(|(count, tenants)| {
                 let real = self.aliases.get(*name).map_or(*name, String::as_str);
@@ -271,7 +272,9 @@ impl ServerState {
         from: &Path,
         last: &LastBackup,
     ) -> Result<Option<u64>> {
-        let (mut active, mut inactive, mut sum) = (Vec::new(), BTreeSet::new(), 0u64);
+        let mut active = Vec::new();
+        let mut inactive = BTreeSet::new();
+        let mut sum = 0u64;
         for (tenant, status) in tenants {
             match status {
                 TenantStatus::Hot => active.push(Tenant::named(tenant)),
@@ -338,7 +341,8 @@ impl ServerState {
                 counted(shards.len() as u64, "read-only shard")
             );
             let remedy = format!(
-                r#"free the server's disk if it is full, then run `curl -X PUT -H 'Content-Type: application/json' -d '{{"status":"READY"}}' {url}`, with your key"#
+                "free the server's disk if it is full, then run `curl -X PUT -H 'Content-Type: \
+                 application/json' -d '{{\"status\":\"READY\"}}' {url}`, with your key"
             );
             Finding::problem("shards", message, remedy).about(&[name])
         };

@@ -71,7 +71,11 @@ impl Scene<'_> {
                 },
                 GapCause::NoCopy => Finding::problem("backups", message, backup),
                 _ => {
-                    let remedy = format!("make that archive usable, or save the tenants that the server still has with {backup}; a lifecycle rule of a bucket must spare the archives that a prune keeps");
+                    let remedy = format!(
+                        "make that archive usable, or save the tenants that the server still \
+                         has with {backup}; a lifecycle rule of a bucket must spare the \
+                         archives that a prune keeps"
+                    );
                     Finding::problem("destination", message, remedy)
                 }
             });

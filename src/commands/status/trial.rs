@@ -108,7 +108,8 @@ impl Trial {
                 .any(|(name, _)| !name.starts_with('.'))
             {
                 session.warn(&format!(
-                    "`{place}` is not empty; the retention of the profile also applies to earlier archives of this cluster there"
+                    "`{place}` is not empty; the retention of the profile also applies to \
+                     earlier archives of this cluster there"
                 ));
             }
             Ok(format!("`{place}` can be written"))
@@ -123,7 +124,8 @@ impl Trial {
 async fn permissions(client: &Client) -> Result<String> {
     let all = client.collections().await?;
     for definition in &all {
-        let (name, mut actions) = (definition.name()?, vec!["read_data"]);
+        let name = definition.name()?;
+        let mut actions = vec!["read_data"];
         if definition.value()?["multiTenancyConfig"]["enabled"] == true {
             actions.extend(["read_tenants", "update_tenants"]);
         }

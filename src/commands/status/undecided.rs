@@ -22,15 +22,16 @@ impl Scene<'_> {
             return Vec::new();
         };
         let problems = others.iter().filter(|it| it.is_problem);
-        let told = problems
+        let reported = problems
             .flat_map(|it| &it.collections)
             .filter_map(|it| self.choice.named(it));
-        let told = BTreeSet::from_iter(told.map(|it| it.collection));
-        let (mut findings, mut gone) = (Vec::new(), Vec::new());
+        let reported = BTreeSet::from_iter(reported.map(|it| it.collection));
+        let mut findings = Vec::new();
+        let mut gone = Vec::new();
         for chosen in self.restored() {
             let name = chosen.collection;
             let is_replaced = matches!(chosen.absence, Some(Absence::Replaced { .. }));
-            if told.contains(name) || self.is_unfinished(name) || is_replaced {
+            if reported.contains(name) || self.is_unfinished(name) || is_replaced {
                 continue;
             }
             let held = self.past.held.get(name);
@@ -53,10 +54,8 @@ impl Scene<'_> {
                 "held back by a restore of everything, and not on the server: {}",
                 few(&names)
             );
-            let (restore, accept) = (
-                self.recovery.of_names(&names),
-                accept_command(storage, gone),
-            );
+            let restore = self.recovery.of_names(&names);
+            let accept = accept_command(storage, gone);
             let remedy = format!("{restore}; or, if the loss is intended, `{accept}`");
             findings.push(Finding::problem("shrunk", message, remedy).about(&names));
         }
@@ -77,8 +76,10 @@ impl Scene<'_> {
     /// without its archived objects. `place` is the index of the archive that was held back. The signs are fewer
     /// objects on the server, or a newer archive whose source has another identity.
     fn created_again(&self, place: usize, storage: &dyn Storage) -> Option<Finding> {
-        let (archives, entry) = (&self.choice.holdings.archives, self.entry(place));
-        let (name, traits) = (entry.collection.as_str(), &archives[place].traits);
+        let archives = &self.choice.holdings.archives;
+        let entry = self.entry(place);
+        let name = entry.collection.as_str();
+        let traits = &archives[place].traits;
         let last = &archives[self.choice.collections.get(name)?.newest?];
         let count = self
             .server?
@@ -91,9 +92,16 @@ impl Scene<'_> {
             !traits.is_empty() && !last.traits.iter().any(|it| traits.contains(it))
         };
         is_other.then(|| {
-            let message = format!("a restore of everything has held `{name}` back, and no job has restored `{}` since", entry.file);
-            let (merge, accept) = (self.merge_of(place), accept_command(storage, [entry]));
-            let remedy = format!("{merge} adds the archived objects; or, to do without them, run `{accept}`");
+            let message = format!(
+                "a restore of everything has held `{name}` back, and no job has restored `{}` \
+                 since",
+                entry.file
+            );
+            let merge = self.merge_of(place);
+            let accept = accept_command(storage, [entry]);
+            let remedy = format!(
+                "{merge} adds the archived objects; or, to do without them, run `{accept}`"
+            );
             Finding::problem("shrunk", message, remedy).about(&[name])
         })
     }

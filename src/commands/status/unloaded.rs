@@ -16,7 +16,7 @@ const RUNBOOK: &str = "docs/howto/runbook.md";
 impl ServerState {
     /// Returns one problem, with the steps to repair it, for each collection that the server lists but has not loaded.
     /// `context` is `None` if the backup destination cannot be read, and then no restore is suggested.
-    pub fn judge_unloaded(&self, client: &Client, scene: Option<&Scene<'_>>) -> Vec<Finding> {
+    pub fn judge_unloaded(&self, client: &Client, context: Option<&Scene<'_>>) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (name, error) in &self.unloaded {
             let Some(unloaded) = error.unloaded() else {
@@ -28,9 +28,11 @@ impl ServerState {
                     "backups with --skip-inactive save the other tenants after {command}"
                 ));
             } else if self.tenants_exist_in(name) {
-                steps.push("if the server's log names tenants, deactivate these and restart it, which brings the others back".to_owned());
+                let step = "if the server's log names tenants, deactivate these and restart \
+                            it, which brings the others back";
+                steps.push(step.to_owned());
             }
-            let removal = scene.and_then(|it| it.removal(unloaded));
+            let removal = context.and_then(|it| it.removal(unloaded));
             steps.push(removal.unwrap_or_else(|| format!("then follow {RUNBOOK}")));
             findings
                 .push(Finding::problem("shards", error.message(), steps.join("; ")).about(&[name]));
@@ -56,7 +58,8 @@ impl Scene<'_> {
             .get(name)
             .filter(|_| unloaded.is_whole)?;
         let place = chosen.archive.filter(|_| chosen.is_restored())?;
-        let (entry, stock) = (self.entry(place), &self.overview?.stock);
+        let entry = self.entry(place);
+        let stock = &self.overview?.stock;
         let point = self.recovery.points.get(name);
         let has_all_holders = point.is_some_and(|it| it.sources.gaps.is_empty());
         let is_restorable = self.choice.obstacle(chosen).is_none()
@@ -71,7 +74,8 @@ impl Scene<'_> {
         let words = &self.request.words;
         is_restorable.then(|| {
             format!(
-                "as the last resort, run `elysiactl col rm {name}{}{}` and {}, which loses the writes since {}; see {RUNBOOK}",
+                "as the last resort, run `elysiactl col rm {name}{}{}` and {}, which loses the \
+                 writes since {}; see {RUNBOOK}",
                 words.profile,
                 words.server,
                 self.recovery.of_names(&[name]),
