@@ -1,5 +1,8 @@
-//! What a job with `--checkpoint` does besides its work: it finds its earlier runs, takes over from another process, and
-//! writes to a server only while it owns the job.
+//! What a job with `--checkpoint` does besides its work, so that a process on another machine can safely resume it.
+//!
+//! The job fetches its earlier attempts from the checkpoint, takes over from the process that had it before, and writes
+//! to a server only while it still owns the job. With `--index-key`, the checkpoint is encrypted. How the logs are
+//! stored and leased is left to `journal::checkpoint`.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,7 +20,7 @@ use crate::job::{Identity, JobKind};
 use crate::journal::checkpoint::{Cipher, Hold, KeyName, Keys, is_of_one_log};
 use crate::journal::{Checkpoint, Holder};
 
-/// Encrypts with age, for an index key.
+/// Encrypts and decrypts the files of a checkpoint with age, using the key that `--index-key` names.
 struct IndexKeys;
 
 impl Cipher for IndexKeys {
@@ -47,7 +50,9 @@ impl Cipher for IndexKeys {
     }
 }
 
-/// Lets the checkpoint read encrypted jobs, and encrypt all that it writes with the key in `file`.
+/// Lets the checkpoint decrypt encrypted jobs, and makes it encrypt all that it writes with the `--index-key` in
+/// `file`, if there is one. `starts_jobs` is true for a process that starts jobs, which can do without the finished
+/// jobs of a key that was replaced.
 pub(crate) fn use_index_key(
     checkpoint: &Checkpoint,
     file: Option<&Path>,
@@ -70,7 +75,9 @@ pub(crate) fn use_index_key(
     Ok(())
 }
 
-/// Extends what a request promises about its archives to its checkpoint, or warns that it cannot.
+/// Gives the checkpoint the protection that the request asks for its archives, as far as possible. The checkpoint
+/// becomes append-only if it lies at an append-only destination, and the user is warned if the archives are encrypted
+/// but the checkpoint is not.
 pub(crate) fn protect(session: &Session, request: &Request) -> Result<()> {
     let Some(checkpoint) = session.state.checkpoint() else {
         return Ok(());
@@ -108,8 +115,9 @@ pub(crate) fn protect(session: &Session, request: &Request) -> Result<()> {
     Ok(())
 }
 
-/// Brings the jobs of these logs into the scratch state directory. Returns why some of them cannot be read: a damaged one
-/// must not stop the others, and its own command meets the error again.
+/// Downloads the jobs of the named checkpoint logs into the scratch state directory. Returns the errors of the logs
+/// that cannot be read, instead of failing: a damaged log must not stop the others, and the command of its own job
+/// meets the error again.
 pub(crate) fn fetch(checkpoint: &Checkpoint, logs: &[String]) -> Result<Vec<Error>> {
     let mut unreadable = Vec::new();
     for log in logs {
@@ -121,12 +129,14 @@ pub(crate) fn fetch(checkpoint: &Checkpoint, logs: &[String]) -> Result<Vec<Erro
     Ok(unreadable)
 }
 
-/// The server with a check of the lease before each write. Tells the checkpoint how this process works.
+/// Returns `server` with a check before each write that this process still holds its leases at the checkpoint. Also
+/// gives the checkpoint this process's retry policy, its write timeout and a way to stop it. Without a checkpoint, the
+/// server is returned unchanged.
 pub(crate) fn guarded(session: &Session, server: &Server) -> Result<Server> {
     let Some(checkpoint) = session.state.checkpoint().cloned() else {
         return Ok(server.clone());
     };
-    // A job that is cancelled has no request.
+    // A job that is being cancelled has no request, so its identity must tell whether its destination is append-only.
     for job in session
         .state
         .jobs()?
@@ -147,7 +157,8 @@ pub(crate) fn guarded(session: &Session, server: &Server) -> Result<Server> {
     Ok(server.with_gate(Arc::new(gate)))
 }
 
-/// Takes a log from whoever holds it. `None` if this process holds it already.
+/// Takes ownership of a checkpoint log from whichever process holds it, and waits until that process can no longer
+/// write to a server. Returns `None` if this process already holds the log.
 pub(crate) async fn take_over(
     session: &Session,
     checkpoint: &Checkpoint,
@@ -164,8 +175,9 @@ pub(crate) async fn take_over(
     Ok(Some(hold))
 }
 
-/// Waits until a process that was taken over cannot write to a server any more, if it may have wanted to. A server has no
-/// conditional write that would stop it.
+/// After a takeover, waits until the previous owner of the jobs can no longer write to a server, because a server has
+/// no conditional write that would stop that process. There is no wait if the previous owner had nothing to write. An
+/// unfinished restore that may have written objects is also marked to be verified.
 pub(crate) async fn outwait(session: &Session, hold: &Hold) -> Result<()> {
     let Some(time) = hold.contest() else {
         return Ok(());
@@ -178,7 +190,8 @@ pub(crate) async fn outwait(session: &Session, hold: &Hold) -> Result<()> {
         let kind = state.spec.identity.kind;
         may_write |= !state.is_done && kind != JobKind::Backup
             || !session.state.obligations_of(&id)?.is_empty();
-        // A process that was frozen between its check and its write may still do it, at any time.
+        // A process that was frozen between its lease check and its write may still write at any time, so the restore
+        // is verified.
         let has_lanes = PLANNED.is_in(&state) || !SHARES.is_in(&state);
         if kind == JobKind::Restore && !state.is_done && has_lanes {
             let folder = session.state.open_job(&id)?;
@@ -201,15 +214,17 @@ pub(crate) async fn outwait(session: &Session, hold: &Hold) -> Result<()> {
     Ok(())
 }
 
-/// The error for work that a process on any machine is doing.
+/// The error for a job that another process, on this or another machine, is working on. `what` names the job.
 pub(crate) fn in_use(what: &str, holder: &Holder) -> Error {
     Error::new(Kind::Locked, format!("{what} is in use by {holder}"))
         .with_hint("wait until that process ends, or pass --resume to take it over")
 }
 
-/// Replaces an error that follows from a takeover or from the loss of the store, such as the interruption that both cause.
+/// Replaces `error` by its real cause, if another process has taken the job over or the checkpoint's store is lost.
+/// Both show up as other errors, such as an interruption. Any other error is returned unchanged.
 pub(crate) fn explain(session: &Session, error: Error) -> Error {
-    // A process that was suspended may have stumbled over the work of its successor before it has noticed it.
+    // A process that was suspended may fail on its successor's changes before it notices the takeover, so the store is
+    // asked.
     let is_stop = matches!(error.kind(), Kind::Interrupted | Kind::Exhausted);
     if let Some(checkpoint) = session.state.checkpoint().filter(|_| !is_stop) {
         let _ = checkpoint.check_leases(true);
@@ -220,7 +235,8 @@ pub(crate) fn explain(session: &Session, error: Error) -> Error {
     }
 }
 
-/// The error of a process that another one has taken over, or that has lost its checkpoint.
+/// The error which says that another process has taken this process's job over, or that its checkpoint is lost. `None`
+/// if neither is known to have happened.
 pub(crate) fn fenced(session: &Session) -> Option<Error> {
     session.state.checkpoint()?.check_not_fenced().err()
 }

@@ -1,6 +1,10 @@
-//! The life cycle of every job. Only [`Driver::drive`] locks, asks, refuses, resumes, starts over and records the request.
+//! The life cycle that every backup, restore, copy and clear goes through, from its plan to its outcome.
 //!
-//! A verb is an [`Operation`]: it knows its collections, and what an unfinished job has done to them.
+//! Only [`Driver`] locks a job, asks the user for confirmation, decides whether an unfinished job is refused, resumed
+//! or started over, and records the request. So all kinds of job treat `--resume`, `--restart` and `--dry-run` alike.
+//!
+//! Each kind of job (a verb) implements [`Operation`]: it knows its collections, and what an unfinished job has done to
+//! them. `checkpoint` and `partitioned` add what jobs with `--checkpoint` and `--partition` need.
 
 pub(super) mod checkpoint;
 pub(super) mod partitioned;
@@ -26,113 +30,127 @@ use crate::job::{Identity, JobId, JobKind, Spec};
 use crate::journal::checkpoint::Hold;
 use crate::journal::{JobFolder, Obligation, State};
 
-/// What a verb adds to the life cycle, in the order of the calls.
+/// The steps of the life cycle that differ between backup, restore, copy and clear. [`Driver`] calls the methods in
+/// about the order in which they are declared.
 pub(super) trait Operation {
-    /// What is known about both ends before the first effect.
+    /// What the operation has learnt about its source and its target before it changes anything.
     type Plan;
 
-    /// The verb, the source and the target. Only one unfinished job may have them.
+    /// The kind of job, its source and its target, by which an unfinished job of the same command is found. Only one
+    /// unfinished job may have the same key.
     fn key(&self) -> &Identity;
 
-    /// Refuses a job that belongs to other servers.
+    /// Fails if the unfinished `job` was started against other servers than those that this command connects to.
     fn check_addresses(&self, job: &State) -> Result<()>;
 
-    /// Refuses a job that only `jobs resume` may take over from a process that may be alive.
+    /// Fails if a repeated command must not take the unfinished job over from a process that may still be alive. Only
+    /// `jobs resume` may then take the job over.
     fn check_takeover(&self, _: &State) -> Result<()> {
         Ok(())
     }
 
-    /// True if all that an unfinished job has written is gone. A repeated command then starts over.
+    /// True if everything that an unfinished job has written is gone, because its target collections no longer exist. A
+    /// repeated command then starts over instead of resuming.
     async fn has_lost_targets(&self, _: &State) -> Result<bool> {
         Ok(false)
     }
 
-    /// What must be confirmed before the earlier job is undone at the user's request.
+    /// The questions that the user must confirm before `--restart` undoes the earlier, unfinished job.
     async fn restart_questions(&self, _: &Earlier) -> Result<Vec<Question>> {
         Ok(Vec::new())
     }
 
-    /// Checks that the source is that of the earlier job, and undoes the job's temporary changes there, so that the plan
-    /// sees the source as the user left it. May decide that the job is replaced. Not called in a dry run.
+    /// Checks that the source is still that of the earlier, unfinished job, and undoes that job's temporary changes to
+    /// the source, so that the plan sees the source as the user left it. May decide that a new job replaces the earlier
+    /// one. Not called in a dry run.
     async fn recognise_source(&self, _: &mut Earlier) -> Result<()> {
         Ok(())
     }
 
-    /// Inspects both ends. Changes nothing.
+    /// Inspects the source and the target, and returns the plan of the job. Changes nothing.
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Self::Plan>;
 
-    /// What a later run must match to continue the job.
+    /// The full identity of the planned job: its key and the settings that a later command must match to resume the
+    /// job.
     fn identity(&self, _: &Self::Plan) -> Identity {
         self.key().clone()
     }
 
-    /// The result of a `finished` job with the same identity, if nothing is left to do.
+    /// Returns the outcome of the `finished` job with the same identity, if a repeated command has nothing left to do.
+    /// `None` means that a new job must run.
     async fn repeat(&self, _: &Self::Plan, _finished: &State) -> Result<Option<Outcome>> {
         Ok(None)
     }
 
-    /// Shows the plan with estimates, and refuses what the real run would refuse before its first write.
+    /// Carries out `--dry-run`: shows the plan with estimates, and refuses what the real run would refuse before its
+    /// first write.
     async fn dry_run(&self, plan: &Self::Plan, earlier: Option<&Earlier>) -> Result<()>;
 
-    /// What must be confirmed. Empty if the user has confirmed it for the earlier job.
+    /// The questions that the user must confirm before the plan is carried out. Empty if the user has already confirmed
+    /// them for the earlier, unfinished job.
     async fn questions(&self, _: &Self::Plan, _: Option<&Earlier>) -> Result<Vec<Question>> {
         Ok(Vec::new())
     }
 
-    /// The user has accepted a risk.
+    /// Tells the operation that the user has confirmed a risk of the plan, so that the operation can adjust the plan.
     fn accept(&mut self, _: &mut Self::Plan, _: &Risk) {}
 
-    /// Shows the plan, and refuses what the servers, the keys or the destination do not allow.
+    /// Shows the plan to the user, and fails if the servers, the keys or the destination do not allow the job.
     async fn check(&mut self, plan: &Self::Plan, earlier: Option<&Earlier>) -> Result<()>;
 
-    /// Decides whether the earlier job continues with the collections that are there now.
+    /// Decides whether the earlier, unfinished job can continue with the collections that exist now, or must be
+    /// replaced by a new job.
     async fn recognise(&self, plan: &Self::Plan, earlier: &Earlier) -> Result<Fate>;
 
-    /// Before a new job: undoes what the earlier one has done, and refuses a target that cannot be used. Returns the
-    /// obligations that the new job takes over.
+    /// Prepares for a new job: undoes what the earlier, unfinished job has done, and refuses a target that cannot be
+    /// used. Returns the obligations of the earlier job that the new job takes over.
     async fn make_room(
         &self,
         plan: &mut Self::Plan,
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Obligation>>;
 
-    /// Deletes the earlier job, which has no obligations left.
+    /// Deletes the folder of the earlier, unfinished job, which has no obligations left.
     fn discard(&self, folder: JobFolder, _: &State) -> Result<()> {
         folder.remove()
     }
 
-    /// The options, as the job records them.
+    /// The options of the operation, in the form in which the job records them in its `request.json`.
     fn work(&self) -> Work;
 
-    /// Creates the job with what its stages need.
+    /// Creates the new job in the state directory, with the files and notes that its stages need.
     async fn begin(&self, plan: &mut Self::Plan, new: NewJob<'_>) -> Result<Claimed>;
 
-    /// Runs the job, and undoes its temporary changes however it ends.
+    /// Runs the new or resumed job, and undoes its temporary changes whether it succeeds or fails.
     async fn run(&mut self, plan: Self::Plan, claimed: Claimed) -> Result<Outcome>;
 }
 
-/// Takes operations through the life cycle, for one request.
+/// Takes the operations of one request through the life cycle of a job: lock, plan, confirm, start or resume, and run.
 #[derive(Clone)]
 pub(super) struct Driver<'a> {
     pub session: &'a Session,
+    /// What the user has asked for. Each job records the request, so that it can be resumed by its id.
     pub request: &'a Request,
+    /// Whether an unfinished job with the same source and target is refused, resumed or started over.
     pub unfinished: Unfinished,
-    /// `None` if the caller has asked its own questions.
+    /// Asks the user to confirm risky plans. `None` if the caller has already asked its own questions.
     pub confirm: Option<&'a dyn Confirm>,
-    /// The run that the jobs belong to.
+    /// The id of the run (one command over several collections) that the jobs belong to, if there is one.
     pub run: Option<&'a JobId>,
-    /// True if the user has named a job or a run, and has not seen the plan again.
+    /// True if the user resumes a job or a run by its id, and so has not seen the plan again.
     pub is_by_id: bool,
-    /// What a job records in the place of its own work, if it is a step of that work.
+    /// Set if the job is one step of a larger operation, such as the backup before a clear. The job then records the
+    /// options of that larger operation instead of its own, so that a resume continues with the whole operation.
     pub step_of: Option<Work>,
-    /// The roles and users that the target gets before the objects.
+    /// The roles and users that are added to the target server before the objects are written.
     pub access: Option<&'a Transfer<'a>>,
-    /// Gets the archives of backups. A run adds them to their catalogues at its end.
+    /// Collects the archives that backups create. At its end, the run adds those archives to the catalogues of their
+    /// destinations.
     pub new_archives: Option<&'a NewArchives>,
 }
 
 impl<'a> Driver<'a> {
-    /// A driver for one job, which asks nothing.
+    /// Creates a driver for a single job that belongs to no run and asks the user no questions.
     pub fn new(session: &'a Session, request: &'a Request) -> Self {
         Driver {
             session,
@@ -147,7 +165,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Plans the operation, and runs it as a new job or as the unfinished one.
+    /// Locks and plans the operation, and then runs it as a new job or resumes its unfinished job.
     pub async fn drive<O: Operation>(&self, operation: &mut O) -> Result<Outcome> {
         let _claim = self.session.claim(operation.key())?;
         let _hold = self.hold_checkpoint(operation).await?;
@@ -173,7 +191,10 @@ impl<'a> Driver<'a> {
         })
     }
 
-    /// Takes the job at its checkpoint, if it has one. A run that would be refused takes it from nobody.
+    /// With `--checkpoint`, takes ownership of the job's log at the checkpoint, from another process if necessary. A
+    /// command that would be refused anyway fails first, so that it takes the job from nobody.
+    ///
+    /// Returns `None` without a checkpoint, in a dry run, and if this process already holds the log.
     async fn hold_checkpoint<O: Operation>(&self, operation: &mut O) -> Result<Option<Hold>> {
         let (session, key) = (self.session, operation.key());
         let Some(checkpoint) = session.state.checkpoint().filter(|_| !session.is_dry_run) else {
@@ -204,7 +225,8 @@ impl<'a> Driver<'a> {
         checkpoint::take_over(session, checkpoint, &log).await
     }
 
-    /// Adds each job that it works on to `attempted`.
+    /// Plans, confirms and runs the operation once this process has locked its source and target. Adds the id of each
+    /// job that it works on to `attempted`, so that the caller can report an error for those jobs.
     async fn drive_claimed<O: Operation>(
         &self,
         operation: &mut O,
@@ -244,7 +266,7 @@ impl<'a> Driver<'a> {
         let identity = operation.identity(&plan);
         if earlier.is_none()
             && self.unfinished == Unfinished::Resume
-            // A backup is made again.
+            // A finished backup is never reused: a repeated command makes a new archive.
 && identity.kind != JobKind::Backup
 && let Some(finished) = session.state.last_finished(&identity)?
             && let Some(outcome) = Box::pin(operation.repeat(&plan, &finished)).await?
@@ -273,12 +295,13 @@ impl<'a> Driver<'a> {
         match (Box::pin(operation.run(plan, claimed)).await, self.access) {
             (Err(error), Some(access)) => Err(access.explain(error)),
             (Err(error), None) => Err(error),
-            // Most jobs have added it before their first object.
+            // Most jobs have already added the roles and users before their first object.
             (Ok(outcome), _) => self.add_access().await.map(|()| outcome),
         }
     }
 
-    /// Finds the unfinished job. If a restart was interrupted after it had created the new job, deletes the old one first.
+    /// Finds and locks the unfinished job with the operation's source and target. If a restart was interrupted after it
+    /// had created its new job, two such jobs exist, and the replaced one is deleted first.
     fn find_earlier(&self, operation: &impl Operation) -> Result<Option<Earlier>> {
         let (session, key) = (self.session, operation.key());
         let found = Earlier::find(session, key, self.unfinished)?;
@@ -301,6 +324,7 @@ impl<'a> Driver<'a> {
         Earlier::find(session, key, self.unfinished)
     }
 
+    /// Adds the requested roles and users to the target server. Does nothing in a dry run.
     async fn add_access(&self) -> Result<()> {
         match self.access.filter(|_| !self.session.is_dry_run) {
             Some(access) => access.apply().await,
@@ -308,7 +332,8 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Refuses an unfinished job that this run may neither continue nor replace.
+    /// Fails if there is an unfinished job that this command may neither resume nor replace: the user has passed
+    /// neither `--resume` nor `--restart`, or wants to resume the job with different settings.
     fn admit(&self, earlier: Option<&Earlier>, identity: &Identity) -> Result<()> {
         match earlier {
             Some(earlier) if earlier.is_refused() => Err(earlier.refusal(self.session)),
@@ -317,6 +342,8 @@ impl<'a> Driver<'a> {
         }
     }
 
+    /// Has the user confirm the risks of the plan, and tells the operation of each accepted risk. A job that is resumed
+    /// by its id fails instead if its plan needs a new confirmation.
     async fn confirm_plan<O: Operation>(
         &self,
         operation: &mut O,
@@ -338,7 +365,8 @@ impl<'a> Driver<'a> {
         Ok(())
     }
 
-    /// Fails unless every answer is yes. If nobody can answer, all questions are shown, and the error has all hints.
+    /// Asks the user each question, and fails unless every answer is yes. If nobody is there to answer, all questions
+    /// are still shown, and the error combines the hints of all refusals.
     pub async fn ask(&self, questions: &[Question]) -> Result<()> {
         let Some(confirm) = self.confirm else {
             return Ok(());
@@ -361,7 +389,8 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Opens the unfinished job. From now on it has the request of this run.
+    /// Opens the journal of the unfinished job, and counts the resume in the job's state. The request of the current
+    /// command replaces the one that the job had recorded.
     fn resume(&self, work: Work, earlier: Earlier) -> Result<Claimed> {
         let folder = earlier.folder;
         let opened = folder.open_store()?;
@@ -385,7 +414,8 @@ impl<'a> Driver<'a> {
         })
     }
 
-    /// Starts a new job in the place of the earlier one, if any.
+    /// Creates a new job. An earlier, unfinished job is undone and deleted, and the new job inherits its open
+    /// obligations, its doubts and its record of inactive tenants.
     async fn start<O: Operation>(
         &self,
         operation: &O,
@@ -410,8 +440,8 @@ impl<'a> Driver<'a> {
             }
             operation.discard(sole(earlier.folder)?, &earlier.state)
         };
-        // What the new job inherits is recorded in one of the two jobs at any time. Any other job goes first, because its
-        // files may fill the disk.
+        // What the new job inherits must be recorded in one of the two jobs at all times, so a job with such records is
+        // deleted only after the new one exists. Any other job is deleted first, because its files may fill the disk.
         let writes = matches!(operation.key().kind, JobKind::Restore | JobKind::Copy);
         let is_undone = |it: &Earlier| {
             it.fate == Fate::Restarts
@@ -437,7 +467,8 @@ impl<'a> Driver<'a> {
         Ok(claimed)
     }
 
-    /// A job that inherits nothing.
+    /// Describes a job that is about to be created with the options `work`, and that inherits nothing from an earlier
+    /// job.
     pub fn new_job(&self, work: Work) -> NewJob<'_> {
         NewJob {
             driver: self,
@@ -449,12 +480,16 @@ impl<'a> Driver<'a> {
         }
     }
 
+    /// Saves the request in the job's folder, with `work` as its options. A job that is a step of a larger operation
+    /// saves the options of that operation instead.
     fn record(&self, work: Work, folder: &JobFolder) -> Result<()> {
         let work = self.step_of.clone().unwrap_or(work);
         self.request
             .save(work, |name, bytes| folder.save(name, bytes))
     }
 
+    /// Records in a job's state which run the job belongs to, and whether the current command has
+    /// `--no-wait-for-index`.
     fn note_run(&self, state: &mut State) {
         SKIPS_INDEX_WAIT.remove(state);
         if self.request.limits.skips_index_wait && self.request.work.may_skip_index_wait() {
@@ -466,22 +501,26 @@ impl<'a> Driver<'a> {
     }
 }
 
-/// A job that is about to be created.
+/// A job that is about to be created, with what it inherits from the unfinished job that it replaces.
 pub(super) struct NewJob<'a> {
     pub driver: &'a Driver<'a>,
+    /// The options that the new job records in its request.
     work: Work,
+    /// The obligations of the replaced job that the new job takes over.
     taken_over: &'a [Obligation],
-    /// The job that it replaces, if that one still exists.
+    /// The id of the unfinished job that the new job replaces, if that job is not deleted yet.
     replaced: Option<String>,
-    /// Set if it replaces a job: what that one has left in doubt in each collection.
+    /// For each target collection, the replaced job's stored record of writes with an unknown outcome (its doubts).
+    /// `None` if the new job replaces no job.
     doubts: Option<Vec<(String, Vec<u8>)>>,
-    /// The record of the tenants that the earlier job has created as inactive.
+    /// The text of the replaced job's `inactive-tenants.json`, which lists the tenants that it has created as inactive.
     inactive_tenants: Option<String>,
 }
 
 impl NewJob<'_> {
-    /// Creates the job with an empty journal. The request, the files that `fill` writes and the state as `note` changes it
-    /// appear together with the job, because it cannot continue without them.
+    /// Creates the job with an empty journal, and opens it. `fill` writes further files into the job's folder, and
+    /// `note` adds to the job's state. Both appear atomically with the job and its request, because the job cannot be
+    /// resumed without them.
     pub fn create(
         self,
         identity: Identity,
@@ -535,13 +574,14 @@ impl NewJob<'_> {
     }
 }
 
-/// The note for an unfinished job whose targets are gone.
+/// The message which tells the user that a new job starts, because the target of the unfinished `job` no longer exists.
 pub(crate) fn starts_over(job: &State) -> String {
     let (id, target) = (&job.job, &job.spec.identity.target);
     format!("job {id} is not continued, because `{target}` no longer exists; a new job starts")
 }
 
-/// The folder of a job that nothing else in this process uses any more.
+/// Takes a job's folder out of its `Arc`, so that the job can be deleted. Fails if another part of this process still
+/// uses the folder.
 pub(super) fn sole(folder: Arc<JobFolder>) -> Result<JobFolder> {
     Arc::try_unwrap(folder)
         .map_err(|folder| Error::new(Kind::Locked, format!("job {} is still in use", folder.id())))
@@ -554,6 +594,7 @@ mod tests {
     use crate::journal::{StateDir, StoreKind};
     use crate::model::CollectionName;
 
+    /// Creates an unfinished backup job in the state directory `state`, as one that a command is going to resume.
     fn earlier(state: &tempfile::TempDir) -> Earlier {
         let spec = Spec {
             identity: Identity::of(JobKind::Backup, "Article", "/a"),

@@ -1,7 +1,11 @@
-//! The shares of a partitioned job in its checkpoint: which are done, how one begins, and how all join the whole job.
+//! Keeps track of a job that `--partition` divides into shares, which separate processes carry out through a common
+//! checkpoint: which shares are done, how a share begins, and how the results of all shares join the whole job.
 //!
-//! `partitioned/<run id>/whole` is the log of the whole job. Beside it, a folder with the id of that job has a log
-//! `share-<n>` for each share that has begun, and an object `done/<n>` for each that is committed.
+//! At the checkpoint, `partitioned/<run id>/whole` is the log of the whole job. Beside it, a folder with the id of that
+//! job has a log `share-<n>` for each share that has begun, and an object `done/<n>` for each share that is committed.
+//!
+//! A log is *in focus* while the local scratch state directory shows its jobs, and *held* while this process owns it.
+//! `run/task.rs` decides which step a process takes next.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,20 +27,23 @@ use crate::journal::{Checkpoint, JobFolder, State, StateDir};
 use crate::model::CollectionName;
 use crate::weaviate::Role;
 
+/// The folder of a checkpoint that holds the logs of all partitioned jobs.
 const FOLDER: &str = "partitioned";
 
-/// The name of the log of the whole job.
+/// The name of the checkpoint log that holds the whole partitioned job with this `--run-id`, as opposed to the logs of
+/// its shares.
 pub(crate) fn log_of_whole(run_id: &str) -> String {
     format!("{FOLDER}/{run_id}/whole")
 }
 
-/// The logs of all partitioned jobs, without those of their shares.
+/// The names of the logs of all partitioned jobs at the checkpoint, without the logs of their shares.
 pub(crate) fn logs_of_wholes(checkpoint: &Checkpoint) -> Result<Vec<String>> {
     let listed = checkpoint.storage().list(FOLDER)?;
     Ok(listed.iter().map(|(name, _)| log_of_whole(name)).collect())
 }
 
-/// Deletes the logs that have no job any more, with those of their shares.
+/// Deletes the fetched checkpoint logs that no longer hold a job. For a partitioned job, the logs of its shares are
+/// deleted too.
 pub(crate) fn delete_empty_logs(checkpoint: &Checkpoint) -> Result<()> {
     let delete = |log: &String| {
         let folder = log.strip_suffix("/whole").unwrap_or(log);
@@ -45,16 +52,19 @@ pub(crate) fn delete_empty_logs(checkpoint: &Checkpoint) -> Result<()> {
     checkpoint.empty_logs().iter().try_for_each(delete)
 }
 
-/// The shares of one job.
+/// The shares of one partitioned job, as they are stored at its checkpoint. A share is the part of the job that one
+/// process carries out.
 pub(crate) struct Shares<'a> {
     checkpoint: &'a Checkpoint,
+    /// The value of `--run-id`, which all processes of the job have in common.
     pub run_id: String,
+    /// The number of shares into which the job is divided.
     pub count: u32,
     job: JobId,
 }
 
 impl<'a> Shares<'a> {
-    /// `None` if the job is not partitioned.
+    /// The shares of `job` at the checkpoint; `None` if the job is not partitioned.
     pub fn of(checkpoint: &'a Checkpoint, job: &State) -> Result<Option<Self>> {
         let noted = RUN_ID.of(job)?.zip(SHARES.of(job)?);
         Ok(noted.map(|(run_id, count)| Shares {
@@ -65,15 +75,18 @@ impl<'a> Shares<'a> {
         }))
     }
 
+    /// The storage key of `name` in the checkpoint folder that holds the shares of this job.
     fn key(&self, name: &str) -> String {
         format!("{FOLDER}/{}/{}/{name}", self.run_id, self.job)
     }
 
+    /// The name of the checkpoint log of the share with the number `index`.
     pub fn log(&self, index: u32) -> String {
         self.key(&format!("share-{index}"))
     }
 
-    /// The numbers in the names of a folder that begin with `start`.
+    /// Lists a subfolder of the job's folder at the checkpoint, and returns the share numbers in the names that consist
+    /// of `prefix` and a number. An empty `folder` means the job's folder itself.
     fn numbers(&self, folder: &str, start: &str) -> Result<BTreeSet<u32>> {
         let key = self.key(folder);
         let listed = self.checkpoint.storage().list(key.trim_end_matches('/'))?;
@@ -81,13 +94,14 @@ impl<'a> Shares<'a> {
         Ok(listed.iter().filter_map(number).collect())
     }
 
-    /// The shares that are not committed.
+    /// The numbers of the shares that are not yet marked as done at the checkpoint.
     pub fn missing(&self) -> Result<Vec<u32>> {
         let done = self.numbers("done", "")?;
         Ok((0..self.count).filter(|it| !done.contains(it)).collect())
     }
 
-    /// Says that a share is committed. Its log has the proof.
+    /// Marks a share as committed, by creating the object `done/<index>` at the checkpoint. The mark is only a summary:
+    /// the share's own log has the proof.
     pub fn mark_done(&self, index: u32) -> Result<()> {
         let storage = self.checkpoint.storage();
         storage.make_folder(&self.key("done"))?;
@@ -95,21 +109,25 @@ impl<'a> Shares<'a> {
         storage.create(&key, b"").map(drop)
     }
 
+    /// Reads what the log of the share with the number `index` records about that share; `None` if the share has not
+    /// begun.
     pub fn record(&self, index: u32) -> Result<Option<ShareRecord<'a>>> {
         self.checkpoint.share(&self.log(index))
     }
 
-    /// The whole job, which must be in focus, to make shares from.
+    /// Takes a snapshot of the whole job, from which each share starts. It omits the archive's working files that only
+    /// the end of the job reads. The log of the whole job must be in focus.
     pub fn seed(&self) -> Seed {
         let skipped = Workspace::lists_for_the_end().map(|name| format!("archive/{name}"));
         self.checkpoint.seed(&skipped)
     }
 
-    /// Makes a share from the whole job. Its log must be in focus and held.
+    /// Starts the share with the number `index` as a copy of `seed`, the snapshot of the whole job. The share's log
+    /// must be in focus, and held by this process.
     pub fn begin(&self, index: u32, seed: &Seed) -> Result<()> {
         self.checkpoint.branch(&self.log(index), seed, || {
             let folder = &StateDir::look(self.checkpoint.path()).open_job(&self.job)?;
-            // They stay with the whole job.
+            // The obligations stay with the whole job, so the share drops its copies of them.
             for owed in folder.obligations()? {
                 folder.discharge(&owed)?;
             }
@@ -117,7 +135,7 @@ impl<'a> Shares<'a> {
                 SHARE.set(state, &index);
                 (state.total, state.stopped) = (None, None);
             })?;
-            // Other shares may overwrite these objects, which gives them new times.
+            // Other shares may overwrite the witness objects, which gives them new times.
             for name in targets(&state)? {
                 let mut marks = Marks::read(folder, &state, &name)?;
                 marks.witnesses.clear();
@@ -127,7 +145,8 @@ impl<'a> Shares<'a> {
         })
     }
 
-    /// Adds what all shares have done to the whole job, which must be in focus and held. Safe to repeat.
+    /// Adds the batches, notes and witnesses of all finished shares to the whole job, whose log must be in focus and
+    /// held by this process. Safe to repeat.
     pub fn join(&self, session: &Session) -> Result<()> {
         let folder = session.state.open_job(&self.job)?;
         let before = folder.state()?;
@@ -175,6 +194,8 @@ impl<'a> Shares<'a> {
         folder.write_state(&after)
     }
 
+    /// The error for a share that is marked as done, although its log at the checkpoint does not hold the finished
+    /// share.
     fn lost(&self, index: u32) -> Error {
         let (storage, log) = (self.checkpoint.storage(), self.log(index));
         let message = format!(
@@ -188,16 +209,18 @@ impl<'a> Shares<'a> {
         ))
     }
 
-    /// Deletes the blobs of the shares of a job that has ended. Their last records stay, because they stop late processes.
+    /// Deletes the data files of all shares from the checkpoint, after the partitioned job has ended. The last record
+    /// of each share's log stays, because it stops processes that start late.
     pub fn delete_blobs(&self) {
         for index in self.numbers("", "share-").unwrap_or_default() {
-            // They only take space until `jobs prune`.
+            // A failure is ignored: the files only take up space until `jobs prune`.
             let data = format!("{}/data", self.log(index));
             let _ = self.checkpoint.discard(&data);
         }
     }
 
-    /// Stops the shares that have begun and are not done, and undoes their temporary changes. Leaves the whole job in focus.
+    /// Takes over the shares that have begun and are not done, which stops their processes, and undoes their temporary
+    /// changes on the server. Afterwards the log of the whole job is in focus again.
     pub async fn cancel(&self, session: &Session, server: &Server) -> Result<()> {
         let (begun, checkpoint) = (self.numbers("", "share-")?, self.checkpoint);
         for index in self.missing()?.into_iter().filter(|it| begun.contains(it)) {
@@ -219,7 +242,7 @@ impl<'a> Shares<'a> {
     }
 }
 
-/// The collections that a job writes.
+/// The collections that a restore job writes to. Empty for every other kind of job.
 fn targets(state: &State) -> Result<Vec<CollectionName>> {
     let identity = &state.spec.identity;
     let names = identity
@@ -228,8 +251,9 @@ fn targets(state: &State) -> Result<Vec<CollectionName>> {
     names.map(CollectionName::parse).collect()
 }
 
-/// Shows what the shares have done in the local copy of each partitioned job, or of one. It counts as running while a
-/// process works on a share, and for `gap` after a share's last record.
+/// Adds up the progress of the shares of each partitioned job (or `only` of one), and writes the sums into the local
+/// copy of the whole job, so that they can be shown to the user. The job counts as running while a process works on one
+/// of its shares, and for the time `gap` after a share's last record.
 pub(crate) fn add_up_shares(
     checkpoint: &Checkpoint,
     only: Option<&JobId>,

@@ -1,4 +1,7 @@
-//! Removes cancelled jobs.
+//! Removes a cancelled or replaced job from the state directory.
+//!
+//! This is the last step of a cancellation, and the same for every kind of job. Nothing here talks to a server: the
+//! caller must already have undone the job's temporary changes.
 
 use std::sync::Arc;
 
@@ -7,7 +10,8 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::journal::{JobFolder, State};
 
-/// Discharges the job's obligations and removes it with `discard`. A finished job is kept for its report.
+/// Marks all obligations of a job as settled without carrying them out, and then deletes the job with `discard`. A
+/// finished job is not deleted, so that its report is kept.
 pub(in crate::commands) fn forget(
     folder: Arc<JobFolder>,
     state: &State,
@@ -28,7 +32,7 @@ pub(in crate::commands) fn forget(
     }
 }
 
-/// Removes the job folder and reports it.
+/// Deletes the folder of a job, and tells the user that the job is deleted.
 pub(in crate::commands) fn remove(
     session: &Session,
     folder: JobFolder,

@@ -1,9 +1,11 @@
-//! Shows an activity with the number of objects that it has done.
+//! Reports the progress of an activity that works through a known number of objects outside the engine's passes.
+//!
+//! The module only sends notices to the session's reporter. How they are displayed is left to `cli`.
 
 use crate::commands::session::Session;
 use crate::event::{Notice, Reporter};
 
-/// The progress of one activity.
+/// Counts the objects that one activity has handled, and reports that progress to the user's display.
 pub(in crate::commands) struct Counter<'a> {
     reporter: &'a dyn Reporter,
     done: u64,
@@ -11,7 +13,8 @@ pub(in crate::commands) struct Counter<'a> {
 }
 
 impl<'a> Counter<'a> {
-    /// Starts the activity, unless it has no objects. `doing` is in the imperative.
+    /// Announces an activity over `total` objects, and returns its progress counter. An activity without objects is not
+    /// announced. `doing` names the activity in the imperative.
     pub fn start(session: &'a Session, doing: &str, total: usize) -> Self {
         let mut counter = Counter {
             reporter: &*session.reporter,
@@ -25,6 +28,7 @@ impl<'a> Counter<'a> {
         counter
     }
 
+    /// Counts further objects as done, and reports the new progress.
     pub fn add(&mut self, objects: usize) {
         self.done += objects as u64;
         self.reporter

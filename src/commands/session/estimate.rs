@@ -1,6 +1,8 @@
-//! Estimates the size and the number of requests for a dry run from a small sample.
+//! Estimates for the plan of a job: its size, its number of requests, and how long it would block writes.
 //!
-//! If the sample cannot be read, the estimate is unknown, but the dry run does not fail.
+//! Size and requests are extrapolated for a dry run from a small sample of objects. If the sample cannot be read, the
+//! estimate is unknown, but the dry run does not fail. The time of a block is extrapolated from the time to read one
+//! page.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -17,50 +19,55 @@ use crate::model::{CollectionName, Key, Times};
 use crate::pipe::{Budget, Sink, Source, Vector, Visit};
 use crate::weaviate::CollectionSink;
 
+/// The limits of the sample from which the size of a job is estimated: at most 100 objects and 4 MiB.
 const SAMPLE: Budget = Budget::of(100, 4 << 20);
-/// The page whose time is measured.
+/// The limits of the page that is read and timed to estimate how long it takes to read a whole collection.
 const TIMED: Budget = Budget::of(1_000, 4 << 20);
 
-/// More tenants would take more requests and improve the estimate little.
+/// The number of tenants from which the sample for an estimate is read. More tenants would take more requests and
+/// improve the estimate little.
 pub(in crate::commands) const SAMPLED_TENANTS: usize = 3;
 
-/// Requests for checks, counts and stages around the data: about the same number in every job.
+/// The estimated number of requests that a job makes besides moving objects, for checks, counts and other stages. It is
+/// about the same in every job.
 const AROUND: u64 = 10;
 
-/// How objects are written.
+/// The format and the compression in which sampled objects are encoded to estimate the size of a job.
 #[derive(Clone, Copy)]
 pub(in crate::commands) struct Spelling {
     pub format: Format,
     pub codec: Codec,
 }
 
-/// As the objects are sent over the network.
+/// Uncompressed JSON, the encoding for estimating the size of objects that are sent over the network.
 pub(in crate::commands) const JSON: Spelling = Spelling {
     format: Format::Json,
     codec: Codec::None,
 };
 
-/// Some objects in the format of the archive.
+/// The number and the encoded size of a few objects, from which the size of a whole job is extrapolated.
 struct Sample {
     objects: u64,
-    /// The size of the text.
+    /// The size of the sampled objects as text before compression, in bytes.
     bytes: u64,
-    /// The size after compression.
+    /// The size of the sampled objects after compression, in bytes.
     stored: u64,
 }
 
-/// The number of requests per page and per tenant.
+/// How many requests a kind of job makes for each page of objects and for each tenant. A dry run estimates the total
+/// from these numbers.
 #[derive(Clone, Copy)]
 pub(in crate::commands) struct Cost {
-    /// For each page of objects.
+    /// The number of requests for each page of objects.
     pub per_page: u64,
     /// The maximum number of objects in a page.
     pub most_in_page: u32,
-    /// For each tenant; at least one tenant is counted.
+    /// The number of requests for each tenant. A collection without tenants counts as one tenant.
     pub per_tenant: u64,
 }
 
-/// Adds size and requests to the plan of a job that moves `objects` objects in `tenants` tenants.
+/// Reads a sample from `source`, and adds the estimated size and number of requests to the plan of a job that moves
+/// `objects` objects in `tenants` tenants.
 pub(in crate::commands) async fn describe<S: Source>(
     session: &Session,
     plan: &mut Plan,
@@ -94,7 +101,8 @@ pub(in crate::commands) async fn describe<S: Source>(
         .member("requests_estimate", requests);
 }
 
-/// Says in the place of an estimate that the objects are in inactive tenants.
+/// Adds to a plan that its size cannot be estimated, because the objects are in inactive tenants, which the server does
+/// not count.
 pub(in crate::commands) fn describe_uncounted(plan: &mut Plan) {
     plan.words(
         "size estimate",
@@ -102,7 +110,8 @@ pub(in crate::commands) fn describe_uncounted(plan: &mut Plan) {
     );
 }
 
-/// The estimated time to read this number of objects, from the time of one page.
+/// Estimates how long it takes to read `objects` objects from `source`, by timing the read of one page. The estimate is
+/// about zero if all objects fit in that page.
 pub(in crate::commands) async fn time_to_read<S: Source>(
     source: &S,
     objects: u64,
@@ -117,7 +126,8 @@ pub(in crate::commands) async fn time_to_read<S: Source>(
     Ok(began.elapsed().saturating_mul(pages))
 }
 
-/// Adds a time to a plan in whole seconds, at least one: an estimate is not more precise.
+/// Adds to a plan for about how long and `when` the job will block writes, and a caution about auto-schema during the
+/// block. The time is in whole seconds, at least one, because an estimate is not more precise.
 pub(in crate::commands) fn describe_block(plan: &mut Plan, time: Duration, when: &str) {
     let (words, seconds) = about_seconds(time);
     plan.words("writes refused", format!("for about {words}, {when}"))
@@ -125,14 +135,15 @@ pub(in crate::commands) fn describe_block(plan: &mut Plan, time: Duration, when:
     plan.words("auto-schema", "if it is on, a write with a new property during the block breaks that property until a restart");
 }
 
-/// A rounded time in words, and its seconds.
+/// Rounds an estimated time up to whole seconds, at least one. Returns it as text for the user, and as a number.
 pub(in crate::commands) fn about_seconds(time: Duration) -> (String, u64) {
     let seconds = time.as_secs_f64().ceil().max(1.0) as u64;
     let words = humantime::format_duration(Duration::from_secs(seconds));
     (words.to_string(), seconds)
 }
 
-/// Adds size and requests to the plan of a restore.
+/// Adds the estimated size and number of requests to the plan of a restore, from a sample of the selected objects in
+/// the archive.
 pub(in crate::commands) async fn describe_restore(
     session: &Session,
     plan: &mut Plan,
@@ -152,13 +163,15 @@ pub(in crate::commands) async fn describe_restore(
 }
 
 impl Sample {
+    /// The sample of a source without objects.
     const NONE: Sample = Sample {
         objects: 0,
         bytes: 0,
         stored: 0,
     };
 
-    /// Reads the start of the first lane, which is representative because ids are random in most collections.
+    /// Reads and measures a sample of objects from the start of the source's first lane. That start is representative,
+    /// because ids are random in most collections.
     async fn take<S: Source>(source: &S, spelling: Spelling) -> Result<Sample> {
         let Some(bounds) = source.lanes().into_iter().next() else {
             return Ok(Sample::NONE);
@@ -175,10 +188,12 @@ impl Sample {
         })
     }
 
+    /// The average size of a sampled object before compression.
     fn bytes_per_object(&self) -> u64 {
         self.bytes / self.objects.max(1)
     }
 
+    /// Extrapolates the compressed size of the sample to `objects` objects, in bytes.
     fn bytes_of(&self, objects: u64) -> u64 {
         if objects == 0 || objects == self.objects {
             return self.stored;
@@ -187,6 +202,8 @@ impl Sample {
         u64::try_from(bytes).unwrap_or(u64::MAX)
     }
 
+    /// The estimated size of `objects` objects as text for the plan. The text names the size of the sample, unless the
+    /// sample has all objects.
     fn size_of(&self, objects: u64) -> String {
         if objects <= self.objects {
             return about(self.stored);
@@ -200,6 +217,7 @@ impl Sample {
 }
 
 impl Spelling {
+    /// Creates a writer that turns objects into text of about the size that they have in this format.
     fn lines(self) -> Lines {
         let (vectors, framing) = match self.format {
             Format::Json => (Vectors::Decimal, Framing::Array),
@@ -210,7 +228,7 @@ impl Spelling {
     }
 }
 
-/// Writes lines as an archive does.
+/// Writes sampled objects as lines of JSON, as an archive does, so that their size can be measured.
 struct Lines(LineWriter);
 
 impl Visit for Lines {
@@ -231,7 +249,8 @@ impl Visit for Lines {
     }
 }
 
-/// Two digits in powers of ten; the estimate is not more precise.
+/// Formats a number of bytes as text such as "about 120 MB", in decimal units and mostly with two significant digits,
+/// because an estimate is not more precise.
 fn about(bytes: u64) -> String {
     let units = ["B", "kB", "MB", "GB", "TB", "PB"];
     let (mut value, mut unit) = (bytes as f64, 0);
@@ -247,7 +266,8 @@ fn about(bytes: u64) -> String {
     format!("about {rounded:.decimals$} {}", units[unit])
 }
 
-/// Refuses to block writes for an estimated `time` above the limit.
+/// Fails if the estimated `time` for which writes to the collection would be blocked exceeds `limit`, the value of
+/// `--block-writes-at-most`.
 pub(in crate::commands) fn check_block(
     name: &CollectionName,
     time: Duration,

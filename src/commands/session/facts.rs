@@ -1,9 +1,13 @@
-//! Access to the results of earlier stages of a job.
+//! Access to the facts of a job: the results of its finished stages, which the journal keeps for later stages.
+//!
+//! A stage may rely on the results of the stages before it. This module turns a missing result into the same error for
+//! every kind of job.
 
 use crate::engine::Stage;
 use crate::error::{Error, Kind, Result};
 
-/// The result of `stage`. The journal commits it with the end of the stage, so a missing result means damage.
+/// Returns `fact`, the result that the finished `stage` has recorded. The journal commits that result together with the
+/// end of the stage, so `None` is reported as a damaged journal.
 pub(crate) fn learned_by<T>(stage: impl Stage, fact: Option<&T>) -> Result<&T> {
     fact.ok_or_else(|| {
         let name = stage.name();

@@ -1,4 +1,10 @@
-//! What all jobs share: their settings and services, the run of the engine, and the explanation of errors.
+//! The settings and services that all backups, restores, copies and clears share.
+//!
+//! A [`Session`] holds the state directory, the retry policy, the receiver of events and the stop signal. It runs a job
+//! in the engine, writes the job's report, and adds to each error what was kept and how to continue. The submodules are
+//! helpers that several commands use, such as selections, estimates and the notes in a job's state.
+//!
+//! Whether a job is started, resumed or refused is left to `driver`.
 
 pub(super) mod cancel;
 pub(super) mod counter;
@@ -32,61 +38,64 @@ pub(super) use unfinished::earlier_outcome;
 /// What to do if an unfinished job with the same source and target exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Unfinished {
-    /// Refuse to run.
+    /// Refuse to run, so that the user decides what happens to the unfinished job.
     #[default]
     Refuse,
-    /// Continue it; start one if there is none.
+    /// Continue the unfinished job, or start a new job if there is none.
     Resume,
-    /// Undo its changes, delete it and start over.
+    /// Undo the changes of the unfinished job, delete it, and start a new job.
     Restart,
 }
 
-/// The settings and services that every verb uses.
+/// The settings and services that every backup, restore, copy and clear uses, such as the state directory and the retry
+/// policy.
 #[derive(Clone)]
 pub struct Session {
     /// The state directory, which holds the jobs.
     pub state: StateDir,
     /// The journal format of new jobs.
     pub store: StoreKind,
-    /// What to do with an unfinished job.
+    /// Whether an unfinished job with the same source and target is refused, resumed or started over.
     pub unfinished: Unfinished,
-    /// An unfinished backup that is older than this is started over.
+    /// The greatest age at which an unfinished backup is still resumed. An older backup is started over.
     pub resume_within: Duration,
-    /// A job that holds the lease of a destination and has not renewed it for this long is considered dead.
+    /// The timeout of the lease at a backup destination: a job that has not renewed its lease for this long is
+    /// considered dead.
     pub silence: Duration,
-    /// `--moved`: the user vouches that the collection is the same although it cannot be identified or has a new
-    /// address.
+    /// True with `--moved`: the user vouches that the collection is still that of the unfinished job, although it
+    /// cannot be identified or has a new address.
     pub is_moved: bool,
-    /// True to print the plan and change nothing.
+    /// True for a dry run, which shows the plan and changes nothing.
     pub is_dry_run: bool,
-    /// Receives the events.
+    /// Receives the events of the jobs, such as plans, progress and warnings.
     pub reporter: Arc<dyn Reporter>,
-    /// The retry policy.
+    /// Decides how long failed requests are retried.
     pub policy: Policy,
-    /// Stops the run early.
+    /// The signal that asks the running jobs to stop early.
     pub stop: Stop,
-    /// Settings that may change between runs of a job.
+    /// The performance settings, such as the number of workers, which may change between the attempts of a job.
     pub tuning: Tuning,
-    /// How this run reaches its server; a new job records it.
+    /// The connection settings with which this command reaches its server. A new job records them.
     pub reached: Option<Reached>,
 }
 
-/// A verb at work. As a plain `async fn`, it would be compiled again in each crate that awaits it.
+/// The boxed future of a running operation, such as a backup. It is boxed because a plain `async fn` would be compiled
+/// again in each crate that awaits it.
 pub type Running<'a, T> = futures_util::future::BoxFuture<'a, Result<T>>;
 
-/// The result of a verb.
+/// The result of a backup, restore, copy or clear that has run to its end.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Outcome {
-    /// 0, 3 or 13.
+    /// The exit code for the job's verdict: 0 (complete), 3 (incomplete) or 13 (different).
     pub exit_code: u8,
-    /// The committed objects.
+    /// The counts of the objects, bytes and batches that the job has committed.
     pub tally: Tally,
-    /// One sentence each.
+    /// Remarks on the result for the user, one sentence each.
     pub notes: Vec<String>,
-    /// The archive that was written.
+    /// The path of the archive that the job has written, if any.
     pub archive: Option<std::path::PathBuf>,
-    /// Objects that were added or changed while the archive was written, if it was compared. The archive lacks them or
-    /// holds an earlier version.
+    /// The number of objects that were added or changed while the archive was written, so that the archive lacks them
+    /// or holds an earlier version. They are counted only if the archive was compared with the collection.
     pub unarchived: u64,
 }
 
@@ -101,25 +110,28 @@ impl From<Summary> for Outcome {
     }
 }
 
-/// A job that this process has locked and opened.
+/// A job that this process has locked and whose journal it has opened, so that the engine can run it.
 pub(super) struct Claimed {
     pub folder: Arc<JobFolder>,
+    /// The open journal, and the progress of the job that was recovered from it.
     pub opened: Opened,
     pub state: State,
+    /// True if an earlier process has created the job, and this process continues it.
     pub is_resumed: bool,
 }
 
 /// How long a command that changes nothing waits for a server that does not answer.
 pub const FIRST_LOOK: Duration = Duration::from_secs(4);
 
-/// The default of `--resume-within`.
+/// The default of `--resume-within`: the greatest age at which an unfinished backup is still resumed.
 pub(super) const RESUME_WITHIN: Duration = Duration::from_hours(24);
 
-/// The lease timeout: ten times the interval of renewals.
+/// The default time after which a lease at a backup destination counts as dead if it was not renewed: ten times the
+/// interval of renewals.
 const SILENCE: Duration = Duration::from_mins(5);
 
 impl Session {
-    /// A session with the default settings.
+    /// Creates a session with the default settings, which refuses unfinished jobs and is no dry run.
     pub(crate) fn new(state: StateDir, reporter: Arc<dyn Reporter>, stop: Stop) -> Self {
         Session {
             state,
@@ -137,7 +149,8 @@ impl Session {
         }
     }
 
-    /// The context of one run of the engine.
+    /// Creates the context for one run of the engine, from the session's reporter, retry policy, stop signal and
+    /// tuning.
     pub fn context(&self) -> Context {
         Context::new(
             self.reporter.clone(),
@@ -147,7 +160,8 @@ impl Session {
         )
     }
 
-    /// The same session, which gives up on an object store soon.
+    /// Returns a copy of the session that retries only briefly, so that it soon gives up on an object store that does
+    /// not answer.
     pub(super) fn hurried(&self) -> Session {
         let mut session = self.clone();
         let limits = [self.policy.patience, crate::storage::hurried().patience];
@@ -170,7 +184,8 @@ impl Session {
         }
     }
 
-    /// Prevents other runs for the same source and target while the claim is held. A dry run needs no claim.
+    /// Locks the source and target of `identity` in the state directory, so that no other process runs the same job
+    /// while the returned claim is held. A dry run needs no lock and gets `None`.
     pub(super) fn claim(&self, identity: &Identity) -> Result<Option<Claim>> {
         if self.is_dry_run {
             return Ok(None);
@@ -180,7 +195,8 @@ impl Session {
         claim.map(Some)
     }
 
-    /// The time limit of the first contact for commands that change nothing, unless `--wait-for-server` is given.
+    /// The short time limit for the first contact with a server, which applies to commands that change nothing. `None`
+    /// for other commands, and if `--wait-for-server` is given.
     pub(super) fn look(&self) -> Option<Duration> {
         let policy = &self.policy;
         let look = policy
@@ -189,15 +205,18 @@ impl Session {
         look.filter(|_| policy.wait_for_server.is_none())
     }
 
+    /// Sends the plan of a job to the reporter, which shows it to the user.
     pub(super) fn show_plan(&self, plan: &Plan) {
         self.reporter.event(&Event::Planned(plan));
     }
 
+    /// Sends a warning for the user to the reporter.
     pub(super) fn warn(&self, message: &str) {
         self.reporter.event(&Event::Warning(message));
     }
 
-    /// The unfinished job with the same source and target, if any: locked, its journal not yet opened.
+    /// Finds and locks the unfinished job with the same source and target as `identity`, if there is one. The job's
+    /// journal is not opened yet.
     pub(super) fn unfinished(&self, identity: &Identity) -> Result<Option<(JobFolder, State)>> {
         for listed in self.state.unsettled_jobs()? {
             let Some(state) = self.readable(listed.state, &listed.id)? else {
@@ -207,7 +226,7 @@ impl Session {
                 continue;
             }
             let folder = self.state.open_job(&state.job)?;
-            // It may have finished before we got the lock.
+            // The job may have finished before this process got the lock.
             let state = folder.state()?;
             if !state.is_done {
                 return Ok(Some((folder, state)));
@@ -216,8 +235,8 @@ impl Session {
         Ok(None)
     }
 
-    /// Ignores a job whose state cannot be read, with a warning, because nobody can tell what it is about. A lack of open files
-    /// says nothing about the job, so it is an error.
+    /// Turns the failure to read a job's state into a warning and `None`, because nobody can tell what that job is
+    /// about. A lack of open files says nothing about the job, so it stays an error.
     fn readable(&self, state: Result<State>, id: &JobId) -> Result<Option<State>> {
         match state {
             Err(error) if error.kind() != Kind::Exhausted => {
@@ -228,8 +247,8 @@ impl Session {
         }
     }
 
-    /// Runs a claimed job and removes its journal. Errors say what is kept and how to continue. A run that does a part
-    /// of a partitioned job ends like one that is interrupted, with a flag in its state.
+    /// Runs a locked job in the engine to its end, and replaces its journal by its report. An error says what is kept
+    /// and how to continue. Fails for a part of a partitioned job, which needs `run_whole_or_part`.
     pub(super) async fn run<V: Verb>(
         &self,
         verb: &V,
@@ -240,7 +259,11 @@ impl Session {
         summary.ok_or_else(|| Error::new(Kind::JournalDamaged, "this kind of job has no shares"))
     }
 
-    /// Like [`Session::run`]; `None` if the plan or a share of a partitioned job is done, and the job is not.
+    /// Runs a locked job in the engine, or only this process's part of it if the job is partitioned. A job that ends
+    /// has its journal replaced by its report, and an error says what is kept and how to continue.
+    ///
+    /// Returns `None` if the part (the planning or one share) is done but the job is not. The job is then left as after
+    /// an interruption, with a flag in its state that says that the part is done.
     pub(super) async fn run_part<V: Verb>(
         &self,
         verb: &V,
@@ -255,7 +278,8 @@ impl Session {
         } = claimed;
         self.warn_of_blocked_writes()?;
         let part = Part::of(&state)?;
-        // A share is a copy of a job, and begins like a resumed one.
+        // A new share is a copy of an existing job and so looks resumed. It is reported as resumed only if it has
+        // batches.
         let is_resumed = is_resumed && (part.is_none() || opened.job.tally.batches > 0);
         self.reporter.event(&Event::Started {
             job: folder.id(),
@@ -268,7 +292,7 @@ impl Session {
         if state.spec.identity.is_partial() {
             self.reporter.event(&Event::Partial);
         }
-        // On the heap, because the future is too large for a thread's stack.
+        // The engine's future is boxed, because it is too large for a thread's stack.
         let context = self.context();
         let is_own = part.map(|part| move |lane| part.has(lane));
         let own = is_own.as_ref().map(|it| it as _);
@@ -299,7 +323,8 @@ impl Session {
         }
     }
 
-    /// Removes a job that was refused before it changed anything, by `discard`; keeps it if it still has obligations.
+    /// Deletes a job with `discard` if `error` is a permanent refusal and the job has changed nothing yet. A job that
+    /// still has obligations, or whose shares are planned, is kept. Returns the error, which mentions a deletion.
     pub(super) fn forget_refused(
         &self,
         folder: Arc<JobFolder>,
@@ -332,11 +357,14 @@ impl Session {
         }
     }
 
+    /// Adds to the error of a stopped job what the job has kept so far and, if a later attempt may succeed, how to
+    /// continue it.
     fn explain(&self, error: Error, folder: &JobFolder) -> Error {
         let Ok(state) = folder.state() else {
             return error;
         };
-        // Keeps a more specific text, such as the path of a definition.
+        // A more specific text about what is kept, such as the path of a definition, stays unless it wrongly denies
+        // writes.
         let error = match error.kept() {
             Some(_) if !denies_writes(&error) || state.tally.accepted == 0 => error,
             _ => error.with_kept(kept(&state, &state.tally)),
@@ -354,7 +382,7 @@ impl Session {
     }
 }
 
-/// Adds the command that continues a job or a run.
+/// Adds to the hint of `error` the `jobs resume` command that continues the job or the run `id`.
 pub(super) fn with_resume_hint(error: Error, id: &JobId) -> Error {
     let resume = format!("to continue, run `elysiactl jobs resume {id}`");
     let hint = match error.hint() {
@@ -364,12 +392,13 @@ pub(super) fn with_resume_hint(error: Error, id: &JobId) -> Error {
     error.with_hint(hint)
 }
 
-/// True once the finished archive of a backup has its final name.
+/// True if the job is a backup whose finished archive already has its final name.
 pub(super) fn is_published(state: &State) -> bool {
     PUBLISHED.is_in(state)
 }
 
-/// True if the server refused permanently: a later run would fail in the same way.
+/// True if the error is a permanent refusal by the source or the target, or an incompatibility, so that a later attempt
+/// would fail in the same way.
 pub(super) fn is_refusal(error: &Error) -> bool {
     matches!(
         error.kind(),
@@ -377,7 +406,8 @@ pub(super) fn is_refusal(error: &Error) -> bool {
     )
 }
 
-/// True if the error says that nothing was written. A check says so without knowing of earlier writes.
+/// True if the error tells the user that nothing was written. That may be wrong for a resumed job, because the check
+/// that has failed does not know what earlier attempts have written.
 pub(super) fn denies_writes(error: &Error) -> bool {
     matches!(
         error.kept(),
@@ -385,11 +415,13 @@ pub(super) fn denies_writes(error: &Error) -> bool {
     )
 }
 
-/// The key may not do this: a later run with it would end in the same way.
+/// True if the error says that the key lacks a permission, so that a later attempt with the same key would fail in the
+/// same way.
 pub(super) fn is_forbidden(error: &Error) -> bool {
     error.reaction() == Reaction::Forbidden
 }
 
+/// Names what a job works on for use in a message, usually as "`source` into `target`".
 pub(super) fn describe(identity: &Identity) -> String {
     match identity.kind {
         JobKind::Clear => format!("`{}`", identity.source),
@@ -399,6 +431,8 @@ pub(super) fn describe(identity: &Identity) -> String {
     }
 }
 
+/// Describes for an error message what an unfinished job has done so far, such as the number of objects in the target
+/// collection.
 pub(super) fn kept(state: &State, tally: &Tally) -> String {
     if is_published(state) {
         let archive = state.archives.first().map_or("", String::as_str);
@@ -424,7 +458,8 @@ pub(super) fn kept(state: &State, tally: &Tally) -> String {
     }
 }
 
-/// Runs `work`, which may wait for a slow disk or store, on a thread of its own: a signal can then end the run.
+/// Runs blocking `work`, which may wait for a slow disk or object store, on a thread of its own, so that a signal can
+/// still end the command meanwhile.
 pub(crate) async fn apart<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {

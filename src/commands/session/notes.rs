@@ -1,4 +1,7 @@
-//! What every verb records in the state of its job.
+//! The notes and flags in a job's `state.json` that more than one module writes or reads.
+//!
+//! A note is a named value, and a flag is either set or absent. Both outlast the process, so a resume and `status` can
+//! read them. The names in quotes are stored on disk and must not change.
 
 use std::time::Duration;
 
@@ -8,26 +11,29 @@ use crate::error::Result;
 pub(in crate::commands) use crate::journal::RUN;
 use crate::journal::{Flag, Note, State};
 
-/// The start of the job by the server's clock, in Unix milliseconds.
+/// The note that holds the start of the job by the server's clock, in Unix milliseconds.
 pub(in crate::commands) const SERVER_TIME: Note<i64> = Note::named("server time");
-/// The start of the job by our clock, in Unix milliseconds. The state itself has only the second.
+/// The note that holds the start of the job by the local clock, in Unix milliseconds. The job's state otherwise has
+/// that time only to the second.
 pub(in crate::commands) const OWN_TIME: Note<i64> = Note::named("own time");
-/// How often the job was resumed.
+/// The note that counts how often the job was resumed.
 pub(in crate::commands) const RESUMED: Note<u32> = Note::named("resumed");
-/// The job has taken the place of an unfinished one, whose writes may not be indexed.
+/// Set if the job has replaced an unfinished job, whose writes may be missing from the indexes.
 pub(in crate::commands) const REPLACES: Flag = Flag::named("replaces a job");
-/// The id of that job. Both exist for a moment.
+/// The note that holds the id of the unfinished job that this job replaces. Both jobs exist for a moment, and after a
+/// crash the note tells which one to delete.
 pub(in crate::commands) const REPLACED_JOB: Note<String> = Note::named("replaced job");
-/// A batch that was not finished may have stored objects in a collection that existed before.
+/// Set if an unfinished batch of the job may have stored objects in a collection that existed before the job.
 pub(in crate::commands) const STORED: Flag = Flag::named("stored objects");
-/// True if the last run has `--no-wait-for-index`.
+/// The note that is true if the latest attempt of the job was started with `--no-wait-for-index`.
 pub(in crate::commands) const SKIPS_INDEX_WAIT: Note<bool> = Note::named("skips index wait");
 
-/// The job has lost its journal and continues with an empty one. It may have changed more than that one says.
+/// Set if the job has lost its journal and continues with an empty one. The job may then have changed more than its
+/// journal says.
 pub(in crate::commands) const JOURNAL_LOST: Flag = Flag::named("journal lost");
-/// The archive of a backup has its final name: later changes of the collection do not matter.
+/// Set once the archive of a backup has its final name. Later changes of the collection no longer matter to the job.
 pub(in crate::commands) const PUBLISHED: Flag = Flag::named("published");
-/// The file name of the archive that a backup writes.
+/// The note that holds the file name of the archive that a backup writes.
 pub(in crate::commands) const ARCHIVE: Note<String> = Note::named("archive");
 
 /// The start of the job in Unix milliseconds: by the server's clock if it is known, otherwise by ours.
@@ -38,29 +44,32 @@ pub(in crate::commands) fn began(state: &State) -> Result<i64> {
     }
 }
 
-/// The time since a start. A start in the future means that a clock is wrong; the distance counts.
+/// The time that has passed since `started`. A start in the future means that a clock is wrong, and the distance to
+/// that start is returned.
 pub(in crate::commands) fn age(started: Timestamp) -> Duration {
     Timestamp::now().duration_since(started).unsigned_abs()
 }
 
-/// The number of objects that `--replace` has deleted from a collection.
+/// The note that holds, for each collection of a restore, the number of objects that `--replace` has deleted.
 pub(in crate::commands) const DELETED_OBJECTS: Note<u64> = Note::named("deleted objects");
-/// The number of objects in the archive that this collection was made equal to.
+/// The note that holds, for each collection of a restore with `--replace`, the number of objects in the archive that
+/// the collection was made equal to.
 pub(in crate::commands) const REPLACING_OBJECTS: Note<u64> = Note::named("replacing objects");
-/// Set for each collection that a restore of everything has left incomplete. True if it has all of its archive, and
-/// lacks only the tenants of older ones.
+/// The note for each collection that `col restore --all` has left incomplete. It is true if the collection has all
+/// objects of its own archive, and lacks only the tenants that older archives hold.
 pub(in crate::commands) const HAS_ITS_ARCHIVE: Note<bool> = Note::named("has its archive");
 
-/// Set if `--catch-up` was given to any run.
+/// Set if any attempt of a copy was started with `--catch-up`, or with `--block-writes`, which implies it.
 pub(in crate::commands) const CATCH_UP: Flag = Flag::named("catch up");
 
-/// A setting of the identity of a copy, set by `--sync`.
+/// The name of the setting that `--sync` adds to the identity of a copy job.
 pub(in crate::commands) const SYNC: &str = "sync";
 
-/// True if the targets of the job are standbys.
+/// True if the job is a copy with `--sync`, whose targets are standbys.
 pub(in crate::commands) fn is_sync(state: &State) -> bool {
     state.spec.identity.setting(SYNC).is_some()
 }
 
-/// The job has recorded each object that it has merged, in all its attempts.
+/// Set if a merging job has recorded every object that it has written, in all its attempts, so that it can tell its own
+/// writes from those of others.
 pub(in crate::commands) const RECORDS_WRITES: Flag = Flag::named("records writes");

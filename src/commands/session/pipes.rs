@@ -15,7 +15,8 @@ use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::job::JobId;
 
-/// A file that no job needs is deleted after this time. Until then, a run that has just started may need it.
+/// How long a copy of standard input, or the working folder of a streamed archive, is kept although no job needs it.
+/// Until then, a command that has just started and has no job yet may need it.
 const KEPT: Duration = Duration::from_secs(24 * 3600);
 
 /// Copies an archive from `input` into the state directory. The same archive always gets the same path, so that its job
@@ -25,7 +26,7 @@ pub fn receive(session: &Session, input: &mut dyn Read) -> Result<PathBuf> {
     session.state.check_space()?;
     let unfinished = folder.join(format!("copy-{}", JobId::random()));
     let hash = copy(input, &unfinished).inspect_err(|_| {
-        // The first error is the one to report. The next run deletes what is left.
+        // The error of the copy is the one to report. A later command deletes a file that stays behind.
         let _ = fs::remove_file(&unfinished);
     })?;
     let doing = || COPYING.to_owned();
@@ -37,9 +38,11 @@ pub fn receive(session: &Session, input: &mut dyn Read) -> Result<PathBuf> {
     Ok(path)
 }
 
+/// The error message for a failure to store the archive from standard input.
 const COPYING: &str = "cannot copy standard input into the state directory";
 
-/// Copies `input` to a new file and returns its hash.
+/// Copies `input` to a new file at `path`, makes the file durable, and returns the hash of its content. Fails if
+/// `input` is empty.
 fn copy(input: &mut dyn Read, path: &Path) -> Result<blake3::Hash> {
     let doing = || COPYING.to_owned();
     let mut copy = disk::new_temporary(path).doing(doing)?;
@@ -63,10 +66,12 @@ fn copy(input: &mut dyn Read, path: &Path) -> Result<blake3::Hash> {
     Ok(hasher.finalize())
 }
 
-/// Passes the bytes of an archive on, such as to standard output. The backup is done when the last byte was accepted.
+/// The receiver of a streamed archive, such as standard output. The backup is done when the receiver has accepted the
+/// last byte.
 #[derive(Clone)]
 pub struct Delivery(Arc<Deliver>);
 
+/// A function that writes the next bytes of a streamed archive to its reader.
 type Deliver = dyn Fn(&[u8]) -> io::Result<()> + Send + Sync;
 
 impl std::fmt::Debug for Delivery {
@@ -76,12 +81,13 @@ impl std::fmt::Debug for Delivery {
 }
 
 impl Delivery {
-    /// `deliver` gets the next bytes. It blocks while its reader is slow.
+    /// Creates a receiver for a streamed archive that calls `deliver` with each next piece of the archive. `deliver`
+    /// may block while its reader is slow.
     pub fn by(deliver: impl Fn(&[u8]) -> io::Result<()> + Send + Sync + 'static) -> Self {
         Delivery(Arc::new(deliver))
     }
 
-    /// Delivers the next bytes.
+    /// Passes the next bytes of the streamed archive to the receiver, on a thread that may block.
     pub(crate) async fn send(&self, bytes: Vec<u8>) -> Result<()> {
         let deliver = self.0.clone();
         let sent = tokio::task::spawn_blocking(move || deliver(&bytes)).await;
@@ -93,7 +99,8 @@ impl Delivery {
     }
 }
 
-/// A new folder for the working files of an archive that goes to standard output. A dry run only gets its name.
+/// Creates a folder in the state directory for the working files of an archive that is streamed to standard output, and
+/// returns its path. A dry run gets the path, but nothing is created.
 pub fn outgoing(session: &Session) -> Result<PathBuf> {
     let name = format!("out-{}", JobId::random());
     if session.is_dry_run {
@@ -104,19 +111,21 @@ pub fn outgoing(session: &Session) -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// Deletes the folder of an archive, unless a job can still be resumed with it.
+/// Deletes the folder of an archive from standard input or for standard output, unless an unfinished job still needs
+/// that folder to resume.
 pub fn release(session: &Session, folder: &Path) -> Result<()> {
     match is_needed(session, folder)? {
         true => Ok(()),
         false => match fs::remove_dir_all(folder) {
-            // Another run with the same archive was faster.
+            // Another command with the same archive has already deleted the folder.
             Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed.doing(|| format!("cannot delete `{}`", folder.display())),
         },
     }
 }
 
-/// The folder of such archives, without those that killed runs have left.
+/// Creates the folder of the state directory that holds the archives from standard input and for standard output, and
+/// returns its path. Also deletes the old entries that killed commands have left there and that no job needs.
 fn folder(session: &Session) -> Result<PathBuf> {
     let folder = session.state.pipes();
     let doing = || format!("cannot create `{}`", folder.display());
@@ -126,7 +135,7 @@ fn folder(session: &Session) -> Result<PathBuf> {
         let is_old = age.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > KEPT));
         let path = entry.path();
         if is_old && !is_needed(session, &path)? {
-            // What cannot be deleted does no harm.
+            // An entry that cannot be deleted does no harm.
             let _ = match path.is_dir() {
                 true => fs::remove_dir_all(path),
                 false => fs::remove_file(path),
@@ -136,7 +145,8 @@ fn folder(session: &Session) -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// True if an unfinished job reads or writes the file or folder.
+/// True if an unfinished job reads or writes the file or folder at `path`, or may do so because its state is
+/// unreadable.
 fn is_needed(session: &Session, path: &Path) -> Result<bool> {
     let path = path.display().to_string();
     let jobs = session.state.unsettled_jobs()?;
@@ -145,7 +155,7 @@ fn is_needed(session: &Session, path: &Path) -> Result<bool> {
             let identity = &state.spec.identity;
             !state.is_done && (identity.source.contains(&path) || identity.target.contains(&path))
         }
-        // Nobody knows what it needs.
+        // Nobody knows which files a job with an unreadable state needs.
         Err(_) => true,
     }))
 }

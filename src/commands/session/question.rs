@@ -1,44 +1,51 @@
-//! What the user must confirm before a job starts.
+//! The questions that the user must confirm before a risky job starts, such as one that deletes data or costs money.
+//!
+//! Each kind of job makes its own questions, and `driver` asks them. How they are shown and answered is left to the
+//! caller, which implements `Confirm`.
 
 use crate::commands::session::Running;
 use crate::event::Plan;
 use crate::model::CollectionName;
 
-/// A plan that needs a confirmation.
+/// A request to confirm the plan of a job before the job starts, with the risk that makes the confirmation necessary.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Question {
-    /// What would happen.
+    /// The plan that shows what the job would do.
     pub plan: Plan,
-    /// Why it must be confirmed.
+    /// The reason why the plan must be confirmed.
     pub risk: Risk,
 }
 
-/// Why a plan must be confirmed.
+/// The reason why the user must confirm the plan of a job before the job starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Risk {
-    /// Data of this collection is deleted or overwritten, or may get lost.
+    /// The job deletes or overwrites data of the named collection, or that data may get lost.
     DataLoss(CollectionName),
-    /// The server would compute vectors, which may cost money. The text says how many.
+    /// The server would compute vectors, which may cost money. The text says how many vectors.
     Cost(String),
-    /// Objects of a file have no `properties`. The text says how they would be read.
+    /// The objects in a file have no `properties` member. The text says how the objects would be read.
     FlatObjects(String),
-    /// Archives are empty because of a loss. The flags, one for each of them, take the last ones with objects.
+    /// Some archives to restore are empty, because their collections had lost their objects. For each such archive, the
+    /// list has the flag that restores the last archive with objects instead.
     EmptyArchives(Vec<String>),
 }
 
 impl Risk {
+    /// Makes the question that asks the user to confirm `plan` because of this risk.
     pub(crate) fn of(self, plan: Plan) -> Question {
         Question { plan, risk: self }
     }
 }
 
-/// Whoever answers questions.
+/// Answers the questions that must be confirmed before a risky job starts, for example by asking the user at a
+/// terminal.
 pub(crate) trait Confirm: Send + Sync {
-    /// Returns if the answer is yes, and fails otherwise.
+    /// Asks for confirmation of one question. Succeeds if the answer is yes, and fails otherwise.
     fn confirm<'a>(&'a self, question: &'a Question) -> Running<'a, ()>;
 
-    /// False if every question is refused, except those that were confirmed in advance.
+    /// True if somebody is there to answer. If false, every question is refused, except those that were confirmed in
+    /// advance.
     fn can_ask(&self) -> bool;
 }

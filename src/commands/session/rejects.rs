@@ -1,4 +1,7 @@
-//! Groups the rejected objects of a job by reason: one sentence per reason, not per object.
+//! Groups the objects that a server has rejected by the reason for the rejection.
+//!
+//! A job may have millions of rejected objects, so its messages and its report have one entry for each reason, not for
+//! each object. The number of groups is limited. The full list stays in the job's `rejects.jsonl`.
 
 use std::collections::BTreeMap;
 use std::io::BufRead;
@@ -13,20 +16,23 @@ use crate::journal::JobFolder;
 use crate::pipe::Reject;
 use crate::weaviate::reason_of;
 
-/// The maximum number of reasons that are counted separately; all others are counted together.
+/// The maximum number of reasons for rejected objects that are counted separately. All further reasons are counted
+/// together as "other reasons".
 const MAX_REASONS: usize = 20;
 
-/// Objects that were rejected for one reason.
+/// A group of objects that the server has rejected for the same reason: their number, and one example.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::commands) struct SameReason {
     count: u64,
-    /// The id and the error message of the first object.
+    /// The id and the error message of the first object in the group, which serves as its example.
     first: (String, String),
+    /// Advice for the user on how to avoid this kind of rejection, if there is any.
     hint: Option<&'static str>,
 }
 
 impl SameReason {
-    /// For people.
+    /// Describes the group of rejected objects in one sentence for the user: their number, an example, the reason and a
+    /// hint.
     pub fn sentence(&self) -> String {
         let (id, words) = &self.first;
         let objects = match self.count {
@@ -39,18 +45,20 @@ impl SameReason {
         }
     }
 
-    /// The group in the job's report.
+    /// The group of rejected objects as a JSON object for the job's report.
     pub fn value(&self) -> Value {
         let (id, words) = &self.first;
         json!({"count": self.count, "reason": words, "such_as": id, "hint": self.hint})
     }
 }
 
-/// The rejected objects of a job, or of one of its collections, by reason, the most frequent reason first.
+/// Reads the rejected objects of a job from its `rejects.jsonl`, and groups them by reason, the most frequent reason
+/// first. With `only`, just the objects of that collection of the job are counted.
 pub(in crate::commands) fn by_reason(
     folder: &JobFolder,
     of: Option<Member>,
 ) -> Result<Vec<SameReason>> {
+    /// The members of a line of `rejects.jsonl` that are needed to group the rejected objects.
     #[derive(Deserialize)]
     struct Line {
         id: String,
@@ -78,7 +86,7 @@ pub(in crate::commands) fn by_reason(
     Ok(by_frequency(kinds))
 }
 
-/// Like [`by_reason`], for these objects.
+/// Groups a list of rejected objects by reason, the most frequent reason first.
 pub(in crate::commands) fn grouped(rejects: &[Reject]) -> Vec<SameReason> {
     let mut kinds = BTreeMap::new();
     for Reject { key, reason } in rejects {
@@ -87,12 +95,15 @@ pub(in crate::commands) fn grouped(rejects: &[Reject]) -> Vec<SameReason> {
     by_frequency(kinds)
 }
 
+/// Sorts the groups of rejected objects by their size, the largest first.
 fn by_frequency(kinds: BTreeMap<String, SameReason>) -> Vec<SameReason> {
     let mut kinds: Vec<SameReason> = kinds.into_values().collect();
     kinds.sort_by_key(|some| std::cmp::Reverse(some.count));
     kinds
 }
 
+/// Counts the rejected object `id` in the group for the reason in its error message `words`. Once there are
+/// `MAX_REASONS` groups, an object with a new reason is counted under "other reasons".
 fn add(kinds: &mut BTreeMap<String, SameReason>, id: String, words: String) {
     let mut reason = reason_of(&words);
     if kinds.len() >= MAX_REASONS && !kinds.contains_key(&reason.words) {

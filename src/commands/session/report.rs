@@ -1,4 +1,8 @@
-//! The parts of `report.json` that depend on the archive: counts per tenant, rejects, and what could not be restored.
+//! Writes `report.json`, the record of a job's result that remains after its journal is deleted.
+//!
+//! Every job gets the same basic report: source, target, times, counts and exit code. A job with an archive adds the
+//! counts for each tenant, the rejected objects, and what a restore cannot bring back. Each command may add further
+//! members of its own.
 
 use std::collections::BTreeMap;
 use std::io::BufRead;
@@ -14,22 +18,25 @@ use crate::journal::history::History;
 use crate::journal::{JobFolder, State};
 use crate::model::{Tenant, set_member};
 
-/// The number of rejects that the report lists in full.
+/// The number of rejected objects that a job's report lists in full.
 const SHOWN: usize = 10;
 
-/// What a job adds to its report about one archive.
+/// The facts about one archive that a job adds to its `report.json`.
 pub(in crate::commands) struct Account<'a> {
-    /// The table of contents; `None` for files of other programs.
+    /// The archive's table of contents; `None` for a file that another program has written.
     pub trailer: Option<&'a Trailer>,
+    /// The checksum over the whole archive.
     pub seal: &'a str,
+    /// The number of objects in the whole archive.
     pub objects: u64,
-    /// The part of the archive that the job moved.
+    /// The part of the archive that the job has moved.
     pub selection: &'a Selection,
-    /// One sentence each.
+    /// What the job has left out and a restore does not bring back, one sentence for each item.
     pub left_out: Vec<String>,
 }
 
 impl<'a> Account<'a> {
+    /// Collects the facts about `archive` for the report of a job that has moved the part `selection` of it.
     pub fn of(archive: &'a Archive, selection: &'a Selection, left_out: Vec<String>) -> Self {
         Account {
             trailer: archive.trailer(),
@@ -41,7 +48,8 @@ impl<'a> Account<'a> {
     }
 }
 
-/// The rejected objects of a job, counted.
+/// A summary of a job's rejected objects for its report: their number, their number in each tenant, and the first few
+/// in full.
 #[derive(Default)]
 struct Rejects {
     count: u64,
@@ -50,6 +58,7 @@ struct Rejects {
 }
 
 impl Rejects {
+    /// Reads and counts the rejected objects in the job's `rejects.jsonl`. A job without that file has none.
     fn read(folder: &JobFolder) -> Result<Self> {
         let path = folder.path().join("rejects.jsonl");
         let file = match std::fs::File::open(&path) {
@@ -72,6 +81,7 @@ impl Rejects {
         Ok(rejects)
     }
 
+    /// Counts one line of `rejects.jsonl` as a rejected object, and keeps it in full if it is one of the first few.
     fn add(&mut self, line: &str) {
         let reject: Value = serde_json::from_str(line).unwrap_or_else(|_| line.into());
         self.count += 1;
@@ -83,7 +93,8 @@ impl Rejects {
     }
 }
 
-/// Completes the report that the job wrote.
+/// Adds the details about an archive to the job's `report.json`: its tenants, the rejected objects, what is not
+/// restored, and the archive's checksums. Does nothing if the job has no report.
 pub(in crate::commands) fn complete(folder: &JobFolder, account: &Account<'_>) -> Result<()> {
     let Some(text) = folder.report()? else {
         return Ok(());
@@ -110,7 +121,8 @@ pub(in crate::commands) fn complete(folder: &JobFolder, account: &Account<'_>) -
     folder.write_report(&format!("{report:#}\n"))
 }
 
-/// The objects of each tenant in the archive with their digest, and the number of rejects; null without tenants.
+/// The `tenants` member of a job's report: for each selected tenant of the archive, its status, its number of objects,
+/// their digest and the number of rejected objects. Null if the archive lists no tenants.
 fn tenants(account: &Account<'_>, rejects: &Rejects) -> Value {
     let Some(trailer) = account.trailer else {
         return Value::Null;
@@ -145,17 +157,19 @@ fn tenants(account: &Account<'_>, rejects: &Rejects) -> Value {
         .collect()
 }
 
-/// What no restore brings back.
+/// The sentence in a report which says that no restore brings back the creation and update times of objects.
 pub(in crate::commands) const TIMES_NOT_RESTORED: &str =
     "creation and update times: the server sets new ones; the archive keeps the old ones";
 
+/// The `not_restored` member of a job's report: a list of sentences on what a restore does not bring back.
 fn not_restored(account: &Account<'_>) -> Value {
     let mut lost = vec![json!(TIMES_NOT_RESTORED)];
     lost.extend(account.left_out.iter().map(|left_out| json!(left_out)));
     lost.into()
 }
 
-/// Writes the report of a group in which some collections have failed. The run that finishes the job replaces it.
+/// Writes a provisional report for a job over several collections, some of which have failed with `error`. The attempt
+/// that finishes the job replaces that report.
 pub(in crate::commands) fn write_unfinished(
     folder: &JobFolder,
     error: &Error,
@@ -172,7 +186,7 @@ pub(in crate::commands) fn write_unfinished(
     add_to_report(folder, "collections", collections)
 }
 
-/// Replaces the journal of a job that is done by its report.
+/// Writes the report of a job that is done, and then deletes the job's journal.
 pub(super) fn conclude(folder: &JobFolder, summary: &Summary) -> Result<()> {
     // A clear that re-creates the collection has no batches; only its summary has the counts.
     let state = folder.update_state(|state| state.tally = summary.tally)?;
@@ -180,8 +194,10 @@ pub(super) fn conclude(folder: &JobFolder, summary: &Summary) -> Result<()> {
     folder.delete_journal()
 }
 
-/// How a job has ended, also if it was killed before [`conclude`].
+/// Reads the verdict, the counts and the notes of a finished job from its report. If the job was killed before it wrote
+/// its report, they are read from its journal, and the report is written now.
 pub(in crate::commands) fn summary_of_finished(folder: &JobFolder) -> Result<Summary> {
+    /// The members of `report.json` from which the summary of a finished job is rebuilt.
     #[derive(serde::Deserialize)]
     struct Report {
         exit_code: u8,
@@ -206,7 +222,7 @@ pub(in crate::commands) fn summary_of_finished(folder: &JobFolder) -> Result<Sum
     })
 }
 
-/// The report that every job writes. The verb adds to it afterwards.
+/// The JSON text of the basic report that every kind of job writes. Each command adds its own members afterwards.
 fn of_job(folder: &JobFolder, state: &State, summary: &Summary) -> String {
     let mut report = json!({
         "version": 1,
@@ -233,7 +249,7 @@ fn of_job(folder: &JobFolder, state: &State, summary: &Summary) -> String {
     format!("{report:#}\n")
 }
 
-/// Sets a member in the job's report, if there is a report.
+/// Sets the top-level member `name` in the job's `report.json`. Does nothing if the job has no report.
 pub(in crate::commands) fn add_to_report(
     folder: &JobFolder,
     name: &str,

@@ -1,4 +1,7 @@
-//! The servers that a job works with.
+//! The Weaviate servers that a command works with, and the creation of their clients.
+//!
+//! A [`Server`] holds the settings with which one server is reached. All its clients get those settings, and share what
+//! they learn about the server. The requests themselves are left to `weaviate`.
 
 use std::sync::Arc;
 
@@ -7,21 +10,26 @@ use crate::journal::Reached;
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Connection, Gate, Replicas, Role, SharedFacts};
 
-/// A server and how to talk to it.
+/// A Weaviate server that jobs work with: the settings from which its clients are created.
 #[derive(Clone)]
 pub(crate) struct Server {
     pub connection: Connection,
+    /// How the clients treat collections with more than one replica.
     pub replicas: Replicas,
-    /// Where the settings of the connection come from; a job records it.
+    /// Where the settings of the connection come from. A job records this, so that a resume by its id finds the server
+    /// again.
     pub reached: Option<Reached>,
+    /// A check that the clients make before each write, such as whether this process still owns its job.
     pub gate: Option<Gate>,
+    /// What the clients of one command have learnt about the server.
     pub shared: Arc<SharedFacts>,
-    /// Set if each client takes over the connections of the one before.
+    /// The client that was created last. Set only if each new client is to reuse the connections of the one before it.
     pub last_client: Option<Arc<Mutex<Option<Arc<Client>>>>>,
 }
 
 impl Server {
-    /// A server whose settings a job cannot find again by itself.
+    /// Creates a server from bare connection settings. Their origin is unknown, so a job that is resumed by its id
+    /// cannot find them again by itself.
     pub fn at(connection: &Connection) -> Self {
         Server {
             connection: connection.clone(),
@@ -33,7 +41,7 @@ impl Server {
         }
     }
 
-    /// The same server, whose clients ask `gate` before each write.
+    /// Returns a copy of the server whose clients ask `gate` for permission before each write.
     pub fn with_gate(&self, gate: Gate) -> Self {
         Server {
             gate: Some(gate),
@@ -41,7 +49,8 @@ impl Server {
         }
     }
 
-    /// The same server, for jobs that run one after another.
+    /// Returns a copy of the server for jobs that run one after another: each new client reuses the connections of the
+    /// one before it.
     pub fn for_jobs_in_turn(&self) -> Self {
         Server {
             last_client: Some(Arc::default()),
@@ -49,7 +58,7 @@ impl Server {
         }
     }
 
-    /// A new client for it.
+    /// Creates a client for this server in the given `role`, such as the source or the target of a job.
     pub fn client(&self, role: Role) -> Result<Arc<Client>> {
         let mut last = self.last_client.as_ref().map(|it| it.lock());
         let client = Client::after(
@@ -68,17 +77,17 @@ impl Server {
     }
 }
 
-/// The servers of a command.
+/// The Weaviate servers that one command works with: a main server and, for a copy, the server of the source.
 #[derive(Clone)]
 pub(crate) struct Servers {
-    /// The only server, or the target of a copy.
+    /// The command's only server or, for a copy, the server of the target.
     pub main: Server,
-    /// The source of a copy.
+    /// The server of the source collections of a copy; `None` for other commands.
     pub source: Option<Server>,
 }
 
 impl Servers {
-    /// The source of a copy.
+    /// The server from which a copy reads. Fails if the command has no source server.
     pub fn source(&self) -> Result<&Server> {
         let missing = || Error::new(Kind::Usage, "a copy needs the server of its source");
         self.source.as_ref().ok_or_else(missing)

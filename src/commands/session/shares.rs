@@ -1,40 +1,48 @@
-//! What the state of a partitioned job says, and which of its lanes a run walks.
+//! What the state of a job with `--partition` records, and which of the job's lanes one process works on.
 //!
-//! The first task plans the job: it runs the stages before the data and opens the lanes of all shares. Lane n belongs to
-//! share n modulo their number. Each share is a copy of the job that walks its own lanes. When all are done, their batches
-//! join the whole job.
+//! The first process plans the job: it runs the stages that come before the objects, and opens the lanes of all shares.
+//! Lane n belongs to share n modulo the number of shares. Each share is a copy of the job that reads and writes only
+//! its own lanes. When all shares are done, their batches are added to the whole job.
+//!
+//! How the shares are stored at the checkpoint is left to `driver/partitioned.rs`.
 
 use crate::error::Result;
 use crate::job::{LaneId, Tuning};
 use crate::journal::{Flag, Note, State};
 
-/// The value of `--run-id`.
+/// The note in a partitioned job's state that holds the value of `--run-id`.
 pub(in crate::commands) const RUN_ID: Note<String> = Note::named("run id");
-/// The number of shares.
+/// The note in a partitioned job's state that holds the number of shares into which the job is divided.
 pub(in crate::commands) const SHARES: Note<u32> = Note::named("shares");
-/// The lanes are open, and shares may have begun. The job can never start over.
+/// Set in a partitioned job's state once the lanes of all shares are open. Shares may have begun since then, so the job
+/// can never start over.
 pub(in crate::commands) const PLANNED: Flag = Flag::named("planned");
-/// The number of the share that this copy of the job does.
+/// The note that marks a copy of a partitioned job as one share, and holds the number of that share.
 pub(in crate::commands) const SHARE: Note<u32> = Note::named("share");
-/// All lanes of the share are finished.
+/// Set in the state of one share of a partitioned job once all lanes of that share are finished.
 pub(in crate::commands) const SHARE_DONE: Flag = Flag::named("share done");
-/// The whole job has the batches of all shares.
+/// Set in a partitioned job's state once the batches of all its shares were added to the whole job.
 pub(in crate::commands) const JOINED: Flag = Flag::named("joined");
 
-/// A lane with fewer objects costs more requests than it saves time.
+/// The smallest number of objects for which a share of a partitioned job gets a further lane. A lane with fewer objects
+/// costs more requests than it saves time.
 const LANE_OBJECTS: u64 = 25_000;
 
-/// The lanes of a share, unless the user chooses the number of workers.
+/// The greatest number of lanes in one share of a partitioned job, unless the user chooses the number of workers.
 const LANES: u32 = 4;
 
-/// The work of one run, if it is not the whole job.
+/// The part of a partitioned job that one run of the engine carries out: the planning, or one share.
 #[derive(Clone, Copy)]
 pub(in crate::commands) enum Part {
+    /// Runs the stages before the objects and opens the lanes of all shares, but moves no objects.
     Plan,
+    /// Moves the objects in the lanes of share number `index`, out of `count` shares.
     Share { index: u32, count: u32 },
 }
 
 impl Part {
+    /// The part of a partitioned job that is to be run, according to the job's state. `None` if the job runs as a
+    /// whole, because it is not partitioned or because its shares have already joined.
     pub fn of(state: &State) -> Result<Option<Self>> {
         Ok(match (SHARES.of(state)?, SHARE.of(state)?) {
             (Some(count), Some(index)) => Some(Part::Share { index, count }),
@@ -43,6 +51,7 @@ impl Part {
         })
     }
 
+    /// True if this part of a partitioned job moves the objects of `lane`. The planning has no lanes.
     pub fn has(self, lane: LaneId) -> bool {
         match self {
             Part::Plan => false,
@@ -50,7 +59,7 @@ impl Part {
         }
     }
 
-    /// Records that the run has done it.
+    /// Records in the job's state that this part of the partitioned job (the planning or a share) is done.
     pub fn end(self, state: &mut State) {
         match self {
             Part::Plan => PLANNED.set(state),
@@ -59,7 +68,8 @@ impl Part {
     }
 }
 
-/// For a job that is being planned: the number of lanes for these objects, and the number of shares.
+/// For a partitioned job that is being planned, returns the total number of lanes for its `objects`, and the number of
+/// shares. `None` if the job is not partitioned or is already planned.
 pub(in crate::commands) fn lanes_to_plan(
     state: &State,
     tuning: &Tuning,

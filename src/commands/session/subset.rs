@@ -1,8 +1,9 @@
 //! The part of a collection or of an archive that the user selects, in addition to tenants: `--where`, `--ids` and
 //! `--property`.
 //!
-//! [`Subset`] is what was typed. A job records it, and the header of an archive names it. [`Subset::selection`] checks it
-//! against a definition and turns it into the [`Selection`] that is applied to every page.
+//! [`Subset`] holds those options as they were typed. A job records them, and the header of an archive names them. This
+//! module checks them against the definition of a collection, turns them into the [`Selection`] that is applied to
+//! every page of objects, and describes them in plans and reports.
 
 use std::collections::BTreeSet;
 
@@ -16,27 +17,29 @@ use crate::model::{Definition, Filter, IdSet, closest};
 use crate::pipe::Selection;
 use crate::weaviate::with_properties;
 
-/// What the user selects; the default is everything.
+/// The objects and properties that the user selects with `--where`, `--ids` and `--property`. The default selects
+/// everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Subset {
-    /// Only objects that match this filter.
+    /// The text of `--where`: only objects that match this filter are selected.
     pub filter: Option<String>,
-    /// Only objects with these ids.
+    /// The ids of `--ids`: only objects with one of these ids are selected.
     #[serde(skip)]
     pub ids: Option<IdSet>,
-    /// True if it does not matter that some ids do not exist, as before a clear.
+    /// True if it does not matter that some of the selected ids have no object, as in the backup before a clear.
     pub may_lack_ids: bool,
-    /// Only these properties; empty means all.
+    /// The names of `--property`: only these properties are selected. An empty list selects all properties.
     pub properties: Vec<String>,
 }
 
 impl Subset {
-    /// True if some objects may be left out.
+    /// True if a filter or a list of ids is given, so that some objects may be left out.
     pub fn selects_objects(&self) -> bool {
         self.filter.is_some() || self.ids.is_some()
     }
 
-    /// Checks the names and values against a definition, and returns the selected part.
+    /// Checks the selected properties and the filter against the definition of a collection, and returns the
+    /// `Selection` that applies them to pages of objects.
     pub(crate) fn selection(&self, definition: &Definition) -> Result<Selection> {
         self.check_properties(definition)?;
         let filter = self.filter.as_ref().map(|text| {
@@ -51,11 +54,14 @@ impl Subset {
         })
     }
 
+    /// The names of the selected properties as a set; `None` if all properties are selected.
     fn property_names(&self) -> Option<BTreeSet<String>> {
         let names = self.properties.iter().cloned();
         (!self.properties.is_empty()).then(|| names.collect())
     }
 
+    /// Fails if `--property` names a property that the definition lacks, or leaves out the property that determines
+    /// when the objects expire.
     pub(crate) fn check_properties(&self, definition: &Definition) -> Result<()> {
         let there = definition.properties()?;
         let names = || there.iter().map(|property| property.name.as_str());
@@ -93,7 +99,8 @@ impl Subset {
         }
     }
 
-    /// The definition with only the selected properties.
+    /// Returns the definition of a collection with only the properties that `--property` selects, or unchanged if all
+    /// are selected.
     pub(crate) fn narrow(&self, definition: Definition) -> Result<Definition> {
         match self.property_names() {
             Some(names) => with_properties(&definition, &names),
@@ -101,7 +108,8 @@ impl Subset {
         }
     }
 
-    /// The identity of a job with this selection.
+    /// Adds the filter, the ids and the properties of this selection to the identity of a job, so that a resume must
+    /// select the same.
     pub(crate) fn identify(&self, identity: Identity) -> Identity {
         let mut settings = identity.settings;
         let ids = self.ids.as_ref();
@@ -114,12 +122,15 @@ impl Subset {
         }
     }
 
-    /// Adds the selection to a plan. `all` objects are read, and `selected` of them match, if they were counted.
+    /// Adds the selection and its number of objects to the plan that the user sees. The job reads `all` objects, and
+    /// `selected` is the number of those that match, if they were counted.
     pub(crate) fn describe(&self, plan: &mut Plan, all: u64, selected: Option<u64>) {
         self.describe_besides(plan, all, selected, 0);
     }
 
-    /// Like [`Subset::describe`], if the job also handles `uncounted` inactive tenants, whose objects the server does not count.
+    /// Adds the selection and its number of objects to the plan of a job that also handles `uncounted` inactive
+    /// tenants, whose objects the server does not count. The job reads `all` other objects, and `selected` is the
+    /// number of those that match, if they were counted.
     pub(crate) fn describe_besides(
         &self,
         plan: &mut Plan,
@@ -162,7 +173,8 @@ impl Subset {
         }
     }
 
-    /// What was selected, for the report. `found` is the number of selected objects.
+    /// Sentences for the job's report that say which objects and properties were selected. `found` is the number of
+    /// selected objects.
     pub(crate) fn sentences(&self, found: u64) -> Vec<String> {
         let ids = self.ids.as_ref().map(|ids| match ids.len() {
             1 => " with the given id".to_owned(),
@@ -181,15 +193,17 @@ impl Subset {
         objects.into_iter().chain(properties).collect()
     }
 
-    /// The ids that must exist. With a filter, an object may exist and not be selected.
+    /// The ids of `--ids`, if an object is expected for each of them. `None` if missing ids are allowed, and also with
+    /// a filter, because an object may then exist without being selected.
     pub(crate) fn required_ids(&self) -> Option<&IdSet> {
         self.ids
             .as_ref()
             .filter(|_| self.filter.is_none() && !self.may_lack_ids)
     }
 
-    /// A sentence about ids that do not exist. Where an id can occur more than once, as in several tenants, the number of
-    /// objects does not show that, and the caller has counted the `distinct` ids.
+    /// A sentence for the report that says how many ids of `--ids` have no object; `None` if none is known to be
+    /// missing. Where an id can occur more than once, as in several tenants, the number of `objects` does not show
+    /// that, so the caller passes the number of `distinct` ids that it has found.
     pub(crate) fn missing_ids(&self, objects: Tally, distinct: Option<u64>) -> Option<String> {
         let ids = self.required_ids()?;
         let found = (objects.accepted + objects.rejected).min(distinct.unwrap_or(u64::MAX));
@@ -200,13 +214,13 @@ impl Subset {
         })
     }
 
-    /// The ids as the header of an archive names them; empty without ids.
+    /// The number and the hash of the selected ids, as the header of an archive records them. Empty without `--ids`.
     pub(crate) fn ids_words(&self) -> String {
         self.ids.as_ref().map(words_of).unwrap_or_default()
     }
 }
 
-/// The number of ids and their hash.
+/// A short text that identifies a set of ids: their number and their hash.
 fn words_of(ids: &IdSet) -> String {
     format!("{} ({})", grouped(ids.len() as u64), ids.hash())
 }

@@ -1,4 +1,8 @@
-//! Repeats the result of a finished job, and warns about changes that others left.
+//! Tells the user about earlier jobs in the state directory.
+//!
+//! A command that repeats a finished job gets that job's recorded outcome again. Every job that starts warns about
+//! collections whose writes an interrupted job has left blocked. Nothing is changed here: `jobs cancel` allows the
+//! writes again.
 
 use std::collections::BTreeSet;
 
@@ -11,8 +15,9 @@ use crate::job::JobKind;
 use crate::journal::{Obligation, State};
 
 impl Session {
-    /// Warns about collections whose writes are still blocked because a job was killed. A backup may have finished before
-    /// the clear that it belongs to was killed.
+    /// Warns about each collection whose writes are still blocked because the job that blocked them was killed.
+    /// Finished backups are checked too, because a backup may have finished before the clear that it belongs to was
+    /// killed.
     pub(super) fn warn_of_blocked_writes(&self) -> Result<()> {
         for listed in self.state.unsettled_jobs()? {
             let is_backup = |state: &State| state.spec.identity.kind == JobKind::Backup;
@@ -41,7 +46,8 @@ impl Session {
     }
 }
 
-/// The result of a finished job that is requested again. Warns if it was no success.
+/// The recorded outcome of a finished job, for a command that asks for the same work again. If the job was no success,
+/// warns and repeats the notes of its report.
 pub(in crate::commands) fn earlier_outcome(session: &Session, state: &State) -> Result<Outcome> {
     let job = &state.job;
     let exit_code = state.exit_code.ok_or_else(|| {
