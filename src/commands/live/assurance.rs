@@ -1,9 +1,11 @@
-//! Decides whether a read of a replicated collection has seen every object, and repeats it while a replica is stale.
+//! Decides whether a read of a replicated collection has seen every object, and repeats the read while a replica is
+//! stale.
 //!
-//! Each page has the true version of the objects that some listing showed. Nothing is missing if the ids of a majority of
-//! the replicas were listed, or if the majority's count stood still and equals a listing without new objects: the read is
-//! then proven. A still count that differs, or a write that a replica had missed, shows a stale replica. Without either, the read is
-//! unproven. For a collection with one replica nothing is sent and nothing is recorded.
+//! Each page has the true version of the objects that were listed, but the replica that listed them may lack some. The
+//! read is *proven* complete if the ids of a majority of the replicas were listed, or if the majority's object count
+//! was the same before and after the read and equals a listing without new objects. A replica is *stale* if such an
+//! unchanged count differs from the listing, or if the replica had missed a write. With neither a proof nor a stale
+//! replica, the read is *unproven*. For a collection with one replica, nothing is sent and nothing is recorded.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -24,35 +26,42 @@ use crate::model::{CollectionName, Tenant};
 use crate::retry::{Policy, Tries};
 use crate::weaviate::{Client, CollectionSource, Consistency, Evidence};
 
-/// In the job's state: what the read of a replicated source has shown.
+/// The note in a job's state that records how certain it is that the read of a replicated source saw every object.
 const ASSURANCE: Note<Assurance> = Note::named("replicas");
 
-/// How often the server repairs its replicas in the background, by default.
+/// The default interval at which the server repairs its replicas in the background.
 const REPAIR_ROUND: Duration = Duration::from_secs(30);
-/// How long a replica may stay stale: a round leaves out the writes of the last 30 seconds, and takes some time itself.
+/// How long a replica may stay stale before the server's background repair has fixed it. A round of repairs leaves out
+/// the writes of the last 30 seconds, and takes some time itself.
 const REPAIR_TIME: Duration = Duration::from_secs(75);
 
+/// The hint that tells the user how to get a proof that a read of a replicated collection is complete.
 const LIST_EACH_NODE: &str = "pass the address of each node with --node-url";
 
-/// What one read has shown.
+/// What one read of a collection has shown about its replicas: either how certain it is that the read saw every object,
+/// or that a replica is stale.
 enum Finding {
-    /// `None` for a collection with one replica.
+    /// The read found no stale replica. The value says how certain it is that the read saw every object, and is `None`
+    /// for a collection with one replica.
     Settled(Option<Assurance>),
-    /// The read must be repeated; the error is transient.
+    /// A replica is stale, so the read must be repeated. The error describes the replica, and is transient.
     Stale(Error),
 }
 
-/// Judges reads of the active tenants of one collection. Call [`ReadCounts::begin`] before each read of all of them.
+/// Judges whether a read of a replicated collection saw every object, by counting the objects of its active tenants
+/// before and after the read. Call [`ReadCounts::before_read`] before each read of all those tenants.
 pub(crate) struct ReadCounts<'a> {
     policy: &'a Policy,
     client: &'a Client,
     name: &'a CollectionName,
     tenants: Vec<Tenant>,
-    /// The count of each tenant before the read; `None` if it cannot change or is not needed.
+    /// The object count of each tenant before the read, with `None` for a tenant that is not active. The whole list is
+    /// `None` if the counts cannot change or are not needed.
     before: Option<Vec<Option<u64>>>,
-    /// Set if tenants that are not active have no count.
+    /// Tracks which tenants are still active. If it is set, tenants that are no longer active are not counted.
     presence: Option<&'a Presence>,
-    /// The tenants whose still count differed from the read before.
+    /// The tenants whose count was the same before and after an earlier read, but differed from the number of objects
+    /// that this read listed.
     suspects: Option<BTreeSet<Tenant>>,
 }
 
@@ -74,6 +83,8 @@ impl<'a> ReadCounts<'a> {
         }
     }
 
+    /// Prepares for a read of all tenants: forgets what earlier reads have shown about the replicas, and counts the
+    /// objects if a count can help to judge the read.
     pub async fn begin(&mut self) -> Result<()> {
         let (client, name) = (self.client, self.name);
         client.clear_evidence(name);
@@ -85,8 +96,8 @@ impl<'a> ReadCounts<'a> {
         Ok(())
     }
 
-    /// Fails unless the read is proven or needs no proof. The error is transient, unless writes are blocked: then nothing
-    /// can be repaired, and applications are waiting.
+    /// Fails unless the read that has just ended is proven to have seen every object, or needs no proof. The error is
+    /// transient, unless writes are blocked: then no replica can be repaired, and applications are waiting.
     pub async fn require_proof(&mut self) -> Result<()> {
         let error = match self.judge().await? {
             Finding::Settled(None | Some(Assurance::Proven)) => return Ok(()),
@@ -106,7 +117,8 @@ impl<'a> ReadCounts<'a> {
         })
     }
 
-    /// What the read has shown.
+    /// Decides whether the read that has just ended is proven complete, is unproven, or has met a stale replica. It
+    /// uses what the pages have shown about the replicas, and the object counts.
     async fn judge(&mut self) -> Result<Finding> {
         let (client, name) = (self.client, self.name);
         if !client.checks_replicas(name) {
@@ -141,6 +153,7 @@ impl<'a> ReadCounts<'a> {
         })
     }
 
+    /// Counts the objects of each tenant now. A tenant that is known to be no longer active has `None`.
     async fn counts(&self) -> Result<Vec<Option<u64>>> {
         let policy = self.policy.apart();
         if let Some(presence) = self.presence {
@@ -152,6 +165,8 @@ impl<'a> ReadCounts<'a> {
         Ok(counts.await?.into_iter().map(Some).collect())
     }
 
+    /// Counts the objects again after a read, and compares the counts with those before the read and with the number of
+    /// listed objects. `differs(listed, count)` says whether the two numbers of a tenant contradict each other.
     async fn compare_counts(
         &mut self,
         evidence: &Evidence,
@@ -200,6 +215,7 @@ impl<'a> ReadCounts<'a> {
         Ok(Counts::Differ(why))
     }
 
+    /// The finding that a replica of the collection is stale, with `why` in its error message.
     fn stale(&self, why: &str) -> Finding {
         let message = format!(
             "a replica of `{}` at {} is stale: {why}",
@@ -210,20 +226,24 @@ impl<'a> ReadCounts<'a> {
     }
 }
 
-/// Repeats a read while a replica is stale, for as long as the policy allows.
+/// Tells a caller to repeat its read of a replicated collection while a replica is stale, and waits between the reads,
+/// for as long as the retry policy allows.
 pub(crate) struct ReplicaCheck<'a> {
     session: &'a Session,
     counts: ReadCounts<'a>,
     tries: Tries<'a>,
     has_warned: bool,
-    /// The server's time before the count, if a count is to prove the read.
+    /// The server's time before the objects were counted, in Unix milliseconds. It is set only if a count is to prove
+    /// that the read is complete.
     began: Option<i64>,
-    /// True once the read was repeated because it had new objects.
+    /// True once the read was repeated because it had listed objects that were created after the count.
     has_repeated: bool,
 }
 
 impl<'a> ReplicaCheck<'a> {
-    /// `policy` must have its own progress, because the pages of a repeated read are none.
+    /// Creates the check for reads of the given tenants of a collection. `policy` must track its own progress (see
+    /// `Policy::apart`): the pages of a repeated read must not count as progress, or the wait for a stale replica would
+    /// never end.
     pub fn new(
         session: &'a Session,
         policy: &'a Policy,
@@ -241,13 +261,14 @@ impl<'a> ReplicaCheck<'a> {
         }
     }
 
-    /// Counts only the tenants that are active at the time.
+    /// Makes the check count only the tenants that are active at the time of each count, according to `presence`.
     pub fn following(mut self, presence: &'a Presence) -> Self {
         self.counts.presence = Some(presence);
         self
     }
 
-    /// Call it before each read of all tenants.
+    /// Prepares the check for one read, by taking the server's time and the object counts where they are needed. Call
+    /// this before each read of all tenants.
     pub async fn begin(&mut self) -> Result<()> {
         let ReadCounts {
             policy,
@@ -263,7 +284,8 @@ impl<'a> ReplicaCheck<'a> {
         self.counts.begin().await
     }
 
-    /// The result of the read; continues after a wait if it must be repeated.
+    /// Judges the read that has just ended. Returns `Break` with how certain it is that the read saw every object, or
+    /// `Continue` if the caller must read again, after any wait for a stale replica.
     pub async fn end(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
         let (client, name) = (self.counts.client, self.counts.name);
         match self.counts.judge().await? {
@@ -299,8 +321,9 @@ impl<'a> ReplicaCheck<'a> {
         }
     }
 
-    /// Before a second listing that may prove nothing: gives the server the rest of one round of its own repairs since the
-    /// start of the command, and makes new connections. One round repairs all collections, so they share the wait.
+    /// Gives the server time to repair its replicas before a second listing that may prove nothing: waits until one
+    /// round of background repairs has passed since the start of the command, and makes new connections. One round
+    /// repairs all collections, so they share the wait.
     pub async fn await_repairs(&self) -> Result<()> {
         let (client, name) = (self.counts.client, self.counts.name);
         if !client.checks_replicas(name) || client.lists_each_node() {
@@ -311,7 +334,8 @@ impl<'a> ReplicaCheck<'a> {
         client.reconnect()
     }
 
-    /// Waits for the rest of `time`, if the server repairs its replicas in the meantime. True if it has waited.
+    /// Waits for the part of `time` that has not `passed` yet, if the server repairs the replicas of the collection in
+    /// the background. The retry policy limits `time`. Returns true if there was a wait.
     async fn wait_for_rest(&self, time: Duration, passed: Duration) -> Result<bool> {
         let (client, name) = (self.counts.client, self.counts.name);
         let time = time.min(self.counts.policy.patience.unwrap_or(Duration::MAX));
@@ -330,15 +354,19 @@ impl<'a> ReplicaCheck<'a> {
     }
 }
 
-/// How the counts before and after a read relate to it.
+/// How the object counts before and after a read compare with each other and with the objects that the read has listed.
 enum Counts {
+    /// The object counts were the same before and after the read, and agree with the objects that were listed.
     Equal,
+    /// The object counts have changed during the read or are not available, so they prove nothing.
     Moved,
-    /// They are equal, and the read is not; with the numbers in words.
+    /// The count of a tenant was the same before and after the read, but the read listed another number of objects. The
+    /// text gives both numbers.
     Differ(String),
 }
 
-/// The error for a stale replica that was found during a block.
+/// The final error for a stale replica that was found while writes to the collection are blocked, when the replica
+/// cannot be repaired.
 fn while_blocked(stale: &Error) -> Error {
     Error::new(
         Kind::Exhausted,
@@ -347,7 +375,8 @@ fn while_blocked(stale: &Error) -> Error {
     .with_hint(LIST_EACH_NODE)
 }
 
-/// Refuses `what` if no read of the collection can be proven.
+/// Fails if no read of the replicated collection can be proven to see every object. `what` names the operation that
+/// needs the proof, for the error message.
 pub(crate) async fn check_provable(
     session: &Session,
     client: &Client,
@@ -368,7 +397,8 @@ pub(crate) async fn check_provable(
         .with_hint(hint))
 }
 
-/// Warns that a read is unproven, and names the ways to a proof.
+/// Warns that a read of a replicated collection is not proven to have seen every object, and tells the user how to get
+/// a proof.
 pub(crate) fn warn_of_unproven(session: &Session, client: &Client, name: &CollectionName) {
     let other = if client.counts_majority() {
         ", or read while nothing is inserted or deleted"
@@ -380,7 +410,8 @@ pub(crate) fn warn_of_unproven(session: &Session, client: &Client, name: &Collec
     ));
 }
 
-/// Records what the read of a job's source has shown, and warns if it is unproven.
+/// Stores and reads, in a job's state, how certain it is that the read of one replicated source collection saw every
+/// object.
 pub(crate) struct Record<'a> {
     pub session: &'a Session,
     pub client: &'a Client,
@@ -390,10 +421,14 @@ pub(crate) struct Record<'a> {
 }
 
 impl Record<'_> {
+    /// The recorded assurance of the read of the source; `None` if none was recorded, as for a collection with one
+    /// replica.
     pub fn get(&self) -> Result<Option<Assurance>> {
         ASSURANCE.of_member(self.member).of(&self.folder.state()?)
     }
 
+    /// Records the assurance of the read of the source in the job's state, and warns if the read is unproven. Does
+    /// nothing for `None`.
     pub fn set(&self, assurance: Option<Assurance>) -> Result<()> {
         let Some(assurance) = assurance else {
             return Ok(());
@@ -407,7 +442,8 @@ impl Record<'_> {
             .map(drop)
     }
 
-    /// Incomplete if a proof was demanded and is missing.
+    /// The verdict on the read of the source: incomplete if `--consistency all` demands a proof that every object was
+    /// read and that proof is missing, and otherwise complete.
     pub fn verdict(&self) -> Result<Verdict> {
         let is_demanded = self.client.replicas().consistency == Consistency::All;
         let lacks_proof = self.get()?.is_some_and(|it| it != Assurance::Proven);
@@ -418,7 +454,8 @@ impl Record<'_> {
         })
     }
 
-    /// The sentence for the job's summary; `None` if all is proven.
+    /// The sentence for the job's summary which says that the read of the replicas is not proven complete; `None` if
+    /// the read is proven or needs no proof.
     pub fn sentence(&self) -> Result<Option<String>> {
         Ok(self
             .get()?
@@ -427,8 +464,8 @@ impl Record<'_> {
     }
 }
 
-/// Lists the ids of a source until no replica is seen to be stale, which also makes the server repair them. Does nothing if
-/// every read has the ids of all replicas anyway.
+/// Lists the ids of `source` again and again until no replica is seen to be stale. The listing also makes the server
+/// repair the replicas. Does nothing if replicas are not compared, or if every read has the ids of all replicas anyway.
 pub(crate) async fn list_until_settled(
     session: &Session,
     client: &Client,

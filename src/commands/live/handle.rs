@@ -1,5 +1,7 @@
-//! The handle of a live collection. Every read starts here, so each chooses its protocol, keeps the rate, and retries in
-//! the same way.
+//! Reads objects from a live collection, through its [`Handle`].
+//!
+//! Every read starts here, so all reads choose between gRPC and REST, keep to `--rate`, and retry in the same way. The
+//! requests themselves are in `weaviate`, and the caller must activate the tenants that it reads.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -15,21 +17,25 @@ use crate::pipe::{Budget, Page, Reject, Source};
 use crate::retry::Policy;
 use crate::weaviate::{Client, CollectionSource, ReadPlan, TenantStatus, Wanted};
 
+/// The words that describe a read of objects in messages about retries.
 const READ: &str = "read objects";
 
-/// What is read of each object.
+/// The parts of each object that a read asks the server for.
 #[derive(Clone, Copy)]
 pub(crate) enum Fields {
+    /// The read asks for whole objects, with their vectors.
     All,
-    /// All but the vectors.
+    /// The read asks for everything of an object except its vectors.
     Properties,
-    /// The id and the times.
+    /// The read asks only for the id of each object and its times of creation and last update.
     Keys,
-    /// The same over REST, for a check that must not depend on gRPC.
+    /// The read asks only for the id and the times of each object, and always uses REST. This is for a check that must
+    /// not depend on gRPC.
     ListedKeys,
 }
 
 impl Fields {
+    /// The fields for a read of whole objects, with or without their vectors.
     pub fn of_objects(with_vectors: bool) -> Self {
         if with_vectors {
             Fields::All
@@ -39,7 +45,8 @@ impl Fields {
     }
 }
 
-/// A collection on a server. Clones share the rate.
+/// A collection on a server, with everything that is needed to read it: the client, the schema, the retry policy and
+/// the rate limit. Clones share the rate limit.
 #[derive(Clone)]
 pub(crate) struct Handle {
     pub client: Arc<Client>,
@@ -65,12 +72,13 @@ impl Handle {
         }
     }
 
-    /// The handle of its server.
+    /// A handle for requests to the server of this collection, which retries them by the same policy.
     pub fn server(&self) -> ServerHandle<'_> {
         ServerHandle::new(&self.policy, &self.client)
     }
 
-    /// The tenants that can be read now. For a collection without tenants, that is [`Tenant::NONE`].
+    /// Lists the active tenants of the collection, which can be read now. For a collection without tenants, the list
+    /// has only [`Tenant::NONE`].
     pub async fn active_tenants(&self) -> Result<Vec<Tenant>> {
         if !self.definition.has_tenants()? {
             return Ok(vec![Tenant::NONE]);
@@ -80,7 +88,8 @@ impl Handle {
         Ok(all.iter().map(|it| Tenant::named(&it.name)).collect())
     }
 
-    /// The same collection with the definition that it has now.
+    /// A handle of the same collection with another schema, for use after the schema has changed. Both handles share
+    /// the rate limit.
     pub fn with(&self, definition: &Definition) -> Self {
         let definition = Arc::new(definition.clone());
         Handle {
@@ -89,7 +98,8 @@ impl Handle {
         }
     }
 
-    /// The fastest way that is exact. REST is exact for every definition.
+    /// Chooses the fastest protocol and request that return `fields` of this collection's objects exactly. REST is
+    /// exact for every schema.
     pub fn plan(&self, fields: Fields) -> ReadPlan {
         let wanted = match fields {
             Fields::All => Wanted::Everything,
@@ -100,7 +110,8 @@ impl Handle {
         ReadPlan::choose(&self.client, &self.definition, wanted).unwrap_or(ReadPlan::Rest)
     }
 
-    /// These tenants, which must be active when they are read. Reads by id need none.
+    /// Creates a source that reads `fields` of the objects in the given tenants, which must be active when they are
+    /// read. A source that is used only for reads by id needs no tenants.
     pub fn source(
         &self,
         fields: Fields,
@@ -111,7 +122,8 @@ impl Handle {
             .defined_by(&self.definition)
     }
 
-    /// The objects in these ranges of one of its sources.
+    /// Reads the objects in `ranges` of a source of this collection page by page, with retries and within the rate
+    /// limit. `most` limits the size of each page.
     pub fn pages<S: Source, R: Deref<Target = S> + Send + Sync>(
         &self,
         source: R,
@@ -121,7 +133,7 @@ impl Handle {
         Pages::of(&self.policy, READ, source, ranges, most).at(self.rate.clone())
     }
 
-    /// Those of these objects that exist. The keys must be sorted.
+    /// Reads the objects with the given keys, which must be sorted, and returns those that exist as one page.
     pub async fn these(&self, source: &CollectionSource, keys: &[Key]) -> Result<Page> {
         let permit = self.rate.before_read(keys.len(), &self.policy.stop).await?;
         let page = self.policy.run(READ, || source.these(keys)).await?;
@@ -129,7 +141,8 @@ impl Handle {
         Ok(page)
     }
 
-    /// Like [`Handle::these`], but an object that makes its request fail is listed as unreadable.
+    /// Reads objects by their keys like [`Handle::read_by_keys`], but lists an object that makes its request fail as
+    /// unreadable in the page. Such objects are found by halving the failed requests.
     pub async fn readable(&self, source: &CollectionSource, keys: &[Key]) -> Result<Page> {
         let (mut unreadable, mut parts) = (Vec::new(), vec![keys]);
         while let Some(part) = parts.pop() {

@@ -1,4 +1,7 @@
-//! `health`: checks REST, readiness, gRPC, the nodes and the shards, within seconds.
+//! The command `health`: checks within seconds whether a server is usable.
+//!
+//! It checks REST, readiness, gRPC, the nodes and the shards, and changes nothing. The results are returned as a
+//! `Plan`, which `cli` prints.
 
 use std::time::{Duration, Instant};
 
@@ -11,12 +14,15 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::weaviate::{Client, Connection, Role, Transport, is_about_mode};
 
-/// The time limit of all checks together. A server that does not answer at all is reported by the first one.
+/// The time limit of all checks of `health` together. A server that does not answer at all is reported by the first
+/// check, the request for its version.
 const LIMIT: Duration = Duration::from_secs(5);
-/// What the other checks get after a slow first one.
+/// The least time that the remaining checks of `health` get, even if the request for the version has used up the time
+/// limit.
 const LEAST: Duration = Duration::from_millis(500);
 
-/// The results of all checks. Fails if the server is not ready, or if a check that every job needs gets no answer.
+/// Checks a server's version, readiness, gRPC, nodes and read-only shards, and returns the results for display. Fails
+/// if the server is not ready, or if a check that every job needs gets no answer.
 pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> {
     let began = Instant::now();
     let client = Client::new(connection, Role::Source)?;
@@ -76,6 +82,7 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
     }
 }
 
+/// Runs one health check, and fails with an error that mentions `name` if the check takes longer than `limit`.
 async fn in_time<T>(
     limit: Duration,
     name: &str,

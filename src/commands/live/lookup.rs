@@ -1,4 +1,8 @@
-//! Connects to a server, finds a collection, and describes it.
+//! Connects to a server, finds a collection on it, and describes the collection in a plan.
+//!
+//! The first contact checks that the server's version is supported, and chooses between gRPC and REST. A missing
+//! collection or an alias becomes an error with a hint. Nothing is changed on the server. The module also matches
+//! `--tenant` patterns, and makes the paths of archives absolute.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -16,26 +20,31 @@ use crate::weaviate::{
     Transport, referring, version_numbers,
 };
 
-/// The time limit for a try that starts just before the time is up.
+/// The time that is added to the limit of the first contact with a server, so that a request which starts just before
+/// the limit can finish.
 const LAST_TRY: Duration = Duration::from_millis(500);
 
-/// A collection on a server with a supported version.
+/// A collection that was looked up on a server with a supported version: its schema, and the version of that server.
 #[derive(Clone)]
 pub(crate) struct LiveCollection {
+    /// The Weaviate version of the server that has the collection.
     pub version: String,
     pub definition: Definition,
-    /// False if the collection is deleted and only an interrupted job knows its definition.
+    /// True if the collection exists on the server. False if it is deleted and only an interrupted job knows its
+    /// schema.
     pub is_there: bool,
 }
 
-/// Checks the server's version and returns it. Refuses old versions and warns about untested ones.
+/// Makes the first contact with a server and returns its Weaviate version. Refuses versions that are too old, and warns
+/// about untested ones.
 pub(crate) async fn version(session: &Session, client: &Client) -> Result<String> {
     let meta = contact(session, client).await?;
     check_version(session, client, &meta)?;
     Ok(meta.version)
 }
 
-/// The first contact with a server. With `--wait-for-server`, waits until the server is ready.
+/// Makes the first contact with a server and returns its metadata, such as the version. With `--wait-for-server`, waits
+/// until the server is ready.
 async fn contact(session: &Session, client: &Client) -> Result<Meta> {
     let is_awaited = session.policy.wait_for_server.is_some();
     let policy = session.first_contact();
@@ -57,7 +66,8 @@ async fn contact(session: &Session, client: &Client) -> Result<Meta> {
     })
 }
 
-/// Limits the first contact in time for commands that change nothing: a server that does not answer counts as down.
+/// Runs `contact`, a first request to a server, under the short time limit of commands that change nothing: for them, a
+/// server that does not answer counts as down. Other commands have no such limit.
 async fn in_time<T>(
     session: &Session,
     client: &Client,
@@ -81,13 +91,15 @@ async fn in_time<T>(
     }
 }
 
-/// Like [`version`], for commands that move objects: also connects to gRPC. If that fails, warns and uses REST.
+/// Checks and returns the server's version like [`connect_and_check_version`], and also connects to gRPC, for commands
+/// that move objects. If gRPC fails, warns and uses REST, unless `--transport` demands gRPC.
 pub(crate) async fn version_and_grpc(session: &Session, client: &Client) -> Result<String> {
     let (version, ()) = version_and_grpc_beside(session, client, async { Ok(()) }).await?;
     Ok(version)
 }
 
-/// The same, and does `work` over REST while gRPC connects.
+/// Checks the server's version, then connects to gRPC while `work` runs over REST. Returns the version and the result
+/// of `work`.
 pub(crate) async fn version_and_grpc_beside<T>(
     session: &Session,
     client: &Client,
@@ -99,13 +111,15 @@ pub(crate) async fn version_and_grpc_beside<T>(
     Ok((meta.version, done))
 }
 
+/// Connects the client to the server's gRPC port. If that fails or the server is too old, the client uses REST, unless
+/// `--transport` demands gRPC.
 async fn reach_grpc(session: &Session, client: &Client, meta: &Meta) -> Result<()> {
     let policy = session.first_contact();
     if !Capability::CurrentApi.is_in(meta.version_numbers()) {
         return without_grpc(client, meta);
     }
     let limit = meta.grpc_max_message_size;
-    // If REST is good enough, does not retry gRPC.
+    // gRPC is retried only if the user demands it; otherwise REST is good enough.
     let reached = match client.transport() {
         Transport::Grpc => {
             let reach = policy.run("reach gRPC", || client.reach_grpc(limit));
@@ -116,7 +130,8 @@ async fn reach_grpc(session: &Session, client: &Client, meta: &Meta) -> Result<(
     reached.or_else(|error| fall_back_to_rest(session, client, error))
 }
 
-/// Older servers have other messages over gRPC.
+/// Makes the client use only REST, for an old server whose gRPC messages differ from the current ones. Fails if
+/// `--transport` demands gRPC.
 fn without_grpc(client: &Client, meta: &Meta) -> Result<()> {
     client.avoid_grpc();
     match client.transport() {
@@ -130,7 +145,8 @@ fn without_grpc(client: &Client, meta: &Meta) -> Result<()> {
     }
 }
 
-/// Refuses to change anything on a server that is too old for it.
+/// Fails if the server's version is so old that elysiactl only reads from it. Callers check this before they change
+/// anything.
 pub(crate) fn check_writable(client: &Client, version: &str) -> Result<()> {
     if version_numbers(version).is_none_or(|version| Capability::CurrentApi.is_in(version)) {
         return Ok(());
@@ -145,7 +161,8 @@ pub(crate) fn check_writable(client: &Client, version: &str) -> Result<()> {
         .with_hint("upgrade the server, or copy its collections to a newer one"))
 }
 
-/// Checks that gRPC leads to the same server as REST. `tenant` must be active.
+/// Checks that gRPC leads to the same server as REST, by reading from `tenant`, which must be active, over both. If the
+/// check fails, warns and uses REST, unless `--transport` demands gRPC.
 pub(crate) async fn confirm_grpc(
     session: &Session,
     client: &Client,
@@ -155,7 +172,8 @@ pub(crate) async fn confirm_grpc(
     confirm_grpc_among(session, client, name, std::slice::from_ref(tenant)).await
 }
 
-/// The same with the first of these tenants that is still active.
+/// Checks that gRPC leads to the same server as REST, by reading over both from the first of `tenants` that is still
+/// active. If the check fails, warns and uses REST, unless `--transport` demands gRPC.
 pub(crate) async fn confirm_grpc_among(
     session: &Session,
     client: &Client,
@@ -181,7 +199,8 @@ pub(crate) async fn confirm_grpc_among(
     Ok(())
 }
 
-/// Warns once if objects are counted by listing them, which is slow.
+/// Warns once if the server offers no way to count objects, so that the client counts them by listing them, which is
+/// slow.
 pub(crate) fn warn_of_slow_counts(session: &Session, client: &Client) {
     if client.has_news_of_listing() {
         session.warn(&format!(
@@ -191,7 +210,8 @@ pub(crate) fn warn_of_slow_counts(session: &Session, client: &Client) {
     }
 }
 
-/// The protocol for writing objects, as far as it is known before the first write.
+/// The name of the protocol over which objects will be written, "gRPC" or "REST", as far as it is known before the
+/// first write.
 pub(crate) fn protocol(client: &Client) -> &'static str {
     match client.reaches_grpc() {
         true => "gRPC",
@@ -199,6 +219,8 @@ pub(crate) fn protocol(client: &Client) -> &'static str {
     }
 }
 
+/// Handles a failure of gRPC: warns that objects go over REST instead, or returns `error` if `--transport` demands
+/// gRPC.
 fn fall_back_to_rest(session: &Session, client: &Client, error: Error) -> Result<()> {
     if client.transport() == Transport::Grpc {
         return Err(error);
@@ -207,6 +229,8 @@ fn fall_back_to_rest(session: &Session, client: &Client, error: Error) -> Result
     Ok(())
 }
 
+/// Refuses a server whose version is unknown, too old to be read, or too old to be the target of a job. Warns if the
+/// version is newer than the newest tested one.
 fn check_version(session: &Session, client: &Client, meta: &Meta) -> Result<()> {
     match meta.version_numbers() {
         Some(version) if !Capability::Cursor.is_in(version) => Err(Error::new(
@@ -246,7 +270,8 @@ fn check_version(session: &Session, client: &Client, meta: &Meta) -> Result<()> 
     }
 }
 
-/// Finds a collection that must exist, for commands that move objects: also connects to gRPC.
+/// Connects to a server over REST and gRPC, and finds a collection that must exist. This is for commands that move
+/// objects.
 pub(crate) async fn find_to_move(
     session: &Session,
     client: &Client,
@@ -256,7 +281,7 @@ pub(crate) async fn find_to_move(
     look_for(session, client, name, version).await
 }
 
-/// Finds a collection that must exist.
+/// Connects to a server over REST, checks its version, and finds a collection that must exist.
 pub(crate) async fn find(
     session: &Session,
     client: &Client,
@@ -266,7 +291,8 @@ pub(crate) async fn find(
     look_for(session, client, name, version).await
 }
 
-/// Refuses an alias and names the real collection.
+/// Reads the schema of a collection that must exist, on a server whose `version` is already checked. The schema of an
+/// old server is translated to the current form. If `name` is an alias, the error names the real collection.
 pub(crate) async fn look_for(
     session: &Session,
     client: &Client,
@@ -292,7 +318,7 @@ pub(crate) async fn look_for(
     }
 }
 
-/// The error for a missing collection, with the most similar name.
+/// The error for a collection that does not exist. For a source, the hint suggests the most similar name on the server.
 async fn missing(session: &Session, client: &Client, name: &CollectionName) -> Error {
     // If the list cannot be read, the error has no suggestion.
     let there = session.at(client).collections().await.unwrap_or_default();
@@ -303,7 +329,8 @@ async fn missing(session: &Session, client: &Client, name: &CollectionName) -> E
     Error::new(Kind::NotFound, message).with_hint(hint_for(name.as_str(), &names))
 }
 
-/// The hint for a name that is not among `names`.
+/// The hint for a collection name that is not among `names`: it suggests the most similar one, or else the command that
+/// lists the collections.
 pub fn hint_for(name: &str, names: &[CollectionName]) -> String {
     match closest(name, names.iter().map(CollectionName::as_str)) {
         Some(meant) => format!("did you mean `{meant}`?"),
@@ -311,7 +338,8 @@ pub fn hint_for(name: &str, names: &[CollectionName]) -> String {
     }
 }
 
-/// Waits until all shards of the collection are available, with a warning, and returns what identifies them.
+/// Waits until all shards of the collection are available, and returns their names, which identify the collection. The
+/// user is warned if that takes more than one retry.
 pub(crate) async fn incarnation(
     session: &Session,
     client: &Client,
@@ -338,7 +366,7 @@ pub(crate) async fn incarnation(
                 {
                     return Err(missing(session, client, name).await);
                 }
-                // A single failure, such as a lost connection, is no wait worth a warning.
+                // A single failure, such as a lost connection, is not worth a warning.
                 failures += 1;
                 if failures == 2 && error.is_transient() {
                     warn_waiting(session, &error);
@@ -349,6 +377,7 @@ pub(crate) async fn incarnation(
     }
 }
 
+/// Warns that the job waits for the cause of `error` to pass, and says for how long `--retry-for` lets it wait.
 pub(crate) fn warn_waiting(session: &Session, error: &Error) {
     let most = session.policy.patience.map(|patience| {
         let seconds = Duration::from_secs(patience.as_secs().max(1));
@@ -358,7 +387,7 @@ pub(crate) fn warn_waiting(session: &Session, error: &Error) {
     session.warn(&format!("{error}; waiting for it{most} (--retry-for)"));
 }
 
-/// The tenants among `names` that match the patterns. Refuses a pattern without a match.
+/// The tenants among `names` that match at least one of the `--tenant` patterns. Fails if a pattern matches no tenant.
 pub(crate) fn matching<'a>(
     patterns: &[String],
     names: impl Iterator<Item = &'a str> + Clone,
@@ -378,7 +407,8 @@ pub(crate) fn matching<'a>(
     Ok(chosen)
 }
 
-/// Adds the main figures of a definition to a plan.
+/// Adds a summary of a collection's schema to the plan that the user sees: the numbers of properties and vectors, the
+/// collections that it refers to, and the replication factor.
 pub(crate) fn describe_definition(plan: &mut Plan, definition: &Definition) {
     if let Ok(properties) = definition.properties() {
         plan.number("properties", properties.len() as u64);
@@ -406,7 +436,8 @@ pub(crate) fn describe_definition(plan: &mut Plan, definition: &Definition) {
     }
 }
 
-/// Adds other collections that refer to this one: their references will point to objects that no longer exist.
+/// Adds to a plan the other collections that refer to the collection `name`, with the warning that their references
+/// will point to objects that no longer exist.
 pub(crate) async fn describe_referring(
     session: &Session,
     client: &Client,
@@ -435,8 +466,8 @@ pub(crate) async fn describe_referring(
     Ok(())
 }
 
-/// Resolves links in the existing part of a path, so that a destination has the same name before and after it is
-/// created.
+/// Resolves the symbolic links in the part of `path` that exists, so that a destination has the same name before and
+/// after it is created.
 fn real(path: &Path) -> PathBuf {
     match (path.canonicalize(), path.parent(), path.file_name()) {
         (Ok(real), ..) => real,
@@ -445,7 +476,8 @@ fn real(path: &Path) -> PathBuf {
     }
 }
 
-/// The absolute path, which does not depend on the folder in which a later run is started.
+/// The absolute form of `path`, with symbolic links resolved, which does not depend on the folder in which a later
+/// command is started. The URL of an object store is returned unchanged.
 pub(crate) fn absolute(path: &Path) -> Result<String> {
     if storage::is_remote(path) {
         return Ok(path.display().to_string());
@@ -455,7 +487,7 @@ pub(crate) fn absolute(path: &Path) -> Result<String> {
     Ok(real(&absolute).display().to_string())
 }
 
-/// Sorts by absolute paths.
+/// Sorts items by the absolute form of the path that `path` returns for each. Fails if a path cannot be made absolute.
 pub(crate) fn sort_by_path<T>(all: &mut [T], path: fn(&T) -> &PathBuf) -> Result<()> {
     for one in &*all {
         absolute(path(one))?;
@@ -464,7 +496,8 @@ pub(crate) fn sort_by_path<T>(all: &mut [T], path: fn(&T) -> &PathBuf) -> Result
     Ok(())
 }
 
-/// If no tenants are selected, the key must be allowed to see all tenants.
+/// Fails if a job is to cover all tenants of a collection, because `chosen` is empty, and the API key may not see all
+/// of them.
 pub(crate) async fn check_sees_all_tenants(
     session: &Session,
     client: &Client,

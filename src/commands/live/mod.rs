@@ -1,4 +1,8 @@
-//! A collection on a server: how it is found, recognised, read and left as it was.
+//! Works with a live collection, which is a collection on a Weaviate server and not in an archive.
+//!
+//! The modules here find a collection (`lookup`), decide whether it is still the same one (`identity`), and inspect and
+//! read it (`source`, `handle`, `assurance`). They manage its tenants and indexes, and undo a job's temporary changes
+//! to it (`obligations`). All commands share them; the stages of each job and the server's routes are elsewhere.
 
 pub(super) mod assurance;
 pub(super) mod handle;

@@ -1,10 +1,14 @@
-//! Finds missing permissions before the first effect. The table is in docs/reference/permissions.md.
+//! Finds the permissions that an API key lacks before a job makes its first change on the server.
+//!
+//! So a job is refused at its start, and does not stop halfway. Each command lists the steps that it will take, and
+//! this module knows which Weaviate permissions each step needs. The table for users is in
+//! `docs/reference/permissions.md`.
 
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::weaviate::Client;
 
-/// A step that a job takes with or after its first change on the server.
+/// A step that needs permissions on the server, and that a job takes with or after its first change there.
 #[derive(Clone, Copy)]
 pub(crate) enum Step {
     CreateCollection,
@@ -21,6 +25,7 @@ pub(crate) enum Step {
 }
 
 impl Step {
+    /// The names of the Weaviate permissions (RBAC actions) that an API key needs for this step.
     fn actions(self) -> &'static [&'static str] {
         match self {
             Step::CreateCollection => &["create_collections"],
@@ -30,7 +35,7 @@ impl Step {
             Step::UpdateObjects => &["update_data"],
             Step::ActivateTenants => &["update_tenants"],
             Step::DeleteObjects => &["delete_data"],
-            // Shards count as tenants.
+            // Weaviate's permissions treat shards as tenants.
             Step::BlockWrites => &["read_tenants", "update_tenants"],
             Step::ListShards => &["read_tenants"],
             Step::CreateAlias => &["create_aliases"],
@@ -39,8 +44,8 @@ impl Step {
     }
 }
 
-/// Refuses a key that may not take one of the steps on the collection `name`; a dry run only warns. `None` stands for a
-/// step that the job does not take.
+/// Fails if the API key lacks a permission for one of the `steps` on the collection `name`; a dry run only warns.
+/// `None` in the list stands for a step that the job does not take.
 pub(crate) async fn check(
     session: &Session,
     client: &Client,
@@ -66,7 +71,7 @@ pub(crate) async fn check(
         .with_hint("grant the key the permissions listed in docs/reference/permissions.md"))
 }
 
-/// Warns if a list of collections may lack some, because the key may not read all.
+/// Warns if the server's list of collections may be incomplete, because the API key may read only some collections.
 pub(crate) async fn warn_of_hidden_collections(session: &Session, client: &Client) -> Result<()> {
     if session.at(client).may_hide_collections().await? {
         session.warn(&format!(

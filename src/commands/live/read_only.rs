@@ -1,4 +1,7 @@
-//! The shards of a server that refuse writes. Such a server still calls itself ready and healthy.
+//! Finds the read-only shards of a server.
+//!
+//! A server whose shards refuse writes, for example because its disk is full, still calls itself ready and healthy. So
+//! the states of the shards must be asked for separately. This module changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +11,14 @@ use crate::error::Result;
 use crate::model::Definition;
 use crate::weaviate::{Client, ShardStatus};
 
-/// The number of collections that are asked for at the same time.
+/// The number of collections whose shard states are requested at the same time.
 const AT_ONCE: usize = 8;
 
-/// The names of the shards with a read-only replica, by their collections.
+/// The names of the shards that have a read-only replica, grouped by the name of their collection.
 pub(crate) type ReadOnlyShards = BTreeMap<String, BTreeSet<String>>;
 
-/// Sends one request, or one for each collection if the key may not read the details of the nodes.
+/// Lists the shards with a read-only replica in all collections of a server. That takes one request, or one for each
+/// collection if the API key may not read the details of the nodes.
 pub(crate) async fn shards(client: &Client) -> Result<ReadOnlyShards> {
     let found = match client.read_only_on_nodes().await? {
         Some(found) => found,
@@ -34,6 +38,8 @@ pub(crate) async fn shards(client: &Client) -> Result<ReadOnlyShards> {
     Ok(all)
 }
 
+/// Lists the shards of one collection that have a read-only replica, as pairs of collection name and shard name. A
+/// collection that the server has not loaded has none.
 async fn of_collection(client: &Client, definition: &Definition) -> Result<Vec<(String, String)>> {
     let name = definition.name()?;
     let mut shards = match client.shard_states(&name).await {

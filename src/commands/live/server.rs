@@ -1,7 +1,8 @@
-//! The handle of a server: the common requests, each retried by itself.
+//! Sends the common requests to a server, and retries each of them by itself.
 //!
-//! It has questions, and changes that may be repeated after a lost reply. A write whose outcome can be unknown goes through a
-//! sink. Code that is retried as a whole, such as a stage, calls the [`Client`].
+//! [`ServerHandle`] offers requests that only read, and changes that are safe to repeat after a lost reply. A write
+//! whose outcome can be unknown goes through a sink instead. Code that is retried as a whole, such as a stage, calls
+//! the [`Client`] directly.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,8 @@ use crate::model::{AccessRules, CollectionName, Definition, Key, Tenant};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Meta, ShardIndexes, ShardState, TenantState, Uptime};
 
-/// A client with the policy by which its requests are retried.
+/// A client for a Weaviate server together with a retry policy. Its methods send the client's request of the same name,
+/// and retry it.
 pub(crate) struct ServerHandle<'a> {
     pub client: &'a Client,
     pub policy: Policy,
@@ -25,17 +27,18 @@ impl<'a> ServerHandle<'a> {
 }
 
 impl Session {
-    /// The handle of this server.
+    /// Returns a handle that sends requests through `client` and retries them by the policy of this session.
     pub(crate) fn at<'a>(&self, client: &'a Client) -> ServerHandle<'a> {
         let policy = self.context().policy;
         ServerHandle { client, policy }
     }
 }
 
-/// Each line is a call of the client, with the words that name it when it is retried.
+/// Defines methods of [`ServerHandle`] that call the [`Client`] method of the same name with retries. Each line has the
+/// words that describe the request in messages about retries, and then the method's signature.
 macro_rules! retried {
     ($($doing:literal: $call:ident($($name:ident: $kind:ty),*) -> $answer:ty;)*) => {
-        // By value, so that the future of `session.at(client).call()` can be kept.
+        // The methods take `self` by value, so that a caller can keep the future of a call on a temporary handle.
         #[allow(clippy::wrong_self_convention)]
         impl ServerHandle<'_> {
             $(

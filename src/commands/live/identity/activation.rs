@@ -1,6 +1,8 @@
-//! Identifies a collection by its witnesses in inactive tenants: activates a few of them and deactivates them again.
+//! Identifies a collection by its witnesses in inactive tenants: activates a few of those tenants, checks the
+//! witnesses, and deactivates the tenants again.
 //!
-//! Only for a job that may activate tenants anyway. The tenants are recorded before they are activated.
+//! This is only for a job that may activate tenants anyway. The tenants are recorded in the job's folder before they
+//! are activated, so that a later attempt can deactivate them.
 
 use super::{Doubt, Marks, Same, look};
 use crate::commands::live::tenants::WINDOW;
@@ -12,7 +14,8 @@ use crate::model::CollectionName;
 use crate::retry::Policy;
 use crate::weaviate::{Client, TenantStatus};
 
-/// Identifies the collection. Activates the tenants of witnesses only if no other witness proves it.
+/// Decides whether the collection `name` is the one that a job has recorded in `marks`, with retries. If no witness in
+/// an active tenant proves it, activates a few inactive tenants with witnesses for the time of a second check.
 pub(crate) async fn ask_activating(
     policy: &Policy,
     client: &Client,

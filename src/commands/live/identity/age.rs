@@ -1,4 +1,5 @@
-//! Identifies a collection of which the job has recorded no object, because its tenants were inactive or empty.
+//! Identifies a collection by the age of its objects. This serves a job that has recorded no witness, because the
+//! tenants were inactive or empty.
 //!
 //! The server sets the creation time of each object. So a collection that holds an object from before the start of the
 //! job has not been re-created since. That says nothing about another server, so it counts only at the job's address.
@@ -12,19 +13,22 @@ use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, Collection, TenantStatus};
 
-/// What the objects of some tenants show.
+/// Whether a collection holds an object from before the start of a job, which proves that it was not re-created since.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Age {
-    /// The tenants that the job may read have no objects.
+    /// The tenants that were examined have no objects, so there is no creation time to compare with the start of the
+    /// job.
     Empty,
-    /// No object is known to be older than the job.
+    /// No object is known to be older than the job, so the collection may have been re-created since the job began.
     Unknown,
-    /// The collection is the one that was there at the start of the job.
+    /// An object is older than the job, so the collection is the one that was there at the start of the job.
     OlderThanJob,
 }
 
-/// Looks for an object that is older than the job, without retries. With `may_activate`, it also looks in the inactive
-/// tenants that the job has selected, a few at a time, until it has found objects.
+/// Searches the active tenants of a multi-tenant collection for an object that is older than the job, without retries.
+/// With `may_activate`, also activates and searches the inactive tenants that the job has selected, a few at a time,
+/// until some of them have objects. The answer is unknown for a collection without tenants or at another address than
+/// the job's.
 pub(crate) async fn age(
     client: &Client,
     name: &CollectionName,
@@ -62,14 +66,15 @@ pub(crate) async fn age(
     Ok(of_active)
 }
 
-/// What these active tenants show.
+/// Searches the first objects of each of the given tenants, which must be active, for one that was created before the
+/// start of `job`.
 pub(crate) async fn age_of(
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
     job: &State,
 ) -> Result<Age> {
-    // Earlier releases have recorded only the second, rounded down.
+    // Earlier releases have recorded the start of the job only to the second, rounded down.
     let start = OWN_TIME
         .of(job)?
         .unwrap_or(job.started_at()?.as_millisecond());

@@ -1,9 +1,9 @@
 //! Checks the identity of a live collection while a job runs: at the start, after each failure, every 30 seconds, and
-//! at the end.
+//! at the end. So the job stops if somebody deletes or re-creates its collection.
 //!
 //! Objects that the job reads or writes become witnesses only after the next successful check, because until then they
-//! may belong to another collection. If nothing identifies the collection yet, the first objects that are read do from
-//! then on.
+//! may belong to another collection. If the job has no witnesses yet, the first objects that it sees become witnesses
+//! at once.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard};
@@ -22,40 +22,51 @@ use crate::pipe::Page;
 use crate::sync::{Mutex, erased};
 use crate::weaviate::{Client, Recognise, Role};
 
-/// How long the result of a check is trusted.
+/// How long a successful check of a collection's identity is trusted. After that time, every lane checks before it goes
+/// on.
 const FRESH: Duration = Duration::from_secs(30);
-/// After this time one lane checks while the others go on, so that they need not all wait for a far server.
+/// The age of the last identity check at which one lane repeats the check early while the other lanes go on, so that
+/// they need not all wait for a distant server.
 const AGEING: Duration = Duration::from_secs(25);
-/// The maximum number of new witnesses between two checks.
+/// The number of candidate witnesses at which the guard stops collecting more until the next identity check.
 const GATHERED: usize = 16;
 
-/// Checks the identity of a job's live collection.
+/// Checks again and again, while a job runs, that its collection was not deleted or replaced by another of the same
+/// name. The guard also collects and saves the witnesses for those checks.
 pub(crate) struct Guard {
     client: Arc<Client>,
     name: CollectionName,
     folder: Arc<JobFolder>,
     known: Mutex<Known>,
-    /// See [`Recognise::writes`].
+    /// The lock that keeps an identity check from mistaking the job's own writes for those of others. Lanes share it
+    /// while they write, and a thorough check holds it exclusively; see [`Recognise::writes`].
     writes: RwLock<()>,
-    /// Held during a check that comes before it is due.
+    /// The lock of the lane that repeats the identity check before it is due, so that only one lane does so.
     early_check: tokio::sync::Mutex<()>,
-    /// Set if the job continues when tenants are deleted or deactivated.
+    /// Tracks which tenants applications have deleted or deactivated. It is set only for a job that continues after
+    /// such changes.
     presence: Option<Arc<Presence>>,
+    /// Whether the job may accept new creation times after applications have rewritten all its witnesses.
     renewal: Renewal,
 }
 
+/// The part of a [`Guard`] that changes while the job runs: what identifies the collection, and when that was last
+/// checked.
 struct Known {
     marks: Marks,
-    /// Seen since the last check.
+    /// Objects that the job has read or written since the last identity check. They become witnesses if the next check
+    /// succeeds.
     gathered: Vec<Witness>,
-    /// The time of the last successful check.
+    /// The time of the last successful identity check; `None` if a new check is required.
     trusted: Option<Instant>,
-    /// How often witnesses were offered. After 1, 2, 4, 8, … times a check follows, so that they become valid soon.
+    /// How often candidate witnesses were added. After 1, 2, 4, 8, … times an identity check follows, so that the
+    /// candidates soon become witnesses.
     offers: u64,
 }
 
 impl Guard {
-    /// Reads what identifies the collection from the job folder.
+    /// Creates the guard of a job's collection from the shard names and witnesses that are stored in the job's folder.
+    /// For a copy, this is the guard of the target.
     pub fn new(
         client: Arc<Client>,
         name: CollectionName,
@@ -66,7 +77,8 @@ impl Guard {
         Ok(Guard::with(client, name, folder, marks))
     }
 
-    /// Reads what identifies the source of a copy.
+    /// Creates the guard of the source collection of a copy, from the shard names and witnesses that are stored in the
+    /// job's folder.
     pub fn of_source(
         client: Arc<Client>,
         name: CollectionName,
@@ -76,6 +88,7 @@ impl Guard {
         Ok(Guard::with(client, name, folder, marks))
     }
 
+    /// Creates a guard that identifies the collection by `marks` and has not checked it yet.
     fn with(
         client: Arc<Client>,
         name: CollectionName,
@@ -100,7 +113,8 @@ impl Guard {
         }
     }
 
-    /// For a job that follows what applications do to the tenants.
+    /// Returns this guard for a job that continues when applications delete or deactivate tenants. `presence` tells the
+    /// guard which tenants are deleted, and whether it may activate tenants to check their witnesses.
     pub fn following(self, presence: &Arc<Presence>) -> Self {
         Guard {
             presence: Some(presence.clone()),
@@ -108,12 +122,14 @@ impl Guard {
         }
     }
 
-    /// For a job that acts on [`Guard::renewals`].
+    /// Returns this guard with a rule for accepting new creation times after applications have rewritten all witnesses.
+    /// The job must then watch [`Guard::renewal_count`], and read or compare its objects again after a renewal.
     pub fn renewing(self, renewal: Renewal) -> Self {
         Guard { renewal, ..self }
     }
 
-    /// How often others have rewritten all witnesses, in all runs of the job.
+    /// How often the job, in all its attempts, has accepted new creation times because applications had rewritten all
+    /// its witnesses.
     pub fn renewals(&self) -> u32 {
         self.known().marks.renewals
     }
@@ -122,36 +138,39 @@ impl Guard {
         self.known.lock()
     }
 
-    /// The name of the collection.
+    /// The name of the collection whose identity this guard checks.
     pub fn name(&self) -> &CollectionName {
         &self.name
     }
 
-    /// What identifies the collection now.
+    /// A copy of the shard names, witnesses and schema that currently identify the job's collection.
     pub fn marks(&self) -> Marks {
         self.known().marks.clone()
     }
 
-    /// The tenants that must stay active to identify the collection: those of the first witness of two writes. If a run
-    /// is killed while it repeats one of these writes, the other witness is still valid.
+    /// The tenants that must stay active so that the collection can be identified: those of the first witness of each
+    /// of the first two writes. If the process is killed while it repeats one of these writes, the other witness is
+    /// still valid.
     pub fn witness_tenants(&self) -> Vec<Tenant> {
         let known = self.known();
         let all = known.marks.witnesses.iter().chain(&known.gathered);
-        // A write offers its first and its last object.
+        // Each write contributes two witnesses: its first and its last object.
         all.step_by(2)
             .take(2)
             .map(|it| it.key.tenant.clone())
             .collect()
     }
 
-    /// Changes what identifies the collection; durable on return.
+    /// Applies `change` to the marks that identify the collection, and saves them in the job's folder. They are durable
+    /// on return.
     pub fn change(&self, change: impl FnOnce(&mut Marks)) -> Result<()> {
         let mut known = self.known();
         change(&mut known.marks);
         known.marks.save(&self.folder)
     }
 
-    /// Checks without retries.
+    /// Asks the server whether the collection is still that of the job, without retries. If no witness matches, the
+    /// check is repeated with [`Guard::identify_thoroughly`].
     pub async fn look(&self) -> Result<Same> {
         let same = look(&self.client, &self.name, &self.marks()).await?;
         if matches!(same, Same::Unknown(Doubt::NotFound(..))) {
@@ -160,7 +179,9 @@ impl Guard {
         Ok(self.unless_deleted(same))
     }
 
-    /// Also checks the witnesses in inactive tenants, if the job may activate them.
+    /// Asks the server whether the collection is still that of the job, while the job's own writes are paused.
+    /// Witnesses in inactive tenants are checked too, if the job may activate tenants. If all witnesses were rewritten
+    /// and the job's [`Renewal`] rule allows it, their new creation times are saved and the answer is yes.
     pub async fn look_closely(&self) -> Result<Same> {
         // Another lane may have rewritten the witnesses without having recorded their new times yet.
         let _no_writes = self.writes.write().await;
@@ -183,7 +204,8 @@ impl Guard {
         Ok(self.unless_deleted(same))
     }
 
-    /// In a re-created collection, the tenants of all witnesses may seem merely deleted.
+    /// Changes the answer "all witnesses are in inactive tenants" to "no witness was found" if all those tenants are
+    /// known to be deleted. In a re-created collection, the tenants of all witnesses may seem merely deleted.
     fn unless_deleted(&self, same: Same) -> Same {
         let witnesses = &self.known().marks.witnesses;
         match (&same, &self.presence) {
@@ -198,7 +220,8 @@ impl Guard {
         }
     }
 
-    /// Refuses if the collection is a different one, or can no longer be identified.
+    /// Checks the identity of the job's collection now. Fails if the collection is a different one, or can no longer be
+    /// identified.
     pub async fn check(&self) -> Result<()> {
         erased(async move {
             let same = self.look().await?;
@@ -207,7 +230,8 @@ impl Guard {
         .await
     }
 
-    /// What the result of a check means for a running job.
+    /// Applies the result of an identity check to a running job. Returns the error that stops the job if the collection
+    /// is a different one or no witness matches; otherwise records the check as successful.
     pub fn judge(&self, same: Same) -> Result<()> {
         match same {
             Same::Yes(_) => self.believe(true),
@@ -230,19 +254,23 @@ impl Guard {
         }
     }
 
-    /// True if the job fills a collection of its own. The server creates a missing collection for its writes (auto-schema).
+    /// True if the guarded collection is the target of a restore or a copy that does not merge, so that the job has
+    /// created it. If such a collection is deleted, the server creates it again for the job's writes (auto-schema).
     fn is_filled_by_job(&self) -> Result<bool> {
         let job = self.folder.state()?.spec.identity;
         let writes = matches!(job.kind, JobKind::Restore | JobKind::Copy);
         Ok(self.client.role() == Role::Target && writes && !job.merge)
     }
 
+    /// The error that stops a running job whose collection was replaced or can no longer be identified.
     fn stopped(&self, kind: Kind, why: &str) -> Error {
         Error::new(kind, format!("{why} after the start of the job"))
             // The collection may no longer hold what was written, so no count is given.
             .with_kept("the job stopped when it noticed this")
     }
 
+    /// Records that an identity check has just succeeded. With `accepts_candidates`, the objects that were seen since
+    /// the previous check become witnesses and are saved.
     fn believe(&self, takes_gathered: bool) -> Result<()> {
         let mut known = self.known();
         known.trusted = Some(Instant::now());
@@ -254,12 +282,14 @@ impl Guard {
         Ok(())
     }
 
-    /// Records that the caller has just checked, so that the next check can wait.
+    /// Records that the caller has just checked the identity of the collection itself, so that the guard's next check
+    /// can wait.
     pub fn trust(&self) -> Result<()> {
         self.believe(false)
     }
 
-    /// Like [`Guard::check`], but trusts a recent result.
+    /// Checks the identity of the collection like [`Guard::check`], unless a check has succeeded recently. Shortly
+    /// before that result expires, one caller repeats the check while the others go on.
     pub async fn check_if_stale(&self) -> Result<()> {
         let age = self.known().trusted.map(|at| at.elapsed());
         match age {
@@ -272,18 +302,19 @@ impl Guard {
         }
     }
 
-    /// Forgets the last result, so that the next call checks again.
+    /// Forgets the last successful identity check, so that the next [`Guard::check_if_stale`] asks the server.
     pub fn distrust(&self) {
         self.known().trusted = None;
     }
 
-    /// True if more witnesses are useful.
+    /// True if the guard has use for more witnesses: the shard names do not identify the collection, and the list of
+    /// candidates is not full.
     pub fn wants_witnesses(&self) -> bool {
         let known = self.known();
         known.marks.need_witnesses() && known.gathered.len() < GATHERED
     }
 
-    /// Takes witnesses from a page that was read.
+    /// Takes a few objects of a page that the job has read as candidate witnesses, if the guard has use for more.
     pub fn saw(&self, page: &Page) -> Result<()> {
         if page.keys.is_empty() || !self.wants_witnesses() {
             return Ok(());
@@ -291,8 +322,9 @@ impl Guard {
         self.gather(witnesses_in(page)?)
     }
 
-    /// The same for tenants that were just activated. After a kill they may be the only active ones, so their witnesses
-    /// are valid at once, unless the earlier witnesses show that the page may be from another collection.
+    /// Saves a few objects of a page as witnesses, for a page from tenants that the job has just activated. After a
+    /// kill these tenants may be the only active ones, so their witnesses are valid at once. If the job has earlier
+    /// marks, they are checked first, and the call fails if the page may be from another collection.
     pub async fn saw_activated(&self, page: &Page) -> Result<()> {
         if self.known().marks.know_anything() {
             self.check().await?;
@@ -301,6 +333,8 @@ impl Guard {
         self.change(|marks| marks.add(witnesses))
     }
 
+    /// Adds objects to the candidates that become witnesses after the next successful identity check. If the job has no
+    /// witnesses yet, the objects are saved as witnesses at once.
     fn gather(&self, witnesses: Vec<Witness>) -> Result<()> {
         let mut known = self.known();
         let readable = witnesses.into_iter().filter(|witness| witness.created != 0);
@@ -316,8 +350,9 @@ impl Guard {
         Ok(())
     }
 
-    /// Reads the new creation times of written objects. Rewritten witnesses are valid at once, since nobody else
-    /// changed them; the first and the last object of a batch become valid with the next successful check.
+    /// Updates the witnesses after the job has written the objects `keys`, by reading their new creation times.
+    /// Witnesses that the job has rewritten are valid at once, since nobody else changed them. The first and the last
+    /// object of the batch become witnesses with the next successful identity check.
     async fn read_back(&self, keys: &[Key]) -> Result<()> {
         let marks = self.marks();
         if !marks.need_witnesses() {
@@ -337,6 +372,7 @@ impl Guard {
         }
     }
 
+    /// Reads the current creation time of each object in `keys`, and returns the objects that exist as witnesses.
     async fn created<'k>(&self, keys: impl Iterator<Item = &'k Key>) -> Result<Vec<Witness>> {
         let mut witnesses = Vec::new();
         for key in keys {
@@ -349,7 +385,8 @@ impl Guard {
     }
 }
 
-/// The first, the middle and the last object of a page, if their times can be read.
+/// Chooses the first, the middle and the last object of a page as witnesses, except those whose creation time is
+/// unknown.
 fn witnesses_in(page: &Page) -> Result<Vec<Witness>> {
     let (objects, count) = (page.times()?, page.keys.len());
     let places = BTreeSet::from([0, count / 2, count.saturating_sub(1)]);
@@ -406,7 +443,7 @@ mod tests {
     use crate::sandbox::{Sandbox, Settings, sample_id};
     use crate::weaviate::Role;
 
-    /// The guard of a collection with one object, which is its only witness.
+    /// A test setup: the guard of a sandbox collection with one object, which is its only witness.
     struct Fixture {
         guard: Guard,
         sandbox: Sandbox,
@@ -440,7 +477,7 @@ mod tests {
             it
         }
 
-        /// Gives the object a new creation time.
+        /// Writes the only object of the test collection again, which gives it a new creation time.
         fn upsert(&self) {
             self.sandbox.store().advance_clock(Duration::from_secs(1));
             self.sandbox.store().fill("Article", 1, 2, 1);

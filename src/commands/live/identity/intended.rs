@@ -1,4 +1,8 @@
-//! Recognises a collection of which a job has recorded no object, because it was interrupted during its first batches.
+//! Recognises the target of a restore or a copy that was interrupted during its first batches, before it could record a
+//! witness.
+//!
+//! The journal lists the ids of each batch before the batch is written (its intent). A collection that holds only such
+//! objects has no data from anybody else.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +14,8 @@ use crate::error::Result;
 use crate::job::Member;
 use crate::journal::JobFolder;
 
-/// True if every object in the active tenants, and in those of these batches, belongs to a batch that the job was writing.
+/// True if a target collection holds only objects of the batches that the job was writing when it was interrupted. The
+/// check covers the active tenants and the tenants of those batches, of which a limited number is activated for it.
 pub(crate) async fn holds_only_intended(
     live: &Handle,
     folder: &JobFolder,

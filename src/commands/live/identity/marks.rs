@@ -1,4 +1,7 @@
-//! What identifies a job's live collection: `identity.json` in the job folder, versioned, durable on return.
+//! Stores the marks of a collection: the shard names, witnesses and schema by which a job recognises it later.
+//!
+//! The marks are in `identity.json` in the job's folder. The file has a version, and is durable when it has been saved.
+//! The parent module compares the marks with the collection on the server.
 
 use std::collections::BTreeSet;
 
@@ -10,66 +13,77 @@ use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::weaviate::TenantState;
 
+/// The version of the format of `identity.json`. A file with another version is refused.
 const VERSION: u32 = 1;
 
-/// The maximum number of witnesses: each of them may take a request.
+/// The maximum number of witnesses that are kept for a collection. It is limited because checking each witness may take
+/// a request.
 const MAX_WITNESSES: usize = 64;
-/// The number of first witnesses that are kept; the others are the latest ones.
+/// How many of the earliest witnesses stay when there are too many. The other places go to the latest witnesses.
 const FIRST: usize = 16;
 
-/// The name under which the marks of a copy's source are stored. Names of collections begin with a capital.
+/// The key under which the marks of a copy's source are stored in the job's folder. It cannot collide with the key of a
+/// target, because the names of collections begin with a capital.
 const SOURCE: &str = "source";
 
-/// An object that the job saw or wrote.
+/// An object that a job has read or written, with its creation time. As long as the object has that creation time, its
+/// collection was not deleted and re-created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Witness {
     pub key: Key,
-    /// Its creation time by the server's clock, in Unix milliseconds. Each upsert sets a new one.
+    /// The creation time of the object by the server's clock, in Unix milliseconds. Each upsert sets a new one.
     pub created: i64,
 }
 
-/// The state of a collection after a finished restore.
+/// The tenants and object counts of a target collection after a restore or a copy has written everything. A repeated
+/// command compares them with the server to see whether the target has changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Left {
-    /// All tenants with their states; empty without tenants.
+    /// All tenants of the target with their states at the end of the job; empty for a collection without tenants.
     pub tenants: Vec<TenantState>,
-    /// The number of objects in each tenant that was counted.
+    /// The number of objects at the end of the job, for each tenant of the target that was counted.
     pub counts: Vec<(Tenant, u64)>,
 }
 
-/// What identifies a collection among others with the same name.
+/// What a job records to tell its collection from others with the same name: shard names, witnesses and the schema.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Marks {
     version: u32,
-    /// Sorted. Empty if they cannot be used: the collection has tenants, or the key may not list shards.
+    /// The sorted names of the collection's shards. The list is empty if shards cannot identify the collection: it has
+    /// tenants, or the API key may not list shards.
     pub shards: Vec<String>,
-    /// At most 64; empty if shards identify the collection.
+    /// The objects whose creation times identify the collection, at most 64. The list is empty if the shard names
+    /// identify the collection.
     pub witnesses: Vec<Witness>,
-    /// The definition as the job left it, if the job writes the collection.
+    /// The schema of the collection as the job last recorded it, if the job writes to the collection. A different
+    /// schema on the server fails the identity check.
     pub definition: Option<Definition>,
-    /// Set once the job is done.
+    /// The tenants and object counts of the target collection, which are set once the job has written everything to it.
     pub left: Option<Left>,
-    /// The collection of the job that these marks belong to; `None` if it has only one.
+    /// The key under which these marks are stored in the job's folder. It says to which of the job's collections they
+    /// belong, and is `None` if the job has only one.
     #[serde(skip)]
     pub of: Option<String>,
-    /// Written before the last objects of a clear, the witnesses, are deleted. From then on definition and tenants
-    /// identify it.
+    /// The schema and tenant names that a clear or `restore --replace` records before it deletes its last witnesses.
+    /// From then on, these identify the collection.
     #[serde(default)]
     pub last_deletion: Option<LastDeletion>,
-    /// How often the job has taken new creation times for all witnesses. What it had read before may be from another
-    /// collection.
+    /// How often the job has accepted new creation times because all its witnesses were rewritten. What the job had
+    /// read before such a renewal may be from another collection.
     #[serde(default)]
     pub renewals: u32,
-    /// True if the job is not harmed by properties that applications add to the `definition`.
+    /// True if properties that applications add to the schema do not harm the job, so that the identity check ignores
+    /// them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_gain_properties: bool,
 }
 
-/// The definition and tenants when the last objects of a clear by id are about to be deleted.
+/// The schema and tenants of a collection just before a job deletes its last witnesses, as a clear by id does. They
+/// identify the collection once no witness remains.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct LastDeletion {
     pub definition: Definition,
-    /// Their names, sorted; empty without tenants.
+    /// The sorted names of the collection's tenants; empty for a collection without tenants.
     pub tenants: Vec<String>,
 }
 
@@ -80,7 +94,8 @@ impl Default for Marks {
 }
 
 impl Marks {
-    /// Marks of a collection that is identified by its shards, if there are any.
+    /// Creates marks that hold only the given shard names. If `shards` is empty, the marks identify nothing until
+    /// witnesses are added.
     pub fn of_shards(shards: Vec<String>) -> Self {
         Marks {
             version: VERSION,
@@ -95,17 +110,18 @@ impl Marks {
         }
     }
 
-    /// False if nothing was recorded yet.
+    /// True if the job has recorded anything about the collection's identity: shard names, a witness or a schema.
     pub fn know_anything(&self) -> bool {
         !self.shards.is_empty() || !self.witnesses.is_empty() || self.definition.is_some()
     }
 
-    /// True if shards do not identify the collection.
+    /// True if no shard names are recorded, so that witnesses must identify the collection.
     pub fn need_witnesses(&self) -> bool {
         self.shards.is_empty()
     }
 
-    /// Adds witnesses. If there are too many, the first ones and the latest ones stay.
+    /// Adds witnesses to the marks, and replaces the creation time of those that are already known. If there are too
+    /// many, the earliest and the latest witnesses stay.
     pub fn add(&mut self, witnesses: impl IntoIterator<Item = Witness>) {
         for witness in witnesses {
             let is_known = |other: &Witness| other.key == witness.key;
@@ -120,7 +136,7 @@ impl Marks {
         }
     }
 
-    /// The tenants that hold witnesses, those of the oldest first.
+    /// The names of the tenants that hold witnesses, each once, beginning with the tenant of the oldest witness.
     pub fn witness_tenants(&self) -> Vec<String> {
         let named = self.witnesses.iter().filter_map(|it| it.key.tenant.name());
         let mut seen = BTreeSet::new();
@@ -130,19 +146,20 @@ impl Marks {
             .collect()
     }
 
-    /// The text of `identity.json`.
+    /// Serialises the marks as the JSON text of `identity.json`.
     pub fn to_text(&self) -> Result<String> {
         serde_json::to_string(self).map_err(|cause| {
             Error::new(Kind::Failed, "cannot write `identity.json`").with_cause(cause)
         })
     }
 
-    /// Writes them to the job folder.
+    /// Writes the marks to the job's folder. They are durable on return.
     pub fn save(&self, folder: &JobFolder) -> Result<()> {
         folder.save_identity(self.of.as_deref(), &self.to_text()?)
     }
 
-    /// Reads them from the job folder. Jobs of earlier releases recorded only shards, in the job's state.
+    /// Reads the marks of the collection `name` from the job's folder. Jobs of earlier releases recorded only shard
+    /// names, in the job's state; those are used if there is no file.
     pub fn read(folder: &JobFolder, state: &State, name: &CollectionName) -> Result<Self> {
         let of = Marks::key(&state.spec.identity, name);
         let text = folder.identity(of.as_deref())?;
@@ -153,7 +170,8 @@ impl Marks {
         Ok(Marks { of, ..marks })
     }
 
-    /// What identifies a source of a copy. The other marks of the job are those of its targets.
+    /// Reads the marks of the source collection `name` of a copy from the job's folder; they are empty if none were
+    /// saved. The other marks of the job are those of its targets.
     pub fn of_source(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         let job = folder.state()?.spec.identity;
         let unknown = Marks::default().at_source(&job, name);
@@ -163,7 +181,8 @@ impl Marks {
         }
     }
 
-    /// The same marks, to be saved as those of a source of a copy.
+    /// Returns these marks with the storage key of the source collection `name` of a copy, so that saving them does not
+    /// overwrite the marks of a target.
     pub fn at_source(self, job: &Identity, name: &CollectionName) -> Self {
         let of = match Marks::key(job, name) {
             Some(name) => format!("{SOURCE}-{name}"),
@@ -175,11 +194,13 @@ impl Marks {
         }
     }
 
-    /// The name under which the marks of a collection are stored; `None` in a job with one collection.
+    /// The key under which the marks of the collection `name` are stored in the job's folder; `None` in a job with one
+    /// collection.
     pub fn key(job: &Identity, name: &CollectionName) -> Option<String> {
         job.is_group().then(|| name.to_string())
     }
 
+    /// Parses the text of an `identity.json`. Fails if the text is damaged or has another version.
     pub fn parse(text: &str) -> Result<Self> {
         #[derive(Deserialize)]
         struct Versioned {

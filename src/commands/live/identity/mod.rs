@@ -1,14 +1,17 @@
-//! Decides whether a collection is still the same one, on the same server. Every verb asks this module, and no other.
+//! Decides whether a collection is still the one that a job has worked on, on the same server. Every kind of job asks
+//! this module, and no other.
 //!
 //! A name does not identify a collection: it may be deleted and re-created, and other servers may use the same name.
 //! There are three answers:
 //!
 //! - *Yes* needs proof: equal shard names, which are random at each creation, or a witness. A witness is an object that
-//!   this job read or wrote and that still has the same creation time. A job without witnesses can ask for an [`age`].
-//! - *No* needs proof, too: other shard names, no such collection, or another definition than the job left.
+//!   the job read or wrote and that still has the same creation time. A job without witnesses can look for an object
+//!   that is older than the job; see [`age_of_collection`].
+//! - *No* needs proof, too: other shard names, no such collection, or another schema than the job has recorded.
 //! - Everything else is *Unknown*, which is never treated as yes.
 //!
-//! The address is checked separately: a server restored from a physical backup has the same shards, ids and times.
+//! The server's address is checked separately: a server restored from a physical backup has the same shards, ids and
+//! times.
 
 mod activation;
 mod age;
@@ -43,25 +46,29 @@ pub(crate) use source::{note_source, record_source_move};
 pub(crate) use witness::{MAX_FIRST_WITNESSES, first_witnesses, spread_witnesses};
 pub(crate) use writers::{unfinished_writers, warn_of_unfinished_writers};
 
-/// Whether a collection is the one of a job.
+/// The answer to the question whether the collection on the server is still the one that a job has worked on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Same {
-    /// It is the same collection.
+    /// The collection is proven to be the one that the job has worked on. The value is the kind of proof.
     Yes(Proof),
-    /// It is a different collection or no longer exists, for this reason.
+    /// The job's collection no longer exists, was replaced by another one, or has a changed schema. The text gives the
+    /// reason for the user.
     No(String),
-    /// It cannot be identified.
+    /// Nothing proves or disproves that the collection is the one that the job has worked on. The value says why.
     Unknown(Doubt),
 }
 
-/// Why a collection cannot be identified.
+/// The reason why a job cannot tell whether the collection on the server is still the one that it has worked on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Doubt {
-    /// The job has recorded nothing that identifies the collection.
+    /// The collection cannot be identified, because its shard names cannot be compared and the job has recorded no
+    /// witness.
     NoMarks(CollectionName),
-    /// All witnesses are in inactive tenants, and a request would activate these.
+    /// The collection cannot be identified, because all witnesses are in inactive or deleted tenants. The witnesses are
+    /// not requested, because a request would activate their tenants.
     Inactive(CollectionName),
-    /// This number of witnesses was checked, and each was changed or deleted.
+    /// The collection cannot be identified, because every witness that was checked has been rewritten or deleted. The
+    /// number says how many witnesses were checked.
     NotFound(CollectionName, usize),
 }
 
@@ -81,26 +88,30 @@ impl fmt::Display for Doubt {
     }
 }
 
-/// What proves that it is the same collection.
+/// The evidence that a collection on the server is the same one that a job has worked on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Proof {
-    /// Its shards have the recorded names.
+    /// The shards of the collection have the random names that the job has recorded.
     Shards,
-    /// An object has the recorded creation time.
+    /// A witness, an object that the job has read or written, still has the creation time that the job has recorded.
     Witness,
-    /// All witnesses are deleted, as the job recorded before; definition and tenants are unchanged since then.
+    /// The job has recorded that it was about to delete its last witnesses, and the schema and the tenant names of the
+    /// collection are unchanged since then.
     Emptied,
-    /// The job has no witnesses, and an object is older than the job; or a clear finds nothing that it could delete.
+    /// The job has no usable witnesses, but the collection holds an object that is older than the job, and so was not
+    /// re-created. This proof is also given if the job can do no harm, as when a clear finds nothing that it could
+    /// delete.
     Age,
 }
 
 impl Same {
-    /// True if the identity is proven.
+    /// True if the collection is proven to be the one that the job has worked on.
     pub fn is_yes(&self) -> bool {
         matches!(self, Same::Yes(_))
     }
 
-    /// Why the identity is not proven; empty if it is.
+    /// The reason, as a text for the user, why the collection is not proven to be that of the job. The text is empty if
+    /// the identity is proven.
     pub fn why_not(&self) -> String {
         match self {
             Same::Yes(_) => String::new(),
@@ -109,13 +120,15 @@ impl Same {
         }
     }
 
-    /// True if no object could be compared: the job has recorded none, or only some in inactive tenants.
+    /// True if the identity of the collection is unknown because no witness could be compared: the job has recorded
+    /// none, or only some in inactive tenants.
     pub fn is_untested(&self) -> bool {
         matches!(self, Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)))
     }
 }
 
-/// Identifies the collection, with retries.
+/// Decides whether the collection `name` is the one that a job has recorded in `marks`. Failed requests are retried by
+/// `policy`.
 pub(crate) async fn ask(
     policy: &Policy,
     client: &Client,
@@ -126,7 +139,8 @@ pub(crate) async fn ask(
     policy.run("check the collection", look).await
 }
 
-/// Identifies the collection without retries; for callers that are retried as a whole.
+/// Decides whether the collection `name` is the one that a job has recorded in `marks`, without retrying failed
+/// requests. This variant is for callers that are retried as a whole.
 pub(crate) async fn look(client: &Client, name: &CollectionName, marks: &Marks) -> Result<Same> {
     let here = client.address();
     match client.collection(name).await? {
@@ -140,7 +154,8 @@ pub(crate) async fn look(client: &Client, name: &CollectionName, marks: &Marks) 
     }
 }
 
-/// Like [`look`], for a collection whose definition was just read.
+/// Decides whether an existing collection is the one that a job has recorded in `marks`, by its shard names, its schema
+/// and its witnesses. `found` is the schema that the caller has just read. Failed requests are not retried.
 pub(crate) async fn look_at(
     client: &Client,
     name: &CollectionName,
@@ -177,6 +192,7 @@ pub(crate) async fn look_at(
     }
 }
 
+/// True if the collection has the same schema and tenant names as when the job was about to delete its last witnesses.
 async fn is_as_emptied(
     client: &Client,
     name: &CollectionName,
@@ -194,7 +210,8 @@ async fn is_as_emptied(
     Ok(names == last.tenants)
 }
 
-/// Checks the witnesses. Skips inactive tenants: a request would activate them, or fail.
+/// Identifies a collection by its witnesses: the answer is yes as soon as one still has its recorded creation time, and
+/// unknown otherwise. Witnesses in inactive tenants are skipped, because a request would activate the tenant, or fail.
 async fn check_witnesses(
     client: &Client,
     name: &CollectionName,
@@ -210,7 +227,8 @@ async fn check_witnesses(
     } else {
         vec![String::new()]
     };
-    // Over REST the state of each tenant takes a request.
+    // Over REST the state of each tenant takes a request, so the tenants are checked one by one until a witness
+    // matches.
     let (at_once, mut asked) = (if client.has_grpc() { usize::MAX } else { 1 }, 0);
     for some in tenants.chunks(at_once) {
         let mut active = some.to_vec();
@@ -235,17 +253,20 @@ async fn check_witnesses(
     }))
 }
 
-/// How a resumed job may continue.
+/// How a resumed job goes on after the identity of its collection was checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Continue {
-    /// Continue: it is the same collection, or the user vouches for it.
+    /// The job continues where it has stopped, because the collection is the same or the user vouches for it with
+    /// `--moved`.
     AsItIs,
-    /// Nothing was committed and the collection cannot be identified: make a new plan and have it confirmed.
+    /// The job makes a new plan and has it confirmed, because it has committed nothing and its collection cannot be
+    /// identified.
     PlanAgain,
 }
 
-/// True if the user vouches for the collection with `--moved` and nothing contradicts that. A server that has moved
-/// still has the same objects, so at a new address missing witnesses are a contradiction.
+/// True if the user has passed `--moved` to say that the collection is that of the job, and the identity check `same`
+/// does not contradict that. A server that has moved still has the same objects, so at a new address missing witnesses
+/// are a contradiction.
 pub(crate) fn is_vouched_for(
     session: &Session,
     state: &State,
@@ -261,13 +282,16 @@ pub(crate) fn is_vouched_for(
         }
 }
 
-/// True at the address of the job.
+/// True if `client` is connected to the server address that the job has recorded, or if the job has recorded no
+/// address.
 pub(crate) fn is_home(state: &State, client: &Client) -> bool {
     let home = state.address.as_deref();
     home.is_none_or(|home| home == client.address())
 }
 
-/// Like [`is_vouched_for`], where that takes the place of a confirmation. At a new address the user must see the plan.
+/// True if the user vouches for the collection with `--moved` (see [`is_vouched_for`]) and the server still has the
+/// job's address. Callers use this where `--moved` takes the place of a confirmation: at a new address the user must
+/// see the plan.
 pub(crate) fn is_vouched_at_home(
     session: &Session,
     state: &State,
@@ -277,7 +301,8 @@ pub(crate) fn is_vouched_at_home(
     is_home(state, client) && is_vouched_for(session, state, client, same)
 }
 
-/// Decides whether a resumed job may continue.
+/// Decides from the identity check `same` whether a resumed job continues, makes a new plan, or is refused with an
+/// error. `has_committed` is true if the journal already records work of the job.
 pub(crate) fn may_continue(
     session: &Session,
     (state, client): (&State, &Client),
@@ -303,7 +328,8 @@ pub(crate) fn may_continue(
     }
 }
 
-/// Records the new address and what identifies the collection from now on, if the job continues because of `--moved`.
+/// Records the server's new address in a job that continues because of `--moved`. If the identity of the collection is
+/// not proven, also records the current collection as that of the job. Does nothing without `--moved`.
 pub(crate) async fn record_move(
     session: &Session,
     folder: &JobFolder,
@@ -336,7 +362,8 @@ pub(crate) async fn record_move(
     }
 }
 
-/// Records what identifies the collection from now on. The user vouches for it.
+/// Records the collection that is on the server now as that of the job, because the user vouches for it: saves `marks`
+/// with the current shard names and without the old witnesses.
 async fn mark_again(
     session: &Session,
     folder: &JobFolder,
@@ -355,7 +382,7 @@ async fn mark_again(
     marks.save(folder)
 }
 
-/// The error for a job that cannot continue with the current collection.
+/// The error for a job that cannot continue with the collection or server that it has found, for the reason `why`.
 pub(crate) fn refused(state: &State, why: &str) -> Error {
     Error::new(
         Kind::Mismatch,

@@ -1,4 +1,7 @@
-//! Checks the server's address before the identity of a collection: at another address, equal marks prove nothing.
+//! Checks that a resumed job talks to the server on which it has started, and tells two clusters apart.
+//!
+//! The address is checked before the identity of a collection. At another address, equal shard names and witnesses
+//! prove nothing, because a server that was restored from a physical backup has them too.
 
 use super::refused;
 use crate::commands::live::server::ServerHandle;
@@ -9,7 +12,7 @@ use crate::journal::State;
 use crate::retry::Policy;
 use crate::weaviate::Client;
 
-/// Refuses an address other than the job's, unless `--moved` is given.
+/// Refuses to continue a job at another server address than the one it has recorded. With `--moved`, only warns.
 pub(crate) fn check_address(session: &Session, state: &State, client: &Client) -> Result<()> {
     let here = client.address();
     match state.address.as_deref() {
@@ -24,8 +27,9 @@ pub(crate) fn check_address(session: &Session, state: &State, client: &Client) -
     }
 }
 
-/// True if the servers are proven to be different clusters: both name their nodes, and they have none in common. Only
-/// this tells a collection from its copy on a server that was restored from a physical backup.
+/// True if two servers are proven to be different clusters: both report the addresses of their nodes, and they have
+/// none in common. Only this check tells a collection from its copy on a server that was restored from a physical
+/// backup.
 pub(crate) async fn are_different_clusters(
     policy: &Policy,
     one: &Client,
@@ -36,7 +40,7 @@ pub(crate) async fn are_different_clusters(
     Ok(!one.is_empty() && !two.is_empty() && one.is_disjoint(&two))
 }
 
-/// The error for a job that belongs to another server.
+/// The error for a job that has started at the server address `began`, when the command connects to the address `here`.
 fn elsewhere(state: &State, began: &str, here: &str) -> Error {
     refused(
         state,
@@ -55,6 +59,8 @@ fn elsewhere(state: &State, began: &str, here: &str) -> Error {
     })
 }
 
+/// The name of the job's collection on the server, for a message: the target of a restore or a copy, and the source of
+/// any other job.
 fn subject(state: &State) -> &str {
     let identity = &state.spec.identity;
     match identity.kind {

@@ -1,8 +1,8 @@
-//! `--allow-degraded`: warns about missing replicas when they are noticed and again at the end of the job, which is
-//! then incomplete.
+//! Reports the replicas that were missing while a job ran with `--allow-degraded`. The user is warned when they are
+//! noticed, and again at the end of the job, which is then incomplete.
 //!
-//! Objects that only the missing replica holds were not read, and it lacks what was written or deleted in the meantime.
-//! So nobody can prove that the job did everything.
+//! Objects that only a missing replica holds were not read, and that replica lacks what was written or deleted in the
+//! meantime. So nobody can prove that the job did everything.
 
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -10,10 +10,11 @@ use crate::job::Verdict;
 use crate::journal::{JobFolder, Note, State};
 use crate::weaviate::Client;
 
-/// In the job's state: why some replicas were missing.
+/// The note in a job's state that says why some replicas were missing while the job ran.
 const DEGRADED: Note<String> = Note::named("degraded");
 
-/// Warns once about missing replicas, and about those that are slow to compare.
+/// Warns about the missing replicas that the client has noticed, and about collections whose replicas are slow to
+/// compare. Each warning is given only once.
 pub(crate) fn tell(session: &Session, client: &Client) {
     for (name, why) in client.news_of_slow_comparisons() {
         session.warn(&format!(
@@ -26,7 +27,8 @@ pub(crate) fn tell(session: &Session, client: &Client) {
     }
 }
 
-/// Records missing replicas in the job, because a later run may find all of them.
+/// Warns about missing replicas and records them in the job's state. The record keeps the job incomplete even if a
+/// later attempt finds all replicas.
 pub(crate) fn keep(session: &Session, client: &Client, folder: &JobFolder) -> Result<()> {
     tell(session, client);
     let Some(why) = client.degraded() else {
@@ -40,7 +42,8 @@ pub(crate) fn keep(session: &Session, client: &Client, folder: &JobFolder) -> Re
     folder.update_state(note).map(drop)
 }
 
-/// Adds a note about missing replicas to `notes`; returns the resulting verdict.
+/// Returns the verdict `Incomplete` and adds the reason to `notes` if the job has recorded missing replicas. Otherwise
+/// returns `Complete`.
 pub(crate) fn note(folder: &JobFolder, notes: &mut Vec<String>) -> Result<Verdict> {
     let state = folder.state()?;
     let Some(why) = DEGRADED.of(&state)? else {

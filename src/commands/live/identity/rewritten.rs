@@ -1,5 +1,8 @@
-//! An import by upsert gives every witness a new creation time. Nothing tells it from a collection that was created again
-//! with the same ids. So a job that reads may take the new times, if it then reads or compares everything once more.
+//! Lets a job continue after applications have rewritten all its witnesses.
+//!
+//! An import by upsert gives every witness a new creation time. That cannot be told apart from a collection that was
+//! re-created with the same ids. So a job that reads the collection may accept the new times (a renewal), provided that
+//! it then reads or compares everything once more.
 
 use super::{Marks, Witness};
 use crate::commands::live::tenants::presence::with_status;
@@ -7,18 +10,23 @@ use crate::error::Result;
 use crate::model::CollectionName;
 use crate::weaviate::{Client, TenantStatus};
 
-/// When a job takes new creation times for its witnesses, after none of them has its old one.
+/// The rule for when a job accepts new creation times for its witnesses, after none of them has its recorded time any
+/// more.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Renewal {
+    /// The job never accepts new creation times for its witnesses, and stops if all of them were rewritten.
     Never,
-    /// For a job that will read or compare everything again.
+    /// The job accepts new creation times if at least one witness still exists, with a later time. This is for a job
+    /// that will then read or compare everything again.
     IfAnyExists,
-    /// For that second reading: some applications rewrite their objects all the time.
+    /// The job accepts new creation times only if all witnesses in active tenants still exist, with later times. This
+    /// is for a job that is already reading for the second time: some applications rewrite their objects all the time.
     IfAllExist,
 }
 
 impl Renewal {
-    /// The witnesses in active tenants with their new times; empty if the job must not take them.
+    /// Reads the witnesses in active tenants again, and returns those that were rewritten, with their new creation
+    /// times. The list is empty if this rule does not let the job accept the new times.
     pub(super) async fn witnesses(
         self,
         client: &Client,

@@ -1,4 +1,7 @@
-//! The source of a copy. A copy has two live ends: its job records the target like a restore does, and the source here.
+//! Records where the source of a copy is, so that its address and identity can be checked.
+//!
+//! A copy works on two live collections. The job's state records the server of the target, as for a restore. This
+//! module stores the server of the source beside it, and lets the same checks run on the source.
 
 use super::{Marks, Same, mark_again};
 use crate::commands::session::Session;
@@ -7,16 +10,17 @@ use crate::journal::{JobFolder, Note, Reached, State};
 use crate::model::CollectionName;
 use crate::weaviate::Client;
 
-/// The address of the source.
+/// The note in the state of a copy that holds the address of the source server.
 const ADDRESS: Note<String> = Note::named("source address");
 
-/// Records where the source is.
+/// Records in the state of a copy the address of the source server, and how the command has reached that server.
 pub(crate) fn note_source(state: &mut State, client: &Client, reached: Option<&Reached>) {
     ADDRESS.set(state, &client.address().to_owned());
     state.source_reached = reached.cloned();
 }
 
-/// The state of a copy with its source in the place of its target, for the checks of a live end.
+/// Returns the state of a copy with the server and name of its source in the place of those of its target. The checks
+/// of address and identity, which read the target's fields, then apply to the source.
 pub fn as_source(state: &State) -> Result<State> {
     let mut state = state.clone();
     state.address = ADDRESS.of(&state)?;
@@ -26,7 +30,9 @@ pub fn as_source(state: &State) -> Result<State> {
     Ok(state)
 }
 
-/// Like [`record_move`](super::record_move), for the source.
+/// Records the new address of the source server in a copy that continues because of `--moved`. If the identity of the
+/// source collection is not proven, also records the current collection as the source. This is the counterpart of
+/// [`record_move`](super::record_move), which handles the target.
 pub(crate) async fn record_source_move(
     session: &Session,
     folder: &JobFolder,

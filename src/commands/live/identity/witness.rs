@@ -1,4 +1,7 @@
-//! The first witnesses of a collection: objects that identify it if its shards cannot.
+//! Chooses the first witnesses of a collection, before a job starts to work on it.
+//!
+//! A witness is an object whose unchanged creation time identifies the collection when the shard names cannot, as with
+//! tenants. This module only reads the objects; `marks` stores them, and `guard` adds more while the job runs.
 
 use super::Witness;
 use crate::commands::listing::pages::Pages;
@@ -11,10 +14,12 @@ use crate::pipe::Budget;
 use crate::retry::Policy;
 use crate::weaviate::CollectionSource;
 
-/// Enough to identify a collection even if some of them are deleted later.
+/// The number of witnesses that a job reads at its start. They are enough to identify the collection even if some of
+/// them are deleted later.
 pub(crate) const MAX_FIRST_WITNESSES: usize = 16;
 
-/// The first objects of a source.
+/// Reads the first objects of `source`, at most [`MAX_FIRST_WITNESSES`], and returns them as witnesses of its
+/// collection.
 pub(crate) async fn first_witnesses(
     policy: &Policy,
     source: &CollectionSource,
@@ -23,8 +28,8 @@ pub(crate) async fn first_witnesses(
     Ok(witnesses(first).collect())
 }
 
-/// The first objects of some of these active tenants, from all over the list. Whoever rewrites or deletes one tenant
-/// leaves the other witnesses.
+/// Chooses witnesses from the first objects of several of the given active tenants, which are picked from all over the
+/// list. So an application that rewrites or deletes one tenant does not destroy all witnesses.
 pub(crate) async fn spread_witnesses(live: &Handle, tenants: &[Tenant]) -> Result<Vec<Witness>> {
     if tenants == [Tenant::NONE] {
         return first_witnesses(
@@ -53,7 +58,7 @@ pub(crate) async fn spread_witnesses(live: &Handle, tenants: &[Tenant]) -> Resul
         {
             Ok(Some(page)) => found.extend(witnesses(page.times()?)),
             Err(error) if error.kind() != live.client.role().refused() => return Err(error),
-            // The tenant was deactivated or deleted. Any other refusal is met again when the objects are read.
+            // The tenant was deactivated or deleted. Any other refusal occurs again when the job reads the objects.
             _ => {}
         }
         if found.len() >= MAX_FIRST_WITNESSES {
@@ -63,6 +68,7 @@ pub(crate) async fn spread_witnesses(live: &Handle, tenants: &[Tenant]) -> Resul
     Ok(found)
 }
 
+/// Turns listed objects into witnesses, except those whose creation time is unknown.
 fn witnesses(objects: Vec<(Key, Times)>) -> impl Iterator<Item = Witness> {
     let readable = objects.into_iter().filter(|(_, times)| times.created != 0);
     readable.map(|(key, times)| Witness {

@@ -1,4 +1,7 @@
-//! Finds the unfinished restores and copies that write to a collection. Only jobs of this state directory are known.
+//! Finds the unfinished restores and copies that write to a collection.
+//!
+//! Such a collection may be only partly filled, which matters to a job that is about to read or change it. Only the
+//! jobs of this state directory are known.
 
 use crate::commands::live::identity::{Marks, Same, ask};
 use crate::commands::session::Session;
@@ -8,7 +11,8 @@ use crate::journal::{Obligation, State};
 use crate::model::CollectionName;
 use crate::weaviate::Client;
 
-/// The unfinished jobs that write to this collection, oldest first, without the job `own`.
+/// The unfinished restores and copies that write to the collection `name` on the server of `client`, oldest first. The
+/// caller's job, `own`, is not listed.
 pub(crate) async fn unfinished_writers(
     session: &Session,
     client: &Client,
@@ -32,8 +36,9 @@ pub(crate) async fn unfinished_writers(
     Ok(writers)
 }
 
-/// Warns that a collection that is about to be read may be half filled. Returns the job that would leave it so if it
-/// never ended: a restore, or a copy that has created the collection. A sync only keeps a whole one up to date.
+/// Warns of each unfinished job that writes to a collection which is about to be read, because the collection may be
+/// half filled. Returns the id of a job that would leave it incomplete by never finishing: a restore, or a copy that
+/// has created the collection. A sync only keeps a complete collection up to date.
 pub(crate) async fn warn_of_unfinished_writers(
     session: &Session,
     client: &Client,
@@ -55,7 +60,9 @@ pub(crate) async fn warn_of_unfinished_writers(
     Ok(filler)
 }
 
-/// True if the target of this name is the collection at this server, under the job's address or another one.
+/// True if the job `state`, which has a target called `name`, still writes to the collection of that name on the server
+/// of `client`. The job may know that server under another address. If the collection cannot be identified, the address
+/// decides.
 async fn writes_to(
     session: &Session,
     state: &State,

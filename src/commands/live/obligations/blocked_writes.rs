@@ -1,9 +1,11 @@
 //! Blocks writes to a collection while a job reads it.
 //!
-//! Every shard becomes read-only; with tenants, each tenant is one. The automatic creation and activation of tenants are
-//! switched off, because the server sets each shard ready that it loads. Shards that were read-only before are not touched.
-//! An update of these settings would train PQ and SQ for good, so a collection with such a quantizer keeps them, and the job
-//! looks for new tenants instead. Each change is recorded before it is made, so that this run, the next one or `jobs cancel` can undo it.
+//! Every shard becomes read-only; with tenants, each tenant is one shard. Shards that were read-only before are not
+//! touched. The automatic creation and activation of tenants are switched off, because the server makes each shard
+//! writable that it loads. An update of these settings would train PQ and SQ compression for good, so a collection with
+//! such a quantizer keeps its settings, and the job looks for new tenants instead.
+//!
+//! Each change is recorded before it is made, so that this attempt, the next one or `jobs cancel` can undo it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,16 +22,19 @@ use crate::weaviate::{
     Client, Collection, Quantizers, ShardState, ShardStatus, automation, with_automation,
 };
 
-/// In the job's state: the properties of each collection when its writes were blocked, as JSON.
+/// The note in a job's state that holds, as JSON, the property names that each collection had when the job blocked its
+/// writes.
 const PROPERTIES: Note<String> = Note::named("properties at block");
 
-/// How often shards are blocked without a delay. Each time may find tenants that were created in the meantime.
+/// How many times in a row, without a delay, a job lists the writable shards and makes them read-only. Each round may
+/// find tenants that were created in the meantime.
 const ROUNDS: usize = 5;
-/// A replicated write has two phases, and a replica that has accepted the first one carries out the second one even if it
-/// is read-only by then (1.40).
+/// How long a job waits after it has blocked a replicated collection, so that writes in progress can finish. A
+/// replicated write has two phases, and a replica that has accepted the first one carries out the second one even if it
+/// is read-only by then (Weaviate 1.40).
 const SECOND_PHASE: Duration = Duration::from_millis(250);
 
-/// A collection whose writes a job may block.
+/// Blocks writes to one collection on behalf of a job, by making its shards read-only, and checks that the block holds.
 pub(crate) struct WriteBlock<'a> {
     pub session: &'a Session,
     pub client: &'a Client,
@@ -38,7 +43,8 @@ pub(crate) struct WriteBlock<'a> {
 }
 
 impl WriteBlock<'_> {
-    /// Blocks all writes. On return, no shard accepts any. Safe to repeat.
+    /// Blocks all writes to the collection, and records the changes so that they can be undone. On return, no shard
+    /// accepts writes. Safe to repeat.
     pub async fn block(&self, policy: &Policy) -> Result<()> {
         let block = || self.block_all();
         if policy.run("block writes", block).await? {
@@ -58,7 +64,8 @@ impl WriteBlock<'_> {
         Ok(())
     }
 
-    /// True if it has changed something.
+    /// Makes all writable shards read-only and switches off the automatic creation and activation of tenants, in rounds
+    /// until no shard accepts writes. Returns true if anything had to be changed.
     async fn block_all(&self) -> Result<bool> {
         let mut on = match self.client.collection(self.name).await? {
             Collection::Found(found) if !needs_training(&found)? => {
@@ -89,6 +96,7 @@ impl WriteBlock<'_> {
         )))
     }
 
+    /// The names of the properties that the collection has now; empty if the collection does not exist.
     async fn properties(&self) -> Result<BTreeSet<String>> {
         let Collection::Found(found) = self.client.collection(self.name).await? else {
             return Ok(BTreeSet::new());
@@ -96,6 +104,8 @@ impl WriteBlock<'_> {
         Ok(found.properties()?.into_iter().map(|it| it.name).collect())
     }
 
+    /// The property names that each collection of the job had when its writes were blocked, by the name of the
+    /// collection.
     fn properties_at_block(&self) -> Result<BTreeMap<String, BTreeSet<String>>> {
         let text = PROPERTIES.of(&self.folder.state()?)?;
         Ok(text
@@ -103,8 +113,9 @@ impl WriteBlock<'_> {
             .unwrap_or_default())
     }
 
-    /// Says what the block has broken, if anything. Call it right before the block ends. A refused write with a new
-    /// property still adds it to the definition, but a read-only shard creates no index for it (1.40).
+    /// Returns a warning if properties were added to the collection while its writes were blocked. A refused write with
+    /// a new property still adds that property to the schema, but a read-only shard creates no index for it (Weaviate
+    /// 1.40). Call this right before the block ends.
     pub async fn damage(&self) -> Result<Option<String>> {
         let Some(before) = self.properties_at_block()?.remove(self.name.as_str()) else {
             return Ok(None);
@@ -123,7 +134,8 @@ impl WriteBlock<'_> {
         }))
     }
 
-    /// Warns if somebody else has blocked shards, such as a killed job with another state directory.
+    /// Warns if the collection has read-only shards that this job has not blocked. Somebody else may have blocked them,
+    /// such as a killed job with another state directory.
     pub async fn warn_of_other_block(&self, policy: &Policy) -> Result<()> {
         let name = self.name;
         let shards = ServerHandle::new(policy, self.client)
@@ -135,7 +147,7 @@ impl WriteBlock<'_> {
         Ok(())
     }
 
-    /// The shards that accept writes on some node.
+    /// The names of the collection's shards that accept writes on some node.
     pub async fn ready(&self) -> Result<Vec<String>> {
         let shards = self.client.shard_states(self.name).await?.into_iter();
         let ready = shards.filter(|shard| shard.status.accepts_writes());
@@ -146,7 +158,9 @@ impl WriteBlock<'_> {
         Ok(ready.into_iter().collect())
     }
 
-    /// A tenant that the server may have created or activated for a write since the block began.
+    /// The name of a tenant that the server may have created or activated for a write since the block began: its shard
+    /// accepts writes, and the job has never blocked it. Returns `None` if there is no such tenant, or if the server
+    /// does not create or activate tenants automatically.
     pub async fn new_tenant(&self) -> Result<Option<String>> {
         let Collection::Found(found) = self.client.collection(self.name).await? else {
             return Ok(None);
@@ -167,14 +181,15 @@ impl WriteBlock<'_> {
         Ok(ready.pop_first())
     }
 
-    /// True if this job has blocked the collection.
+    /// True if the job's obligations record that it has blocked writes to this collection.
     fn is_recorded(&self) -> Result<bool> {
         let place = Some((self.client.address(), self.name.as_str()));
         let is_it = |owed: &Obligation| is_block(owed) && owed.place() == place;
         Ok(self.folder.obligations()?.iter().any(is_it))
     }
 
-    /// Records a change, and before the first one tells the user how to undo it.
+    /// Records as an obligation that `shards` are about to become read-only, with the previous values of the tenant
+    /// settings in `flags`. Before the first such record for a collection, tells the user how to undo the block.
     fn record(&self, shards: Vec<String>, flags: Vec<(String, bool)>) -> Result<()> {
         if !self.is_recorded()? {
             let (name, job) = (self.name, self.folder.id());
@@ -191,7 +206,8 @@ impl WriteBlock<'_> {
         })
     }
 
-    /// Leaves the collection as it is after the job. Only `jobs cancel` allows writes again.
+    /// Marks the job's blocks of writes to outlast the job, so that the collection stays read-only. Only `jobs cancel`
+    /// allows writes again.
     pub fn stay(&self) -> Result<()> {
         if !self.is_recorded()? {
             self.session.warn(&format!("`{}` refused writes before this job; whoever blocked them may allow them again at any time", self.name));
@@ -200,16 +216,19 @@ impl WriteBlock<'_> {
     }
 }
 
+/// True if the schema has a quantizer that must be trained (PQ or SQ), which an update of the collection would train
+/// for good.
 fn needs_training(definition: &Definition) -> Result<bool> {
     Ok(Quantizers::of(definition)?.is_some())
 }
 
-/// The changes that may stay must be undone after all.
+/// Marks all blocks of writes of a job as temporary, so that even those that were meant to outlast the job are undone.
 pub(crate) fn must_end(folder: &JobFolder) -> Result<()> {
     mark(folder, false)
 }
 
-/// The jobs of backups that have left this collection blocked for a clear.
+/// Opens the folders of the backups that have ended with writes to the collection `name` still blocked, so that a clear
+/// can follow without losing a write.
 pub(crate) fn left_for_clear(
     session: &Session,
     client: &Client,
@@ -234,7 +253,8 @@ pub(crate) fn left_for_clear(
     Ok(folders)
 }
 
-/// Moves the blocks that backups have left for a clear into its folder.
+/// Moves the obligations for blocked writes from the folders of backups into the `folder` of the clear that follows
+/// them. The blocks become temporary, so the clear must undo them.
 pub(crate) fn take_over(folder: &JobFolder, left: &[JobFolder]) -> Result<()> {
     for backup in left {
         for owed in backup.obligations()?.iter().filter(|owed| is_block(owed)) {
@@ -245,7 +265,8 @@ pub(crate) fn take_over(folder: &JobFolder, left: &[JobFolder]) -> Result<()> {
     must_end(folder)
 }
 
-/// Discharges blocks without a request, because their collection is deleted.
+/// Removes a job's obligations for blocked writes without a request to the server, because the blocked collection is
+/// deleted.
 pub(crate) fn forget(folder: &JobFolder) -> Result<()> {
     for owed in folder.obligations()?.iter().filter(|owed| is_block(owed)) {
         folder.discharge(owed)?;
@@ -253,7 +274,8 @@ pub(crate) fn forget(folder: &JobFolder) -> Result<()> {
     Ok(())
 }
 
-/// The definition of a blocked collection with its settings from before.
+/// Returns the schema `found` of a blocked collection with the automatic tenant settings that it had before the job
+/// blocked its writes.
 pub(crate) fn before(folder: &JobFolder, found: Definition) -> Result<Definition> {
     let mut found = found;
     for owed in folder.obligations()? {
@@ -266,10 +288,12 @@ pub(crate) fn before(folder: &JobFolder, found: Definition) -> Result<Definition
     Ok(found)
 }
 
+/// True if the obligation records that a job has blocked writes to a collection.
 pub(crate) fn is_block(owed: &Obligation) -> bool {
     matches!(owed, Obligation::BlockedWrites { .. })
 }
 
+/// Records for every block of writes of a job whether it is meant to outlast the job.
 fn mark(folder: &JobFolder, is_to_stay: bool) -> Result<()> {
     for owed in folder.obligations()? {
         let mut marked = owed.clone();
@@ -277,7 +301,7 @@ fn mark(folder: &JobFolder, is_to_stay: bool) -> Result<()> {
             *stays = is_to_stay;
         }
         if marked != owed {
-            // One of the two is recorded at any time.
+            // The new record is saved before the old one is removed, so that a kill cannot lose the block.
             folder.save_obligation(&marked)?;
             folder.discharge(&owed)?;
         }
@@ -285,7 +309,8 @@ fn mark(folder: &JobFolder, is_to_stay: bool) -> Result<()> {
     Ok(())
 }
 
-/// True if one of these shards refuses writes.
+/// True if at least one of the given shards of a collection refuses writes. A lasting error counts as false, because
+/// the collection may be deleted.
 pub(super) async fn are_any_blocked(
     client: &Client,
     name: &CollectionName,
@@ -299,6 +324,7 @@ pub(super) async fn are_any_blocked(
     }
 }
 
+/// The names of those of the given shards that are read-only on at least one replica.
 async fn blocked_among(
     client: &Client,
     name: &CollectionName,
@@ -317,8 +343,9 @@ async fn blocked_among(
     Ok(blocked.collect())
 }
 
-/// Allows writes to these shards again, and restores the settings. Changes nothing that is as it was: the key may not have
-/// been allowed to block them.
+/// Allows writes to the given shards again, and gives the automatic tenant settings their previous values, `flags`.
+/// Shards and settings that are already as before are not changed, because the API key may not have been allowed to
+/// change them in the first place.
 pub(super) async fn unblock(
     client: &Client,
     (name, found): (&CollectionName, &Definition),

@@ -1,4 +1,7 @@
-//! The definition and tenants that a clear records in its job folder to re-create the collection.
+//! Stores the schema and tenants of a collection that a clear deletes and re-creates.
+//!
+//! The clear writes them to `definition.json` in the job's folder before it deletes the collection. So a later attempt
+//! can re-create the collection if the process is killed in between. This module defines the content of that file.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,9 +10,11 @@ use crate::journal::JobFolder;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{TenantState, TenantStatus};
 
+/// The version of the format of `definition.json` that this release writes.
 const VERSION: u32 = 2;
 
-/// Everything needed to re-create a collection.
+/// The schema and tenants that a clear saves in `definition.json`, so that it can re-create the collection after
+/// deleting it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Kept {
     pub version: u32,
@@ -26,13 +31,13 @@ impl Kept {
         }
     }
 
-    /// The text of `definition.json`.
+    /// Serialises the schema and tenants as the JSON text of `definition.json`.
     pub fn to_text(&self) -> Result<String> {
         serde_json::to_string(self)
             .map_err(|cause| Error::new(Kind::Failed, "cannot save the schema").with_cause(cause))
     }
 
-    /// Reads it from the job folder, if it exists.
+    /// Reads the saved schema and tenants from `definition.json` in the job's folder; `None` if there is no such file.
     pub fn read(folder: &JobFolder) -> Result<Option<Self>> {
         let Some(text) = folder.definition()? else {
             return Ok(None);
@@ -56,13 +61,14 @@ impl Kept {
     }
 }
 
-/// The definition in the text of a `definition.json`.
+/// Extracts the collection's schema from the text of a clear's `definition.json`; `None` if the text is not such a
+/// file.
 pub(crate) fn definition_in(text: &str) -> Option<Definition> {
     let kept: Kept = serde_json::from_str(text).ok()?;
     Some(kept.definition)
 }
 
-/// The active tenants, which can be read and counted without activation.
+/// The active tenants among `tenants`, which can be read and counted without activation.
 pub(crate) fn active(tenants: &[TenantState]) -> Vec<Tenant> {
     let active = tenants
         .iter()

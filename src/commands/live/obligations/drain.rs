@@ -1,8 +1,9 @@
-//! Leaves a source blocked for a while after its alias was switched.
+//! Keeps writes to the source of a copy blocked for a while after its alias was switched to the target. This wait is
+//! the drain (`--drain`).
 //!
-//! A node resolves the alias once, when a write arrives. If the shard is on another node and read-only, it repeats the write
-//! by itself. If the source accepted writes again at once, such a write would be acknowledged and stored in the old
-//! collection (seen with three nodes of 1.40).
+//! A node resolves the alias once, when a write arrives. If the shard is on another node and read-only, the node
+//! repeats the write by itself. If the source accepted writes again at once, such a write would be acknowledged and
+//! stored in the old collection (seen with three nodes of Weaviate 1.40).
 
 use std::time::Duration;
 
@@ -14,13 +15,15 @@ use crate::journal::{JobFolder, Note, Obligation};
 use crate::model::CollectionName;
 use crate::weaviate::{Capability, Client, ShardState, ShardStatus};
 
-/// In the job's state: how long to wait before writes are allowed again, in milliseconds.
+/// The note in a job's state that says how long to wait, in milliseconds, before writes to the source are allowed
+/// again. Zero means that no wait is pending.
 const PENDING: Note<u64> = Note::named("pending drain");
-/// In the job's state: why a source may have accepted writes during the wait; empty if none did.
+/// The note in a job's state that says why the source may have accepted writes during the wait of `--drain`. It is
+/// empty if the source stayed blocked.
 const DOUBT: Note<String> = Note::named("doubt about drain");
 
-/// How long a server may still work on a write that it has received. `may_wait` is true if the write can wait for another
-/// node or for a vectorizer.
+/// The default of `--drain`: how long a server of this `version` may still work on a write that it has received.
+/// `may_wait` is true if the write can wait for another node or for a vectorizer.
 pub(crate) fn default_time(may_wait: bool, version: Option<(u32, u32)>) -> Duration {
     match (may_wait, Capability::ShortWriteRetries.is_in(version)) {
         (false, _) => Duration::from_millis(500),
@@ -30,7 +33,8 @@ pub(crate) fn default_time(may_wait: bool, version: Option<(u32, u32)>) -> Durat
     }
 }
 
-/// Makes this run, or whichever allows writes again, wait first. Call it before an alias is switched.
+/// Records in the job's state that the source must stay blocked for `time` before writes are allowed again, whichever
+/// process allows them. Call this before an alias is switched.
 pub(crate) fn require(folder: &JobFolder, time: Duration) -> Result<()> {
     let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     folder.update_state(|state| {
@@ -40,7 +44,8 @@ pub(crate) fn require(folder: &JobFolder, time: Duration) -> Result<()> {
     Ok(())
 }
 
-/// Waits if that is required, once for all collections of the job. Then checks that they are still blocked.
+/// Keeps the source blocked for the time that [`require_wait`] has recorded, if any, once for all collections of the
+/// job. Then checks that the collections are still blocked; if not, warns and records the reason.
 pub(crate) async fn wait(session: &Session, folder: &JobFolder, source: &Client) -> Result<()> {
     let time = Duration::from_millis(PENDING.of(&folder.state()?)?.unwrap_or(0));
     if time.is_zero() {
@@ -76,7 +81,8 @@ pub(crate) async fn wait(session: &Session, folder: &JobFolder, source: &Client)
     Ok(())
 }
 
-/// Describes a shard that accepts writes, or that the job has blocked and that was deactivated since.
+/// Checks that the collections which the job has blocked are still blocked. Returns a message about the first shard
+/// that accepts writes, or that the job has blocked and that was deactivated since; `None` if there is no such shard.
 async fn find_lost_block(
     session: &Session,
     folder: &JobFolder,
@@ -108,7 +114,8 @@ async fn find_lost_block(
     Ok(None)
 }
 
-/// Why a source may have stored writes that were meant for the target; `None` if it was blocked for the whole wait.
+/// The recorded reason why the source of a copy may have stored writes that were meant for the target; `None` if the
+/// source was blocked for the whole wait of `--drain`.
 pub(crate) fn doubt(folder: &JobFolder) -> Result<Option<String>> {
     Ok(DOUBT.of(&folder.state()?)?.filter(|why| !why.is_empty()))
 }

@@ -1,7 +1,9 @@
-//! Undoes the temporary changes of a job on the server: activated tenants, blocked writes and changed automation flags.
+//! Undoes the temporary changes of a job on the server: activated tenants, blocked writes, and changed settings for the
+//! automatic creation and activation of tenants.
 //!
-//! Changes are undone only in the collection in which they were made; callers check its identity first. If it is
-//! another collection, the obligations stay recorded.
+//! Each change is recorded as an obligation in the job's folder before it is made, and is discharged (removed from that
+//! record) once it is undone. Changes are undone only in the collection in which they were made, so its identity is
+//! checked first. If it is another collection, the obligations stay recorded.
 
 pub(crate) mod blocked_writes;
 pub(crate) mod definition;
@@ -23,8 +25,8 @@ use crate::journal::{JobFolder, Obligation, State};
 use crate::model::CollectionName;
 use crate::weaviate::{Client, Collection, Role, TenantStatus, with_automation};
 
-/// The obligations of a job at the server of `client`. Only a copy has two servers: it activates tenants of its source and
-/// blocks writes to it, and everything else concerns its target.
+/// The recorded obligations of a job that concern the server of `client`. Only a copy has two servers: it activates
+/// tenants of its source and blocks writes to the source, and everything else concerns its target.
 pub(crate) fn owed_at(folder: &JobFolder, client: &Client) -> Result<Vec<Obligation>> {
     let mut owed = folder.obligations()?;
     if folder.state()?.spec.identity.kind == JobKind::Copy {
@@ -34,7 +36,8 @@ pub(crate) fn owed_at(folder: &JobFolder, client: &Client) -> Result<Vec<Obligat
     Ok(owed)
 }
 
-/// Like [`owed_at`], without those of the other collections of a group: each collection is identified separately.
+/// The recorded obligations of a job that concern the collection `name` on the server of `client`. In a job with
+/// several collections, those of the others are left out, because each collection is identified separately.
 pub(crate) fn owed_in(
     folder: &JobFolder,
     client: &Client,
@@ -47,6 +50,7 @@ pub(crate) fn owed_in(
     Ok(owed)
 }
 
+/// True for the kinds of obligation that a copy has at its source: activated tenants and blocked writes.
 fn concerns_source(owed: &Obligation) -> bool {
     matches!(
         owed,
@@ -54,7 +58,8 @@ fn concerns_source(owed: &Obligation) -> bool {
     )
 }
 
-/// Undoes the temporary changes of this job in a collection, except those that may stay. Safe to repeat.
+/// Undoes the temporary changes of a job in the collection `name`, except a block of writes that is meant to outlast
+/// the job. The caller must have checked the collection's identity. Safe to repeat.
 pub(crate) async fn settle(
     session: &Session,
     folder: &JobFolder,
@@ -77,8 +82,8 @@ pub(crate) async fn settle(
     Ok(())
 }
 
-/// Forgets a change that was undone, and tells the user. Shards may have been blocked in several steps, and writes are
-/// allowed only when the last one is undone.
+/// Removes the obligation for a change that was undone from the job's folder, and shows `note` to the user. Shards may
+/// have been blocked in several steps, so the note that writes are allowed appears only when the last step is undone.
 fn discharge(session: &Session, folder: &JobFolder, owed: &Obligation, note: &str) -> Result<()> {
     folder.discharge(owed)?;
     let blocks_it =
@@ -89,8 +94,9 @@ fn discharge(session: &Session, folder: &JobFolder, owed: &Obligation, note: &st
     Ok(())
 }
 
-/// Allows writes again where a shard that this job has blocked is still read-only. That alone shows that it is the same
-/// collection: its objects may have changed too much to identify it.
+/// Allows writes again wherever a shard that the job has blocked is still read-only, except for blocks that are meant
+/// to outlast the job. The read-only shard alone shows that the collection is the same: its objects may have changed
+/// too much to identify it.
 pub(crate) async fn release_blocks(
     session: &Session,
     folder: &JobFolder,
@@ -101,7 +107,8 @@ pub(crate) async fn release_blocks(
     release(session, folder, client, &owed).await
 }
 
-/// Releases the blocks among these changes. All are released before that is recorded, because the disk may be full.
+/// Allows writes again for each block of writes among `changes` that is on this server and still has a read-only shard.
+/// All blocks are released before that is recorded, because the disk may be full.
 async fn release(
     session: &Session,
     folder: &JobFolder,
@@ -139,8 +146,8 @@ async fn release(
     Ok(())
 }
 
-/// Like [`settle`], for a job that runs or has just finished: only if the collection is still the same. Otherwise the
-/// obligations stay recorded.
+/// Undoes the temporary changes of a job that is running or has just finished, after `guard` has checked that the
+/// collection is still the same. If it is another collection, the obligations stay recorded.
 pub(crate) async fn settle_if_same(
     session: &Session,
     folder: &JobFolder,
@@ -156,7 +163,7 @@ pub(crate) async fn settle_if_same(
     let same = policy.run("check the collection", || guard.look());
     match same.await? {
         Same::Yes(_) => {}
-        // This run has just changed the collection, which has no objects to identify it by.
+        // This attempt has just changed the collection, which has no objects to identify it by.
         same if same.is_untested() => {}
         same => {
             let state = state_at(&folder.state()?, client)?;
@@ -166,7 +173,8 @@ pub(crate) async fn settle_if_same(
     settle(session, folder, client, name).await
 }
 
-/// The state of the job as the checks of this live end need it.
+/// The job's state as the checks of address and identity need it for the server of `client`. For the source of a copy,
+/// the source takes the place of the target.
 fn state_at(state: &State, client: &Client) -> Result<State> {
     match is_source_of_copy(state, client) {
         true => as_source(state),
@@ -178,8 +186,9 @@ fn is_source_of_copy(state: &State, client: &Client) -> bool {
     state.spec.identity.kind == JobKind::Copy && client.role() == Role::Source
 }
 
-/// Like [`settle_if_same`], at the end of a run with this outcome. After a failure, a second error is only a warning. What
-/// could not be undone stays recorded for the next run or for `jobs cancel`.
+/// Undoes the temporary changes of a job at the end of an attempt, like [`undo_changes_if_same`]. If the attempt's
+/// `outcome` is a failure, a second error is only a warning. What could not be undone stays recorded for the next
+/// attempt or for `jobs cancel`.
 pub(crate) async fn settle_after<T>(
     outcome: &Result<T>,
     session: &Session,
@@ -198,8 +207,10 @@ pub(crate) async fn settle_after<T>(
     }
 }
 
-/// True if a later run may undo the temporary changes in this collection: `same` or the user says that they were made in
-/// it. A job must activate a tenant before it can record an object of it. So activations are also undone if nothing
+/// True if a later attempt of a job may undo its temporary changes in the collection `name`, because the identity check
+/// `same` or the user's `--moved` says that they were made in this collection.
+///
+/// A job must activate a tenant before it can record a witness in it. So activations are also undone if no witness
 /// could be compared, unless the tenants hold only new objects, as those of a re-created collection do.
 pub(crate) async fn may_undo(
     session: &Session,
@@ -233,8 +244,9 @@ pub(crate) async fn may_undo(
         != Age::Unknown)
 }
 
-/// Undoes the temporary changes if [`may_undo`] allows it. If the user says that the collection no longer exists,
-/// discharges them without any change.
+/// Undoes the temporary changes of a job in the collection `name` if [`may_undo_changes`] allows that for the identity
+/// check `same`, and fails otherwise. If the collection is gone or replaced and the user confirms that with `--moved`,
+/// the obligations are discharged without any change on the server.
 pub(crate) async fn settle_by(
     session: &Session,
     (folder, state): (&JobFolder, &State),
@@ -265,7 +277,8 @@ pub(crate) async fn settle_by(
     }
 }
 
-/// Undoes all temporary changes of a cancelled job, only in the collections in which they were made.
+/// Undoes all temporary changes of a cancelled job on the server of `client`, including blocks of writes that were
+/// meant to outlast the job. A change is undone only in the collection in which it was made.
 pub(crate) async fn put_back(
     session: &Session,
     job: (&JobFolder, &State),
@@ -274,7 +287,9 @@ pub(crate) async fn put_back(
     put_back_except(session, job, client, &[]).await
 }
 
-/// Like [`put_back`], without some collections. One that cannot be identified does not stop the others.
+/// Undoes the temporary changes of a cancelled job like [`undo_all_changes`], but in the collections `except` it only
+/// releases blocked writes. A collection that cannot be identified causes an error, but does not stop the work on the
+/// others.
 pub(crate) async fn put_back_except(
     session: &Session,
     (folder, state): (&JobFolder, &State),
@@ -296,7 +311,7 @@ pub(crate) async fn put_back_except(
     outcome
 }
 
-/// The collections with temporary changes.
+/// The names of the collections in which the given obligations record a temporary change that must be undone.
 pub(crate) fn changed_collections(owed: &[Obligation]) -> Result<BTreeSet<CollectionName>> {
     let changes = owed.iter().filter(|owed| is_change(owed));
     let places = changes.filter_map(Obligation::place);
@@ -305,11 +320,14 @@ pub(crate) fn changed_collections(owed: &[Obligation]) -> Result<BTreeSet<Collec
         .collect()
 }
 
+/// True if the obligation is a temporary change that this module must undo: activated tenants, changed tenant settings,
+/// or blocked writes that are not meant to outlast the job.
 fn is_change(owed: &Obligation) -> bool {
     concerns_source(owed) && !owed.may_stay() || matches!(owed, Obligation::PinnedFlags { .. })
 }
 
-/// Undoes one change and describes it; `None` for obligations that are discharged elsewhere.
+/// Undoes one temporary change on the server, and returns a sentence that tells the user what was done. Returns `None`
+/// for the kinds of obligation that other modules discharge.
 async fn undo(folder: &JobFolder, client: &Client, owed: &Obligation) -> Result<Option<String>> {
     match owed {
         Obligation::WokenTenants {
@@ -364,7 +382,8 @@ async fn undo(folder: &JobFolder, client: &Client, owed: &Obligation) -> Result<
     }
 }
 
-/// The error for obligations that cannot be discharged because the collection cannot be identified.
+/// The error for a job that cannot undo its temporary changes, because the collection is not proven to be the one in
+/// which they were made.
 pub(crate) fn cannot_undo(state: &State, folder: &JobFolder, why: &str) -> Error {
     let path = folder.path().join("obligations.json");
     Error::new(

@@ -1,4 +1,7 @@
-//! Selects the tenants that a job reads, and decides what happens to inactive ones.
+//! Selects the tenants that a backup or a copy reads, and decides what happens to inactive ones.
+//!
+//! The selection follows `--tenant`, `--activate-tenants` and `--skip-inactive`. It works on a list of tenants and
+//! sends no request; the tenants are activated elsewhere.
 
 use std::collections::BTreeSet;
 
@@ -10,24 +13,26 @@ use crate::error::{Error, Kind, Result};
 use crate::model::Tenant;
 use crate::weaviate::{TenantState, TenantStatus};
 
-/// What to do with inactive tenants. Reading one would fail, or activate it permanently.
+/// What a backup or a copy does with the inactive tenants of its source. Simply reading an inactive tenant would fail,
+/// or activate it permanently.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Inactive {
-    /// Refuse the job.
+    /// Refuse the job if a selected tenant is inactive.
     #[default]
     Refuse,
-    /// Leave them out, and say so.
+    /// Leave the inactive tenants out, and tell the user so.
     Skip,
-    /// Activate a few at a time to read them, and deactivate them again.
+    /// Activate a few inactive tenants at a time to read them, and deactivate them again.
     Activate,
 }
 
-/// The name of a setting of the identity.
+/// The name of the setting, in a job's identity, that records what the job does with inactive tenants.
 const INACTIVE: &str = "inactive tenants";
 
 impl Inactive {
-    /// The setting in a job's identity.
+    /// The name and value under which this treatment of inactive tenants is recorded in a job's identity; `None` for
+    /// the default, `Refuse`.
     pub(crate) fn setting(self) -> Option<(String, String)> {
         let word = match self {
             Inactive::Refuse => return None,
@@ -38,17 +43,24 @@ impl Inactive {
     }
 }
 
-/// The selected tenants, by what the job does with them.
+/// The selected tenants of a source collection, sorted by whether the job reads, activates or skips them.
 #[derive(Default)]
 pub(super) struct Choice {
+    /// The tenants that the job reads, including those that it must activate first.
     pub(super) chosen: BTreeSet<Tenant>,
+    /// The inactive tenants that the job activates in order to read them.
     pub(super) to_activate: BTreeSet<Tenant>,
+    /// The names of the selected tenants that are left out because they are inactive.
     pub(super) skipped: Vec<String>,
+    /// The names of the selected tenants that cannot be read, because they are neither active nor inactive but
+    /// offloaded.
     pub(super) offloaded: Vec<String>,
-    /// The tenants selected with `--tenant`, in any state; `None` without `--tenant`.
+    /// The names of the tenants that `--tenant` selects, in any state; `None` without `--tenant`.
     pub(super) selected: Option<BTreeSet<String>>,
 }
 
+/// Decides which of a collection's `tenants` the job reads, activates or skips. Fails if `--tenant` matches nothing or
+/// the collection has no tenants, and if the job would need an inactive tenant that it may neither activate nor skip.
 pub(super) fn choose(
     tenants: &[TenantState],
     found: &LiveCollection,
@@ -87,6 +99,7 @@ pub(super) fn choose(
 }
 
 impl Choice {
+    /// Adds one selected tenant to the lists that fit its status and the job's treatment of inactive tenants.
     fn take(&mut self, state: &TenantState, inactive: Inactive) {
         let tenant = Tenant::named(&state.name);
         match (state.status, inactive) {

@@ -1,4 +1,7 @@
-//! Inspects the collection before anything is changed.
+//! Inspects the source collection of a backup or a copy before anything is changed.
+//!
+//! The result, [`SourceState`], has the shard names, the tenants to read and their object counts. A job makes its plan
+//! from it. Inactive tenants are not activated here, and so are not counted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,40 +23,46 @@ use crate::model::{CollectionName, Tenant};
 use crate::pipe::Selection;
 use crate::weaviate::{Client, Incarnation, TenantState, TenantStatus};
 
-/// A hash of the names of the selected tenants.
+/// The note in a job's state that holds a hash of the names of the tenants that `--tenant` selected at the job's start.
 const SELECTED: Note<String> = Note::named("selected tenants");
 
-/// The state of the collection before the job.
+/// What a backup or a copy has found in its source collection before reading it: shard names, tenants and object
+/// counts.
 pub(crate) struct SourceState {
+    /// The random shard names of the source collection, which identify it.
     pub incarnation: Incarnation,
-    /// Every tenant of the collection.
+    /// Every tenant of the source collection with its state, whether or not the job reads it.
     pub tenants: Vec<TenantState>,
-    /// The tenants to read.
+    /// The tenants that the job reads, including those that it must activate first.
     pub chosen: Vec<Tenant>,
-    /// The tenants to read that must be activated.
+    /// The inactive tenants that the job must activate in order to read them.
     pub to_activate: BTreeSet<Tenant>,
-    /// Inactive tenants that are left out at the user's request.
+    /// The names of the inactive tenants that the job leaves out at the user's request.
     pub skipped: Vec<String>,
-    /// Offloaded tenants, which cannot be read.
+    /// The names of the selected tenants that are offloaded, and so cannot be read.
     pub offloaded: Vec<String>,
-    /// The names that `--tenant` selects, whatever their states; `None` without it.
+    /// The names of the tenants that `--tenant` selects, whatever their states; `None` without `--tenant`.
     pub selected: Option<BTreeSet<String>>,
-    /// The active tenants with objects.
+    /// The tenants that the job reads, that are active, and that have at least one object.
     pub filled: Vec<Tenant>,
-    /// The number of objects in active tenants.
+    /// The total number of objects in the active tenants that the job reads.
     pub count: u64,
-    /// The number of objects in each active tenant.
+    /// The number of objects in each active tenant that the job reads.
     pub counts: Vec<(Tenant, u64)>,
-    /// The server's time, in Unix milliseconds.
+    /// The server's time just before the tenants were listed and counted, in Unix milliseconds; `None` if it is
+    /// unknown.
     pub server_time: Option<i64>,
+    /// The handle through which the job reads the source collection.
     pub live: Handle,
-    /// What has happened to the chosen tenants since.
+    /// Tracks which of the tenants to read were deactivated or deleted since this inspection.
     pub presence: Arc<Presence>,
-    /// What the job reads of each object.
+    /// The parts of each object that the job reads: everything, or everything but the vectors.
     pub fields: Fields,
 }
 
 impl SourceState {
+    /// Inspects the source collection of a job: lists its tenants, chooses those to read, and counts their objects.
+    /// `activated` names the tenants that an earlier attempt has activated, which count as inactive.
     pub async fn look(
         session: &Session,
         client: &Arc<Client>,
@@ -64,7 +73,8 @@ impl SourceState {
         SourceState::look_again(session, client, found, reads, activated, None).await
     }
 
-    /// For a job that reads the tenants that there were `at_start`, if it knows them.
+    /// Inspects the source collection like [`SourceState::inspect`]. If `at_start` has the tenants that a resumed job
+    /// recorded at its start, the job reads those and not the tenants that the server lists now.
     pub async fn look_again(
         session: &Session,
         client: &Arc<Client>,
@@ -76,9 +86,9 @@ impl SourceState {
         let policy = session.context().policy;
         let name = reads.collection;
         let incarnation = lookup::incarnation(session, client, name, &found.definition).await?;
-        // Before the tenants and the counts, so that these include every older object.
+        // The time is read before the tenants and the counts, so that these include every older object.
         let server_time = match client.time_of_last_reply() {
-            // They were listed just now.
+            // The shards were listed just now, so the time of that reply is recent enough.
             Some(time) if !incarnation.shards.is_empty() => Some(time),
             _ => session.at(client).server_time().await?,
         };
@@ -91,7 +101,7 @@ impl SourceState {
             };
         }
         for tenant in &mut tenants {
-            // An earlier run has activated it; its original state is inactive.
+            // An earlier attempt has activated this tenant; its original state is inactive.
             if tenant.status == TenantStatus::Hot && activated.contains(&tenant.name) {
                 tenant.status = TenantStatus::Cold;
             }
@@ -130,7 +140,7 @@ impl SourceState {
         lookup::warn_of_slow_counts(session, client);
         active.retain(|tenant| presence.is_active(tenant));
         let filled = Vec::from_iter(counts.iter().filter(|it| it.1 > 0).map(|it| it.0.clone()));
-        // With objects, the comparison shows whether gRPC leads to the same server.
+        // A tenant with objects is preferred: only objects show whether gRPC leads to the same server as REST.
         lookup::confirm_grpc_among(
             session,
             client,
@@ -156,18 +166,20 @@ impl SourceState {
         })
     }
 
-    /// True if all objects that the job may find are in tenants that it has yet to activate.
+    /// True if no objects were counted but the job has inactive tenants to activate, so that all objects that it may
+    /// find are in tenants that are not counted yet.
     pub fn is_uncounted(&self) -> bool {
         self.count == 0 && !self.to_activate.is_empty()
     }
 
-    /// The tenants that are read without activation.
+    /// The tenants that the job reads and that are active, so that it need not activate them.
     pub fn active(&self) -> impl Iterator<Item = &Tenant> {
         let is_active = |tenant: &&Tenant| self.presence.is_active(tenant);
         self.chosen.iter().filter(is_active)
     }
 
-    /// The number of objects that match the selection, in active tenants; `None` if everything is selected.
+    /// Counts the objects in the job's active tenants that match `selection`, by reading them. Returns `None` if the
+    /// selection does not filter objects.
     pub async fn count_selected(
         &self,
         session: &Session,
@@ -185,7 +197,8 @@ impl SourceState {
         Ok(Some(count))
     }
 
-    /// What identifies the collection from now on.
+    /// Builds the marks by which the job recognises its source collection from now on: the shard names, or witnesses
+    /// that are read now if the shard names cannot identify it.
     pub async fn marks(&self) -> Result<Marks> {
         let mut marks = Marks::of_shards(self.incarnation.shards.clone());
         if marks.need_witnesses() {
@@ -194,14 +207,15 @@ impl SourceState {
         Ok(marks)
     }
 
-    /// A hash of the names of the selected tenants; empty if all are.
+    /// A hash of the names of the tenants that `--tenant` selects; empty without `--tenant`.
     pub fn tenants_hash(&self) -> String {
         let names = self.selected.as_ref();
         let hash = |names: &BTreeSet<String>| tenants_hash(names.iter().map(String::as_str));
         names.map(hash).unwrap_or_default()
     }
 
-    /// The archived tenants, and the number of all others.
+    /// The tenants that a backup lists in its archive, which are all or those that `--tenant` selects, and the number
+    /// of the collection's other tenants.
     pub fn archived_tenants(&self) -> (Vec<&TenantState>, u64) {
         let is_selected = |state: &&TenantState| {
             let selected = self.selected.as_ref();
@@ -212,14 +226,16 @@ impl SourceState {
         (archived, others as u64)
     }
 
-    /// Records the selection, because a later run of the job must select the same tenants.
+    /// Records in the job's state a hash of the tenants that `--tenant` selects, because a later attempt of the job
+    /// must select the same tenants.
     pub fn note_selection(&self, state: &mut State) {
         if self.selected.is_some() {
             SELECTED.set(state, &self.tenants_hash());
         }
     }
 
-    /// Refuses to continue a job whose patterns now select other tenants than those in the archive's header.
+    /// Refuses to continue a job whose `--tenant` patterns now select other tenants than at its start, which are those
+    /// in the archive's header.
     pub fn check_selection(&self, state: &State) -> Result<()> {
         match SELECTED.of(state)? {
             Some(then) if then != self.tenants_hash() => Err(Error::new(
@@ -235,7 +251,8 @@ impl SourceState {
     }
 }
 
-/// Adds the aliases of a collection to a plan, if it has any. `fate` says what happens to them.
+/// Adds the aliases of a collection to the plan that the user sees, if it has any, or the reason why they cannot be
+/// listed. `fate` is the text that says what the job does with the aliases.
 pub(crate) async fn describe_aliases(
     session: &Session,
     client: &Client,

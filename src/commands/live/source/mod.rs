@@ -1,4 +1,7 @@
-//! Inspects the collection that a backup or a copy reads, and selects its tenants. Changes nothing.
+//! Inspects the collection that a backup or a copy reads, and selects its tenants.
+//!
+//! The caller describes what it wants to read in a [`ReadScope`], and gets a [`SourceState`] with the tenants and their
+//! object counts. Nothing is changed on the server; the job itself activates tenants and reads the objects.
 
 mod choice;
 mod inspect;
@@ -9,16 +12,19 @@ pub(crate) use inspect::{SourceState, describe_aliases};
 use crate::job::Bounds;
 use crate::model::CollectionName;
 
-/// What a job reads of a collection.
+/// Which parts of a source collection a backup or a copy is to read: which tenants, and whether objects and vectors.
 #[derive(Clone, Copy)]
 pub(crate) struct Reads<'a> {
     pub collection: &'a CollectionName,
-    /// The selected tenants, as names or patterns; empty means all.
+    /// The names or patterns of the tenants that `--tenant` selects; an empty list selects all tenants.
     pub tenants: &'a [String],
+    /// What the job does with selected tenants that are inactive.
     pub inactive: Inactive,
-    /// False to read only the definition.
+    /// True if the job reads the objects of the collection, and false if it reads only the schema.
     pub with_data: bool,
+    /// True if the job reads the vectors of the objects.
     pub with_vectors: bool,
-    /// The ranges of a share. Only their tenants are counted.
+    /// The key ranges of this process's share, if `--partition` divides the job. Only the tenants that these ranges
+    /// touch are counted.
     pub within: Option<&'a [Bounds]>,
 }
