@@ -108,7 +108,8 @@ pub(crate) fn protect(session: &Session, request: &Request) -> Result<()> {
     }
     if is_encrypted && !checkpoint.has_key() {
         session.warn(&format!(
-            "the checkpoint `{}` is not encrypted, and shows schemas, tenants and ids; pass --index-key FILE to encrypt it",
+            "the checkpoint `{}` is not encrypted, and shows schemas, tenants and ids; \
+             pass --index-key FILE to encrypt it",
             checkpoint.place().display()
         ));
     }
@@ -147,7 +148,8 @@ pub(crate) fn guarded(session: &Session, server: &Server) -> Result<Server> {
             checkpoint.append_only_at(job.spec.identity.target.as_ref());
         }
     }
-    let (stop, timeout) = (session.stop.clone(), server.connection.write_timeout);
+    let stop = session.stop.clone();
+    let timeout = server.connection.write_timeout;
     let policy = session.context().policy.apart();
     checkpoint.serve(&policy, timeout, Arc::new(move || stop.ask()))?;
     let gate = move || match checkpoint.check_leases(false) {

@@ -196,7 +196,8 @@ impl<'a> Driver<'a> {
     ///
     /// Returns `None` without a checkpoint, in a dry run, and if this process already holds the log.
     async fn hold_checkpoint<O: Operation>(&self, operation: &mut O) -> Result<Option<Hold>> {
-        let (session, key) = (self.session, operation.key());
+        let session = self.session;
+        let key = operation.key();
         let Some(checkpoint) = session.state.checkpoint().filter(|_| !session.is_dry_run) else {
             return Ok(None);
         };
@@ -264,11 +265,11 @@ impl<'a> Driver<'a> {
 
         let mut plan = Box::pin(operation.plan(earlier.as_ref())).await?;
         let identity = operation.identity(&plan);
+        // A finished backup is never reused: a repeated command makes a new archive.
         if earlier.is_none()
             && self.unfinished == Unfinished::Resume
-            // A finished backup is never reused: a repeated command makes a new archive.
-&& identity.kind != JobKind::Backup
-&& let Some(finished) = session.state.last_finished(&identity)?
+            && identity.kind != JobKind::Backup
+            && let Some(finished) = session.state.last_finished(&identity)?
             && let Some(outcome) = Box::pin(operation.repeat(&plan, &finished)).await?
         {
             return self.add_access().await.map(|()| outcome);
@@ -303,7 +304,8 @@ impl<'a> Driver<'a> {
     /// Finds and locks the unfinished job with the operation's source and target. If a restart was interrupted after it
     /// had created its new job, two such jobs exist, and the replaced one is deleted first.
     fn find_earlier(&self, operation: &impl Operation) -> Result<Option<Earlier>> {
-        let (session, key) = (self.session, operation.key());
+        let session = self.session;
+        let key = operation.key();
         let found = Earlier::find(session, key, self.unfinished)?;
         if found.is_none() || session.is_dry_run {
             return Ok(found);
@@ -371,7 +373,8 @@ impl<'a> Driver<'a> {
         let Some(confirm) = self.confirm else {
             return Ok(());
         };
-        let (mut refusal, mut hints) = (None, BTreeSet::new());
+        let mut refusal = None;
+        let mut hints = BTreeSet::new();
         for question in questions {
             match confirm.confirm(question).await {
                 Err(error) if error.kind() == Kind::Declined && !confirm.can_ask() => {
@@ -576,7 +579,8 @@ impl NewJob<'_> {
 
 /// The message which tells the user that a new job starts, because the target of the unfinished `job` no longer exists.
 pub(crate) fn starts_over(job: &State) -> String {
-    let (id, target) = (&job.job, &job.spec.identity.target);
+    let id = &job.job;
+    let target = &job.spec.identity.target;
     format!("job {id} is not continued, because `{target}` no longer exists; a new job starts")
 }
 

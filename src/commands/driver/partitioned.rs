@@ -87,10 +87,10 @@ impl<'a> Shares<'a> {
 
     /// Lists a subfolder of the job's folder at the checkpoint, and returns the share numbers in the names that consist
     /// of `prefix` and a number. An empty `folder` means the job's folder itself.
-    fn numbers(&self, folder: &str, start: &str) -> Result<BTreeSet<u32>> {
+    fn numbers(&self, folder: &str, prefix: &str) -> Result<BTreeSet<u32>> {
         let key = self.key(folder);
         let listed = self.checkpoint.storage().list(key.trim_end_matches('/'))?;
-        let number = |(name, _): &(String, u64)| name.strip_prefix(start)?.parse().ok();
+        let number = |(name, _): &(String, u64)| name.strip_prefix(prefix)?.parse().ok();
         Ok(listed.iter().filter_map(number).collect())
     }
 
@@ -153,19 +153,23 @@ impl<'a> Shares<'a> {
         if JOINED.is_in(&before) {
             return Ok(());
         }
-        let (opened, names) = (folder.open_store()?, targets(&before)?);
-        let (mut store, mut job, mut after) = (opened.store, opened.job, before.clone());
+        let opened = folder.open_store()?;
+        let names = targets(&before)?;
+        let mut store = opened.store;
+        let mut job = opened.job;
+        let mut after = before.clone();
         let mut witnesses = vec![Vec::new(); names.len()];
         for index in 0..self.count {
             session.stop.check()?;
             let share = self.record(index)?.filter(|it| SHARE_DONE.is_in(&it.state));
             let share = share.ok_or_else(|| self.lost(index))?;
-            let (part, count) = (Part::of(&share.state)?, self.count);
-            let is_its = |lane: &Lane| Part::Share { index, count }.has(lane.id);
+            let part = Part::of(&share.state)?;
+            let count = self.count;
+            let is_in_share = |lane: &Lane| Part::Share { index, count }.has(lane.id);
             if !matches!(part, Some(Part::Share { index: own, .. }) if own == index) {
                 return Err(self.lost(index));
             }
-            if job.open_lanes().any(is_its) {
+            if job.open_lanes().any(is_in_share) {
                 job = share.add_to(&folder, &mut *store, job)?;
             }
             after.take_notes(&share.state, &before);
@@ -197,7 +201,8 @@ impl<'a> Shares<'a> {
     /// The error for a share that is marked as done, although its log at the checkpoint does not hold the finished
     /// share.
     fn lost(&self, index: u32) -> Error {
-        let (storage, log) = (self.checkpoint.storage(), self.log(index));
+        let storage = self.checkpoint.storage();
+        let log = self.log(index);
         let message = format!(
             "share {index} is marked as done, but `{}` does not hold it",
             storage.path(&log).display()
@@ -222,7 +227,8 @@ impl<'a> Shares<'a> {
     /// Takes over the shares that have begun and are not done, which stops their processes, and undoes their temporary
     /// changes on the server. Afterwards the log of the whole job is in focus again.
     pub async fn cancel(&self, session: &Session, server: &Server) -> Result<()> {
-        let (begun, checkpoint) = (self.numbers("", "share-")?, self.checkpoint);
+        let begun = self.numbers("", "share-")?;
+        let checkpoint = self.checkpoint;
         for index in self.missing()?.into_iter().filter(|it| begun.contains(it)) {
             let log = self.log(index);
             checkpoint.focus(&log)?;
@@ -267,8 +273,11 @@ pub(crate) fn add_up_shares(
             checkpoint.note_sharer(&whole.job, None);
             continue;
         };
-        let (mut tally, mut retries) = (Tally::default(), 0);
-        let (mut done, mut running, mut holder) = (0, 0, None);
+        let mut tally = Tally::default();
+        let mut retries = 0;
+        let mut done = 0;
+        let mut running = 0;
+        let mut holder = None;
         for index in shares.numbers("", "share-")? {
             let Some(share) = shares.record(index)? else {
                 continue;
@@ -288,7 +297,8 @@ pub(crate) fn add_up_shares(
         let progress = json!({
             "schema": 1, "stage": stage, "stopping": false,
             "objects_done": tally.accepted + tally.rejected, "objects_rejected": tally.rejected,
-            "objects_total": whole.total, "bytes": tally.bytes, "batches": tally.batches, "retries": retries,
+            "objects_total": whole.total, "bytes": tally.bytes, "batches": tally.batches,
+            "retries": retries,
             "shares": shares.count, "shares_done": done, "shares_running": running,
         });
         local.write_progress(&whole.job, progress.to_string().as_bytes())?;

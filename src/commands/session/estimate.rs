@@ -132,7 +132,9 @@ pub(in crate::commands) fn describe_block(plan: &mut Plan, time: Duration, when:
     let (words, seconds) = about_seconds(time);
     plan.words("writes refused", format!("for about {words}, {when}"))
         .member("blocked_seconds_estimate", seconds);
-    plan.words("auto-schema", "if it is on, a write with a new property during the block breaks that property until a restart");
+    let caution = "if it is on, a write with a new property during the block \
+                   breaks that property until a restart";
+    plan.words("auto-schema", caution);
 }
 
 /// Rounds an estimated time up to whole seconds, at least one. Returns it as text for the user, and as a number.
@@ -253,7 +255,8 @@ impl Visit for Lines {
 /// because an estimate is not more precise.
 fn about(bytes: u64) -> String {
     let units = ["B", "kB", "MB", "GB", "TB", "PB"];
-    let (mut value, mut unit) = (bytes as f64, 0);
+    let mut value = bytes as f64;
+    let mut unit = 0;
     while value >= 995.0 && unit + 1 < units.len() {
         value /= 1000.0;
         unit += 1;

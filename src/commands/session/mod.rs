@@ -448,7 +448,8 @@ pub(super) fn kept(state: &State, tally: &Tally) -> String {
                 || state.stage == State::MOVING_OBJECTS && state.spec.identity.merge =>
         {
             format!(
-                "{done} in the target collection; some may still have their old contents or lack their references"
+                "{done} in the target collection; \
+                 some may still have their old contents or lack their references"
             )
         }
         JobKind::Restore | JobKind::Copy => {

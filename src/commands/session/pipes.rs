@@ -46,7 +46,8 @@ const COPYING: &str = "cannot copy standard input into the state directory";
 fn copy(input: &mut dyn Read, path: &Path) -> Result<blake3::Hash> {
     let doing = || COPYING.to_owned();
     let mut copy = disk::new_temporary(path).doing(doing)?;
-    let (mut hasher, mut buffer) = (blake3::Hasher::new(), vec![0; 1 << 20]);
+    let mut hasher = blake3::Hasher::new();
+    let mut buffer = vec![0; 1 << 20];
     loop {
         let count = match input.read(&mut buffer) {
             Err(cause) if cause.kind() == io::ErrorKind::Interrupted => continue,

@@ -56,7 +56,7 @@ impl SameReason {
 /// first. With `only`, just the objects of that collection of the job are counted.
 pub(in crate::commands) fn by_reason(
     folder: &JobFolder,
-    of: Option<Member>,
+    only: Option<Member>,
 ) -> Result<Vec<SameReason>> {
     /// The members of a line of `rejects.jsonl` that are needed to group the rejected objects.
     #[derive(Deserialize)]
@@ -79,7 +79,7 @@ pub(in crate::commands) fn by_reason(
         let line: Line = serde_json::from_str(&line.doing(doing)?).map_err(|cause| {
             Error::new(Kind::Failed, format!("`{}` is damaged", path.display())).with_cause(cause)
         })?;
-        if of.is_none_or(|member| member == line.member) {
+        if only.is_none_or(|member| member == line.member) {
             add(&mut kinds, line.id, line.reason);
         }
     }

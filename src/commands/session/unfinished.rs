@@ -38,7 +38,8 @@ impl Session {
             for (url, name) in blocked {
                 let job = &listed.id;
                 self.warn(&format!(
-                    "writes to `{name}` at {url} are still blocked, because job {job} was interrupted; `elysiactl jobs cancel {job}` allows them again"
+                    "writes to `{name}` at {url} are still blocked, because job {job} was \
+                     interrupted; `elysiactl jobs cancel {job}` allows them again"
                 ));
             }
         }
