@@ -1,7 +1,9 @@
-//! Finds out in which tenants the PQ or SQ of a source is trained, and keeps that in the folder of the job.
+//! Finds out in which tenants of a source the vector compression (PQ or SQ, a quantizer) is trained, and records that
+//! in the job's folder.
 //!
-//! Only active tenants tell, so a job adds the others when it activates them. The first answer counts, because a job that
-//! blocks writes may train its source later. No call retries, and each may be repeated.
+//! The server shows this only for active tenants, so a job adds the others when it activates them. The first answer for
+//! a tenant is kept, because a job that blocks writes may train its source later. No call retries, and each may be
+//! repeated.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,20 +16,24 @@ use crate::model::{CollectionName, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Quantizers, Role};
 
-/// By a hash of the tenant, because the folder of an encrypted backup must name none.
+/// Whether the vector compression of each tenant is trained. The key is a hash of the tenant's name, because the folder
+/// of an encrypted backup must name no tenant.
 type Record = BTreeMap<String, bool>;
 
-/// Several lanes may add to a record at once.
+/// The lock that is held while tenants are added to the record of trained quantizers, because several lanes may add to
+/// it at once.
 static ADDING: Mutex<()> = Mutex::new(());
 
-/// The end of a sentence about a quantizer that is not trained.
+/// Advice on how to train the vector compression of a collection by hand. It ends a message that says that the
+/// compression is not trained.
 pub(crate) fn how_to_train(name: &CollectionName) -> String {
     format!(
         "once it has typical data, send its unchanged schema with `PUT /v1/schema/{name}`, which trains every active tenant for good"
     )
 }
 
-/// The state of each of these tenants; `None` where the server does not tell it. Empty without such a quantizer.
+/// Asks the server whether the vector compression (PQ or SQ) of each of `tenants` is trained; `None` where the server
+/// does not say. The result is empty if the collection has no such compression.
 pub(crate) async fn look(
     live: &Handle,
     tenants: &BTreeSet<Tenant>,
@@ -42,7 +48,7 @@ pub(crate) async fn look(
     for tenant in &unloaded {
         match client.first_keys(name, tenant, 1).await {
             Err(error) if error.is_unavailable() => return Err(error),
-            // An application may have deleted or deactivated it.
+            // An application may have deleted or deactivated the tenant.
             _ => {}
         }
     }
@@ -54,7 +60,8 @@ pub(crate) async fn look(
     Ok(tenants.iter().map(state).collect())
 }
 
-/// Records the states of those of these tenants that are active.
+/// Asks the server whether the vector compression of each active tenant among `tenants` is trained, and records that in
+/// the job's folder. An answer that was recorded earlier is kept.
 pub(crate) async fn record(live: &Handle, folder: &JobFolder, tenants: &[Tenant]) -> Result<()> {
     let states = look(live, &tenants.iter().cloned().collect()).await?;
     if states.is_empty() {
@@ -72,7 +79,8 @@ pub(crate) async fn record(live: &Handle, folder: &JobFolder, tenants: &[Tenant]
     folder.save(&file_of(&live.name), text.as_bytes())
 }
 
-/// Adds tenants that the job has just activated, if it keeps a record of this collection.
+/// Records whether the vector compression is trained in tenants that the job has just activated. Does nothing unless
+/// the job already keeps such a record for this collection.
 pub(crate) async fn add_activated(
     live: &Handle,
     folder: &JobFolder,
@@ -90,7 +98,8 @@ pub(crate) async fn add_activated(
     record(live, folder, tenants).await
 }
 
-/// What the job has recorded of each of these tenants. A job of an earlier release has recorded nothing.
+/// Whether the vector compression of each of `tenants` is trained, according to the job's record; `None` where that is
+/// not recorded. A job of an earlier release has recorded nothing.
 pub(crate) fn recorded(
     folder: &JobFolder,
     name: &CollectionName,
@@ -101,6 +110,8 @@ pub(crate) fn recorded(
     Ok(tenants.iter().map(state).collect())
 }
 
+/// Reads the job's record of the tenants in which a collection's vector compression is trained; `None` if there is no
+/// record.
 fn read(folder: &JobFolder, name: &CollectionName) -> Result<Option<Record>> {
     let file = file_of(name);
     let parsed = folder.text(&file)?.map(|text| serde_json::from_str(&text));
@@ -109,10 +120,12 @@ fn read(folder: &JobFolder, name: &CollectionName) -> Result<Option<Record>> {
     })
 }
 
+/// The name of the file in the job's folder that records where a collection's vector compression is trained.
 fn file_of(name: &CollectionName) -> String {
     JobFolder::file_about("quantizers", name.as_str())
 }
 
+/// The short hash that stands for a tenant's name in the record of trained quantizers.
 fn key(tenant: &Tenant) -> String {
     tenants_hash([tenant.as_str()]).chars().take(16).collect()
 }

@@ -1,8 +1,9 @@
-//! The two ways in which duplicates keep a search from reaching objects, although the index has them.
+//! Recognises the two ways in which duplicate vectors keep a search from reaching objects, although the index has them.
 //!
-//! In an HNSW graph, many equal vectors use up the connections of their neighbours, and so cut other objects off, whoever
-//! writes them. HFresh chooses a fixed number of candidates by one bit for each dimension, whatever the limit of the search
-//! (before 1.40). Near-duplicates have the same bits, so the object itself need not be among the candidates.
+//! In an HNSW graph, many equal vectors use up the connections of their neighbours, and so cut other objects off,
+//! whoever writes them. An HFresh index chooses a fixed number of candidates by one bit for each dimension, whatever
+//! the limit of the search (before Weaviate 1.40). Near-duplicates have the same bits, so the wanted object need not be
+//! among the candidates.
 
 use std::collections::BTreeSet;
 
@@ -11,19 +12,22 @@ use crate::error::Result;
 use crate::model::Key;
 use crate::weaviate::{Client, Embedding, Hit, Index, Query};
 
-/// A healthy graph may not lead to every object if this many have the same value.
+/// The number of objects with the same vector from which even a healthy HNSW graph may fail to lead to every object.
 pub(super) const CROWD: usize = 32;
-/// The cosine distance within which HFresh confuses vectors. On 1.39 it did up to 0.014.
+/// The cosine distance within which an HFresh index may confuse two vectors. Weaviate 1.39 was seen to do so up to
+/// 0.014.
 const NEAR: f32 = 0.05;
 
-/// The largest group of these results, which are sorted, that have the same distance.
+/// The largest group of search results that have the same distance. `hits` must be sorted by distance.
 fn largest_tie(hits: &[Hit]) -> &[Hit] {
     let ties = hits.chunk_by(|one, two| one.distance == two.distance);
     ties.max_by_key(|it| it.len()).unwrap_or_default()
 }
 
 impl IndexCheck<'_> {
-    /// True if near-duplicates of a vector, whose own distance is `own`, have taken the place of every candidate.
+    /// True if near-duplicates of `vector` have taken the place of nearly every candidate in a search of an HFresh
+    /// index, whose results are `hits`. `own` is the distance that the server reports for the wanted object itself.
+    /// False for other indexes.
     pub(super) fn is_filled_by_duplicates(
         &self,
         (index, vector): (&Index, &Embedding),
@@ -44,7 +48,8 @@ impl IndexCheck<'_> {
         near.count() * 10 >= candidates.clamp(CROWD, super::PAGE) * 9
     }
 
-    /// The size of the largest group of equal vectors that one wide search in the tenant of `key` shows; 0 if it is no crowd.
+    /// The size of the largest group of equal vectors that one search with the highest limit finds in the tenant of
+    /// `key`; 0 if the group is too small to harm the graph. The answer is cached for each tenant and index.
     pub(super) async fn duplicates(
         &self,
         node: &Client,

@@ -1,8 +1,8 @@
-//! Finds the objects of a page that an index lacks.
+//! Finds the stored objects that an index lacks, one page of keys at a time.
 //!
-//! Most indexes answer for a whole page at once, to a search with any vector among the ids of the page. Only the objects
-//! that this does not show are read: they may be absent, or have no such vector. The other indexes need each object's
-//! own value.
+//! Most indexes can be checked for a whole page at once, by one search with any vector (a probe) that is filtered to
+//! the ids of the page. Only the objects that this search does not return are read: they may not be stored, or have no
+//! such vector. The other indexes need one search for each object, with the object's own vector or coordinates.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,21 +16,24 @@ use crate::model::{Key, ObjectId};
 use crate::pipe::{Budget, Page, Suspicion};
 use crate::weaviate::{Client, CollectionSource, Embedding, Index, Points, VectorIndex};
 
+/// The size of a page when the index check reads a range of objects with their vectors.
 const READ: Budget = Budget::of(PAGE as u32, 4 << 20);
-/// The number of objects that are read by their ids at once.
+/// The maximum number of objects that the index check reads by their ids at once.
 const BY_ID: usize = 32;
-/// The progress moves after this many objects that need a search each.
+/// The number of objects between two updates of the progress, while each object needs a search of its own.
 const COUNTED: usize = 200;
-/// A range is read as long as it has at most this many objects for each wanted one.
+/// The index check reads at most this many objects of a range of ids for each object that it wants. It reads the
+/// remaining objects by id.
 const MAX_DENSITY: usize = 8;
 
-/// True if one search shows which objects of a page the index has.
+/// True if a single search that is filtered to the ids of a page shows which of those objects the index has.
 fn answers_for_pages(index: &VectorIndex) -> bool {
     index
         .looks_up_below
         .is_some_and(|cutoff| cutoff > PAGE as u64)
 }
 
+/// Divides sorted keys into pages that each belong to one tenant and fit into one search.
 fn pages(keys: &[Key]) -> Vec<&[Key]> {
     let tenants = keys.chunk_by(|one, two| one.tenant == two.tenant);
     tenants
@@ -38,7 +41,8 @@ fn pages(keys: &[Key]) -> Vec<&[Key]> {
         .collect()
 }
 
-/// The objects that can be searched by their value for this index.
+/// The objects that have a finite vector or coordinates for this index, each with that value. Only such objects can be
+/// searched for.
 fn having<'p>(objects: &'p [Points], index: &Index) -> Vec<(&'p Points, &'p Embedding)> {
     let values = objects
         .iter()
@@ -46,7 +50,7 @@ fn having<'p>(objects: &'p [Points], index: &Index) -> Vec<(&'p Points, &'p Embe
     values.filter(|(_, value)| value.is_finite()).collect()
 }
 
-/// The misses for those of these objects that are among `keys`, which must be sorted.
+/// Builds a [`Miss`] in `index` for each of `objects` whose key is among `keys`, which must be sorted.
 fn misses_of(objects: &[Points], index: &Index, keys: &[Key]) -> Vec<Miss> {
     let missed = objects
         .iter()
@@ -62,7 +66,9 @@ fn misses_of(objects: &[Points], index: &Index, keys: &[Key]) -> Vec<Miss> {
 }
 
 impl IndexCheck<'_> {
-    /// Adds what is wrong with these objects, which must be sorted.
+    /// Checks the objects with these sorted `keys`, and adds to `found` those that searches miss or that are not
+    /// stored. With `are_suspects`, each object also gets a search of its own in the graphs that must lead to every
+    /// object.
     pub(super) async fn examine(
         &self,
         keys: &[Key],
@@ -106,7 +112,8 @@ impl IndexCheck<'_> {
         Ok(())
     }
 
-    /// The objects of a page that searches with known vectors do not show to be in every index.
+    /// The keys of a page that need a closer check, because searches with the remembered probe vectors do not show them
+    /// to be in every index. Returns all keys if a probe is missing or the collection has a geo index.
     async fn not_shown(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
         let probe = |it: &VectorIndex| {
             let index = Index::Vector(it.name.clone());
@@ -129,7 +136,8 @@ impl IndexCheck<'_> {
         Ok(open)
     }
 
-    /// What the indexes of one node lack of these objects of one tenant.
+    /// Finds which of `objects`, all of one tenant, the indexes of one node lack. `expires` is true if the collection
+    /// has a time to live.
     async fn misses_at(
         &self,
         node: &Client,
@@ -181,7 +189,7 @@ impl IndexCheck<'_> {
             .collect())
     }
 
-    /// Those of these objects that a search for their own value does not find.
+    /// The keys of those `objects` that a search for the object's own vector or coordinates does not find in `index`.
     async fn not_found_alone(
         &self,
         node: &Client,
@@ -198,7 +206,8 @@ impl IndexCheck<'_> {
         Ok(missed.map(|((it, _), _)| it.key.clone()).collect())
     }
 
-    /// Those of these objects, which must be sorted, that a graph does not lead to. A healthy quantized one may have some.
+    /// Searches for each object with its own vector, and returns those that a graph index does not lead to. `keys` must
+    /// be sorted. A quantized graph may have some such objects even if it is healthy.
     pub async fn unreachable(&self, keys: &[Key]) -> Result<Vec<Miss>> {
         let graphs = self.indexes.vectors.iter().filter(|it| it.is_metric_graph);
         let graphs: Vec<Index> = graphs.map(|it| Index::Vector(it.name.clone())).collect();
@@ -217,7 +226,8 @@ impl IndexCheck<'_> {
         Ok(Vec::from_iter(found))
     }
 
-    /// Those of these objects of one tenant that one of these graphs does not lead to.
+    /// Searches for each of these objects of one tenant with its own vector, and returns those that one of `graphs`
+    /// does not lead to.
     async fn cut_off(&self, mut keys: BTreeSet<Key>, graphs: &[Index]) -> Result<BTreeSet<Miss>> {
         keys.retain(|_| !graphs.is_empty());
         let (mut stored, mut misses) = (self.read(keys), BTreeSet::new());
@@ -246,7 +256,7 @@ impl IndexCheck<'_> {
         Ok(misses)
     }
 
-    /// Those of these objects, which must be sorted, that were updated at or after this time of the server.
+    /// Returns those of the sorted `keys` whose objects were updated at or after `time`, by the server's clock.
     pub async fn updated_since(&self, keys: &[Key], time: i64) -> Result<Vec<Key>> {
         let mut found = BTreeSet::new();
         for page in pages(keys) {
@@ -263,7 +273,7 @@ impl IndexCheck<'_> {
         Ok(Vec::from_iter(found))
     }
 
-    /// Reads these objects of one tenant.
+    /// Returns a reader for the vectors and coordinates of the `wanted` objects, which must belong to one tenant.
     pub(super) fn read(&self, wanted: BTreeSet<Key>) -> StoredObjects<'_> {
         let tenant = wanted.first().map(|key| key.tenant.clone());
         let source = Arc::new(self.live.source(Fields::All, tenant));
@@ -289,21 +299,25 @@ impl IndexCheck<'_> {
     }
 }
 
-/// Chosen objects of one tenant, page by page: from their range if they are dense in it, and the rest by id.
+/// Reads chosen objects of one tenant, page by page. It scans their range of ids while enough of the objects there are
+/// wanted, and reads the rest by id.
 pub(super) struct StoredObjects<'a> {
     check: &'a IndexCheck<'a>,
     source: Arc<CollectionSource>,
     range: Pages<Arc<CollectionSource>>,
-    /// How many more objects of the range are worth reading.
+    /// How many more objects may be read by scanning the range of ids, before the remaining ones are read by id.
     allowance: usize,
-    /// How many objects are read by their ids at once. Each may be a request, and one failure spoils all.
+    /// How many objects are read by their ids at once. Each object may need a request, and one failure spoils the whole
+    /// group, so the number is halved after a transient error.
     by_id: usize,
+    /// The keys of the objects that have not been read yet.
     wanted: BTreeSet<Key>,
+    /// The keys of the wanted objects that turned out not to be stored.
     absent: Vec<Key>,
 }
 
 impl StoredObjects<'_> {
-    /// The next objects, sorted.
+    /// Reads the next group of wanted objects, sorted by key; `None` once all have been read. A group may be empty.
     pub async fn next(&mut self) -> Result<Option<Vec<Points>>> {
         self.check.session.stop.check()?;
         if self.wanted.is_empty() {
@@ -345,6 +359,7 @@ impl StoredObjects<'_> {
         Ok(Some(objects))
     }
 
+    /// Returns the vectors and coordinates of the wanted objects in a page, and marks those objects as read.
     fn take(&mut self, page: &Page) -> Result<Vec<Points>> {
         page.unreadable.iter().for_each(|it| self.skip(&it.key));
         let mut objects = Points::of(&*page.objects, &self.check.indexes.geo)?;
@@ -352,6 +367,7 @@ impl StoredObjects<'_> {
         Ok(objects)
     }
 
+    /// Gives up on an object that the server cannot return, and notes that the check has left out such objects.
     fn skip(&mut self, key: &Key) {
         if self.wanted.remove(key) {
             self.check

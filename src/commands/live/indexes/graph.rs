@@ -1,8 +1,9 @@
-//! Finds objects that an HNSW graph has and does not lead to. Only a search with a filter returns them.
+//! Finds objects that an HNSW graph contains but does not lead to. Only a search with a filter returns such objects.
 //!
-//! A crash of the server leaves a few. So does replacing nearly all vectors of a graph at once, which the repetition of a
-//! shard's first batch does (1.39). One wide search lists all that a small graph leads to. In a large one, each object
-//! needs a search of its own, so only suspects get one.
+//! A crash of the server leaves a few of them. So does replacing nearly all vectors of a graph at once, which the
+//! repetition of a shard's first batch does (Weaviate 1.39). In a small graph, one search with the highest limit lists
+//! every object that the graph leads to. In a large one, each object needs a search of its own, so only suspect objects
+//! get one.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -12,7 +13,8 @@ use crate::model::{Key, ObjectId};
 use crate::weaviate::Index;
 
 impl IndexCheck<'_> {
-    /// The graphs in which an object that its own vector does not find is a fault.
+    /// The graph indexes that must lead to every object, so that it is a fault if a search for an object's own vector
+    /// does not find it.
     pub(super) fn exact_graphs(&self) -> Vec<Index> {
         let graphs = self
             .indexes
@@ -22,12 +24,15 @@ impl IndexCheck<'_> {
         graphs.map(|it| Index::Vector(it.name.clone())).collect()
     }
 
-    /// Called before the same objects are checked again.
+    /// Forgets which objects the small graphs were seen to lead to. Call this before the same objects are checked
+    /// again.
     pub fn forget_graphs(&self) {
         *self.reached.lock() = None;
     }
 
-    /// The objects of an examined page that a small graph did not lead to when its tenant was first looked at.
+    /// The keys of a page that a small graph index did not lead to when the check first searched their tenant. A graph
+    /// is small if one search returns all that it leads to. The page must have been examined, which provides the
+    /// vectors to search with.
     pub(super) async fn outside_of_small_graphs(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
         let tenant = &page[0].tenant;
         let known = self.reached.lock().take().filter(|it| it.0 == *tenant);
@@ -41,7 +46,8 @@ impl IndexCheck<'_> {
         Ok(outside)
     }
 
-    /// For each small graph at each address, the objects that it leads to.
+    /// The ids that each graph index leads to in the tenant of `key`, as one set for each graph and server address. A
+    /// graph that is too large for one search to list is left out.
     async fn reached_in_tenant_of(&self, key: &Key) -> Result<Vec<HashSet<ObjectId>>> {
         let mut all = Vec::new();
         for index in self.exact_graphs() {
@@ -51,7 +57,8 @@ impl IndexCheck<'_> {
             };
             for node in self.live.client.searchers(&self.live.name) {
                 let hits = self.search(node, self.query(key, (&index, &probe))).await?;
-                // A full answer lacks the objects that applications have changed during the search.
+                // An answer that reaches the limit may be a little shorter than that, because it lacks the objects that
+                // applications have changed during the search.
                 let whole = hits.filter(|hits| hits.len() < self.limit() / 10 * 9);
                 all.extend(whole.map(|hits| hits.iter().map(|it| it.id).collect()));
             }

@@ -1,4 +1,8 @@
-//! Keeps the doubts of a job in its folder, and undoes the nudges that an interrupted run has left.
+//! Deals with the effects of an interrupted job on the indexes of its targets.
+//!
+//! It keeps the job's doubts (writes whose outcome is unknown) in the job's folder. It undoes the nudges (one-bit
+//! changes of a vector that make the server index an object again) that an interrupted attempt has left. And it warns
+//! that a cancelled job may leave objects which no search finds.
 
 use std::sync::Arc;
 
@@ -14,7 +18,8 @@ use crate::model::{CollectionName, Definition, Key};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Doubts, Mender};
 
-/// The mender for one collection of a job. A run must have only one.
+/// Creates the `Mender` that has objects of one collection indexed again, and that keeps its doubts in the job's
+/// folder. An attempt must have only one for each collection.
 pub(crate) fn mender_of(
     client: &Arc<Client>,
     folder: &Arc<JobFolder>,
@@ -26,7 +31,8 @@ pub(crate) fn mender_of(
     Mender::new(client.clone(), definition, doubts, save).map(Arc::new)
 }
 
-/// The collections of a job in which an object may have a nudged value.
+/// The targets of a job in which an object may still have a nudged vector or coordinates, each with its recorded
+/// doubts.
 fn with_nudges(folder: &JobFolder) -> Result<Vec<(CollectionName, Doubts)>> {
     let mut all = Vec::new();
     let identity = folder.state()?.spec.identity;
@@ -42,13 +48,14 @@ fn with_nudges(folder: &JobFolder) -> Result<Vec<(CollectionName, Doubts)>> {
     Ok(all)
 }
 
-/// True if [`put_back`] needs the server.
+/// True if the job may have left an object with a nudged value, so that `undo_nudges` needs the server.
 pub(crate) fn has_nudges(folder: &JobFolder) -> Result<bool> {
     Ok(!with_nudges(folder)?.is_empty())
 }
 
-/// Gives every object that the job has left with a nudge its true value. Call this before the job's objects are compared
-/// with anything, and before the job is deleted. The nudged value itself proves that the object is the job's.
+/// Restores the true vector or coordinates of every object that the job has left with a nudge. Call this before the
+/// job's objects are compared with anything, and before the job is deleted. The collection needs no identity check,
+/// because the nudged value itself proves that the object is the job's.
 pub(crate) async fn put_back(
     session: &Session,
     client: &Arc<Client>,
@@ -62,7 +69,7 @@ pub(crate) async fn put_back(
             continue;
         };
         let keys = doubts.nudged();
-        // Its record stays as it is, because a request with a nudge may still arrive.
+        // The record of the doubts is not updated, because a request with a nudge may still arrive at the server.
         let mender = Mender::new(client.clone(), &definition, doubts, Box::new(|_| Ok(())))?;
         let tenants: Vec<&[Key]> = keys.chunk_by(|one, two| one.tenant == two.tenant).collect();
         let policy = session.context().policy;
@@ -82,7 +89,8 @@ pub(crate) async fn put_back(
     Ok(())
 }
 
-/// A run that fails deactivates the tenants that it has activated.
+/// Restores the true values of nudged objects of one tenant, and activates the tenant for that if necessary. A tenant
+/// that was activated is deactivated again even after a failure.
 async fn put_back_in_tenant(
     scope: &TenantScope<'_>,
     policy: &Policy,
@@ -103,7 +111,8 @@ async fn put_back_in_tenant(
     scope.with_active(&tenants, work).await
 }
 
-/// Tells whoever cancels a job that it may leave objects which no search finds.
+/// Tells the user who cancels an unfinished job that searches may miss objects in its targets, and how to find those
+/// objects. The `missing` collections are not mentioned.
 pub(crate) fn warn_of_holes(
     session: &Session,
     folder: &JobFolder,

@@ -1,7 +1,8 @@
-//! Finds the stored objects of a live collection that no search finds, and mends them.
+//! Finds the stored objects of a live collection that no search finds, and mends them: has the server index them again.
 //!
-//! A job calls this for what it has written, and `col check` for everything. Keys are handled in portions, so memory
-//! does not depend on their number. Every request is retried on its own.
+//! A job calls this for the objects that it has written, and `col check` for all objects. Keys are handled in portions,
+//! so memory does not depend on their number. Every request is retried on its own. `training` and `training_sink` train
+//! the vector compression of a target.
 
 mod duplicates;
 mod examine;
@@ -34,29 +35,34 @@ pub(crate) use interrupted::{has_nudges, mender_of, put_back, warn_of_holes};
 pub(crate) use training::{Filled, Trainer};
 pub(crate) use training_sink::{EarlyTraining, SourceTraining, TrainingSink};
 
-/// The maximum number of ids in one search.
+/// The maximum number of ids in the filter of one search.
 const PAGE: usize = 1_000;
 /// The server's default limit for the results of a search.
 const MAX_RESULTS: usize = 10_000;
-/// The number of keys that are sorted into pages together.
+/// The number of keys that the index check takes from its input and sorts together, before it divides them into pages.
 const SORTED: usize = 4 * PAGE;
-/// A portion ends once it has this many findings.
+/// The number of findings at which the index check stops and returns them as one portion, which bounds its memory.
 const PORTION: usize = 10_000;
-/// The number of small requests at the same time.
+/// The number of small requests that the index check sends at the same time.
 const AT_ONCE: usize = 8;
-/// How often an object is mended before it is reported.
+/// How often an object that searches miss is indexed again before it is reported as a finding.
 pub(crate) const MAX_MENDS: usize = 3;
-/// How often all objects are checked again although no fewer are mended than before.
+/// The number of consecutive rounds of checking and mending without progress after which the repair of an index gives
+/// up. A round makes progress if it has to mend fewer objects than every round before it.
 const IDLE_ROUNDS: usize = 8;
-/// The finding after these rounds.
+/// The message for an index whose repair was given up, because each round of mending made searches miss other objects.
 pub(crate) const UNSTABLE: &str =
     "searches miss other objects after each repair; copy the collection to a new name";
 
-/// The two findings, as jobs, drills and `col check` call them. Only the first is damage.
+/// The words with which jobs, drills and `col check` report a stored object that an index lacks. This finding counts as
+/// damage.
 pub(crate) const MISSING: &str = "missing from the index";
+/// The words with which jobs, drills and `col check` report an object that an index has, but that its graph does not
+/// lead to. This finding does not count as damage.
 pub(crate) const UNREACHED: &str = "indexed, but not reached by a search";
 
-/// Names the cause of [`UNREACHED`] objects, of which [`Miss::duplicates`] is `count`.
+/// A message that names duplicate vectors as the reason why searches do not reach some objects. `count` is the number
+/// of objects with the same vector.
 pub(crate) fn blame_duplicates(count: usize) -> String {
     format!(
         "{} have the same vector, and such duplicates cut other objects off in an HNSW index, whoever writes them; remove the duplicates, or use a flat index",
@@ -64,16 +70,21 @@ pub(crate) fn blame_duplicates(count: usize) -> String {
     )
 }
 
-/// Counts the rounds of checking and mending. Each mend may cost another object its place in the index: a graph can cut
-/// it off, and before Weaviate 1.38.2 the update of a multi-vector removes a row of an older one.
+/// Counts the rounds of checking and mending an index, to decide when to give up.
+///
+/// Several rounds are needed because each mend may cost another object its place in the index: a graph can cut that
+/// object off, and before Weaviate 1.38.2 the update of a multi-vector removes a row of an older one.
 #[derive(Default)]
 pub(crate) struct Rounds {
+    /// The lowest number of objects that any round has had to mend.
     fewest: Option<u64>,
+    /// The number of rounds since one had to mend fewer objects than all before it.
     idle: usize,
 }
 
 impl Rounds {
-    /// True if another round is worth it after one that has mended this many objects.
+    /// Records a round that has mended this many objects, and returns true if another round of checking and mending is
+    /// worthwhile.
     pub fn converge(&mut self, mended: u64) -> bool {
         self.idle += 1;
         if self.fewest.is_none_or(|fewest| mended < fewest) {
@@ -88,49 +99,56 @@ impl Rounds {
 pub(crate) struct Miss {
     pub key: Key,
     pub index: Index,
-    /// True if it is [`UNREACHED`]: the index has the object, and its graph does not lead to it. Otherwise it is [`MISSING`].
+    /// True if the index has the object, but its graph does not lead to it. False if the object is missing from the
+    /// index.
     pub is_cut_off: bool,
-    /// If it is cut off: the size of a large group of equal vectors in its graph, or 0.
+    /// For an object that its graph does not lead to, the size of a large group of equal vectors in that graph, which
+    /// is the likely cause. Otherwise, or without such a group, 0.
     pub duplicates: usize,
     /// The update time of the object, in Unix milliseconds by the server's clock.
     updated: i64,
 }
 
 impl Miss {
-    /// False if another rewrite would only cut off this or another object. The first one repairs what a crash has left.
+    /// True if it is worthwhile to write the missed object more than once. The first rewrite repairs what a crash has
+    /// left, but in a graph with many duplicates a further one would only cut off this or another object.
     pub fn is_worth_repeating(&self) -> bool {
         self.duplicates == 0
     }
 }
 
-/// The objects of these misses, sorted, each once.
+/// The keys of the objects that searches have missed, sorted and without repeats.
 pub(crate) fn keys_of(misses: &[Miss]) -> Vec<Key> {
     Vec::from_iter(BTreeSet::from_iter(misses.iter().map(|it| it.key.clone())))
 }
 
-/// What is wrong with a portion of the objects.
+/// What the index check has found in one portion of the objects: those that searches miss, and those that are not
+/// stored.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    /// Not confirmed yet.
+    /// The objects that a search has missed once. A second search has not confirmed them yet.
     pub misses: Vec<Miss>,
-    /// The objects that are not stored.
+    /// The keys that were to be checked, but for which the collection stores no object.
     pub absent: Vec<Key>,
-    /// All objects of the pages with a miss. They were probably written together.
+    /// The keys of all objects that share a page with an object that searches miss. They were probably written together
+    /// with it.
     pub around: Vec<Key>,
 }
 
-/// Receives the keys, sorted, of a step in which searches have found every object, until the first step that has a finding.
+/// A callback that receives each sorted group of keys whose objects searches have all found. It is called only until
+/// the first group of a portion has a finding.
 pub(crate) type OnFound<'a> = &'a mut (dyn FnMut(&[Key]) -> Result<()> + Send);
 
-/// What a check could not show, one sentence each.
+/// What an index check was unable to verify, as sentences for the user.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Gaps {
-    /// Limits of the method, of the key or of the addresses.
+    /// Sentences about what was not checked because of limits of the method, of the API key's permissions, or of the
+    /// known node addresses.
     pub notes: BTreeSet<String>,
-    /// The server answers no searches for this key or over this protocol.
+    /// Sentences about searches that the server refuses for this API key or over this protocol.
     pub refusals: BTreeSet<String>,
-    /// Searches that fail, as they would for an application.
+    /// Sentences about searches that keep failing, as they would for an application.
     pub failures: BTreeSet<String>,
 }
 
@@ -142,33 +160,36 @@ impl Gaps {
     }
 }
 
-/// Checks the indexes of one collection. The tenants of all keys must be active.
+/// Checks that searches find the stored objects of one collection, and has missed objects indexed again. The tenants of
+/// all checked objects must be active.
 pub(crate) struct IndexCheck<'a> {
     session: &'a Session,
     pub live: Handle,
     indexes: Indexes,
-    /// The most results that a search may ask for.
+    /// The most results that a search may ask for. It is lowered when the server refuses a search as too large.
     limit: AtomicUsize,
-    /// For each index, a vector that fits it in the tenant that was examined last.
+    /// For each index, a vector to search it with (a probe), and the tenant that was examined last, from which the
+    /// vector comes.
     probes: Mutex<BTreeMap<Index, (Tenant, Embedding)>>,
-    /// What the small graphs of that tenant lead to.
+    /// The tenant that was examined last, and for each of its small graph indexes the ids that the graph leads to.
     reached: Mutex<Option<(Tenant, Vec<HashSet<ObjectId>>)>>,
-    /// The addresses that cannot search an index.
+    /// The pairs of server address and index for which searches are refused or keep failing, and are no longer tried.
     given_up: Mutex<BTreeSet<(String, Index)>>,
-    /// The results of [`IndexCheck::duplicates`].
+    /// For each tenant and index, the cached size of its largest group of equal vectors; 0 if that group is harmless.
     duplicates: Mutex<BTreeMap<(Tenant, Index), usize>>,
     gaps: Mutex<Gaps>,
     checked: AtomicU64,
-    /// The objects that the progress shows as done, and as their total.
+    /// The number of objects that the progress display shows as checked, and their total if it is known.
     shown: Mutex<(u64, Option<u64>)>,
-    /// True while the check is the last thing that was announced.
+    /// True while the index check is the last stage that was announced to the user, so that it need not be announced
+    /// again.
     is_announced: AtomicBool,
-    /// True if objects were written since the last search.
+    /// True if objects were written since the last search, so that the next search must wait for the indexes to settle.
     is_unsettled: AtomicBool,
 }
 
 impl<'a> IndexCheck<'a> {
-    /// `definition` is the one that the server has now.
+    /// Prepares the check of a collection's indexes. `definition` must be the schema that the server has now.
     pub fn new(session: &'a Session, client: Arc<Client>, definition: Definition) -> Result<Self> {
         let mut live = Handle::new(session, &client, &definition.name()?, &definition);
         live.policy = live.policy.apart();
@@ -189,16 +210,17 @@ impl<'a> IndexCheck<'a> {
         })
     }
 
-    /// The number of keys that [`IndexCheck::next`] has taken.
+    /// The number of keys that the index check has taken from its input so far.
     pub fn checked(&self) -> u64 {
         self.checked.load(Ordering::Relaxed)
     }
 
-    /// Makes the progress continue from `done` of `total` objects.
+    /// Makes the progress display of the index check continue from `done` of `total` objects.
     pub fn show_from(&self, done: u64, total: Option<u64>) {
         *self.shown.lock() = (done, total);
     }
 
+    /// What the index check has been unable to verify so far, as sentences for the user.
     pub fn gaps(&self) -> Gaps {
         let mut gaps = self.gaps.lock().clone();
         if self.checked() > 0 && self.has_unseen_replicas() {
@@ -208,28 +230,33 @@ impl<'a> IndexCheck<'a> {
         gaps
     }
 
-    /// True if a replica may have holes that no search of this check can see.
+    /// True if the collection has more replicas than the check has node addresses. The index of a replica may then lack
+    /// objects without any search of this check showing it.
     pub fn has_unseen_replicas(&self) -> bool {
         let nodes = self.live.client.searchers(&self.live.name).len() - 1;
         let replication = self.live.client.replication(&self.live.name);
         replication.is_some_and(|it| nodes < it.factor)
     }
 
+    /// Adds a sentence for the user about something that the index check could not verify.
     pub fn note(&self, sentence: String) {
         self.gaps.lock().notes.insert(sentence);
     }
 
-    /// Call this after another stage was announced.
+    /// Makes the index check announce itself again when it continues. Call this after another stage was announced to
+    /// the user.
     pub fn announce_again(&self) {
         self.is_announced.store(false, Ordering::Relaxed);
     }
 
+    /// Announces to the user what is being done now, as a new stage.
     fn say(&self, doing: &str) {
         self.announce_again();
         self.session.reporter.event(&Event::Stage { doing });
     }
 
-    /// Starts an activity that interrupts the check.
+    /// Starts the progress counter of an activity with `total` items that interrupts the index check. The check
+    /// announces itself again afterwards.
     fn count(&self, doing: &str, total: usize) -> Counter<'a> {
         if total > 0 {
             self.announce_again();
@@ -237,7 +264,8 @@ impl<'a> IndexCheck<'a> {
         Counter::start(self.session, doing, total)
     }
 
-    /// Examines the next keys, which may come in any order, until it has a portion of findings. `None` at their end.
+    /// Checks the next `keys`, which may come in any order, until it has a full portion of findings or the keys end.
+    /// Returns `None` once the keys have ended and no findings are left.
     pub async fn next(
         &self,
         keys: &mut impl KeyStream<Error = Error>,
@@ -282,7 +310,8 @@ impl<'a> IndexCheck<'a> {
         Ok(Some(found))
     }
 
-    /// Searches for these objects, which must be sorted, after the server has indexed what it had queued.
+    /// Waits until the server has indexed its queued vectors, searches for the objects with these sorted `keys` again,
+    /// and returns the misses, sorted.
     pub async fn look_again(&self, keys: &[Key]) -> Result<Vec<Miss>> {
         let (mut found, tenants) = (Findings::default(), keys.iter().map(|it| it.tenant.clone()));
         self.wait_for_queue(&tenants.collect()).await?;
@@ -291,8 +320,10 @@ impl<'a> IndexCheck<'a> {
         Ok(found.misses)
     }
 
-    /// The misses that a second look shows for the same version of the object, sorted. Another program's batch is stored
-    /// before it is indexed; so an object counts only once it is older than `grace`, or has been watched for that long.
+    /// Searches again for missed objects, and returns, sorted, those that are missed twice in the same version.
+    ///
+    /// Another program's batch is stored before it is indexed. So a miss counts only once the object is older than
+    /// `grace`, or has been watched for that long.
     pub async fn confirm(&self, mut misses: Vec<Miss>, grace: Duration) -> Result<Vec<Miss>> {
         let (began, mut confirmed) = (Instant::now(), Vec::new());
         while !misses.is_empty() {
@@ -318,7 +349,8 @@ impl<'a> IndexCheck<'a> {
         Ok(confirmed)
     }
 
-    /// Mends confirmed misses, and returns those that stay. `is_first` unless an earlier round has mended the tenant.
+    /// Has the objects of confirmed misses indexed again, several times if necessary, and returns those that searches
+    /// still miss. `is_first` is true unless an earlier round has mended the tenant.
     pub async fn mend(
         &self,
         mender: &Mender,
@@ -342,7 +374,8 @@ impl<'a> IndexCheck<'a> {
         Ok(misses)
     }
 
-    /// Has these objects indexed again, without a look at the result. Returns for how many that was possible.
+    /// Has the server index these objects again, without checking whether searches then find them. Returns the number
+    /// of objects for which that was possible.
     pub async fn index_again(&self, mender: &Mender, keys: &[Key]) -> Result<usize> {
         let (mut done, doing) = (0, format!("index objects of `{}` again", self.live.name));
         if !keys.is_empty() {
@@ -363,7 +396,7 @@ impl<'a> IndexCheck<'a> {
         Ok(done)
     }
 
-    /// Finishes what interrupted writes have left of these objects.
+    /// Repairs the objects with these keys, whose writes were interrupted, so that their doubts are ended.
     pub async fn resolve(&self, mender: &Mender, keys: &[Key]) -> Result<()> {
         let mut counter = self.count("repair interrupted writes", keys.len());
         for some in keys.chunks(self.mended_at_once()) {
@@ -378,22 +411,25 @@ impl<'a> IndexCheck<'a> {
         Ok(())
     }
 
+    /// The number of objects that are indexed again in one step, within the limit of `--rate`.
     fn mended_at_once(&self) -> usize {
         Mender::AT_ONCE.min(self.live.rate.most_objects())
     }
 
-    /// Waits until the rate allows to write these objects again.
+    /// Waits until `--rate` allows these objects to be written again, and returns the permit for the write.
     async fn before_mending(&self, keys: &[Key]) -> Result<Permit<'_>> {
         let rate = &self.live.rate;
         rate.before_write(rate.estimate(keys.len()), &self.live.policy.stop)
             .await
     }
 
-    /// Makes the next search wait until it shows the lasting effect of the writes so far.
+    /// Notes that objects were written, so that the next search waits until the indexes show the lasting effect of the
+    /// writes.
     pub fn note_writes(&self) {
         self.is_unsettled.store(true, Ordering::Relaxed);
     }
 
+    /// Waits until the indexes show the lasting effect of the writes, if objects were written since the last search.
     async fn let_settle(&self) -> Result<()> {
         let time = self.indexes.settling_time(&self.live.client);
         if self.is_unsettled.swap(false, Ordering::Relaxed) && !time.is_zero() {
@@ -402,6 +438,7 @@ impl<'a> IndexCheck<'a> {
         Ok(())
     }
 
+    /// Sleeps for `time`, unless the job is stopped first.
     async fn pause(&self, time: Duration) -> Result<()> {
         let pause = async {
             tokio::time::sleep(time).await;
@@ -411,7 +448,7 @@ impl<'a> IndexCheck<'a> {
     }
 }
 
-/// The results of a call for each item, in order. A few calls run at the same time.
+/// Runs `call` for each item, a few calls at the same time, and returns the results in the order of the items.
 fn for_each<'i, T: 'i, R, F: Future<Output = Result<R>>>(
     items: impl IntoIterator<Item = &'i T>,
     call: impl Fn(&'i T) -> F,
@@ -421,6 +458,7 @@ fn for_each<'i, T: 'i, R, F: Future<Output = Result<R>>>(
     stream::iter(calls).buffered(AT_ONCE).try_collect()
 }
 
+/// A future that runs several calls concurrently, and collects their results in order.
 type Calls<F, R> = futures_util::stream::TryCollect<
     futures_util::stream::Buffered<futures_util::stream::Iter<std::vec::IntoIter<F>>>,
     Vec<R>,

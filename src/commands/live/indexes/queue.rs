@@ -1,4 +1,8 @@
-//! Waits for the work that a server does after it has acknowledged the objects: its queue and its logs.
+//! Waits for the indexing work that a server still does after it has acknowledged a batch.
+//!
+//! With `ASYNC_INDEXING`, vectors wait in a queue before searches can find them. And the logs of the indexes must be
+//! flushed before their content survives a crash of the server. A wait fails if a queue stalls for longer than
+//! `--retry-for`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -9,28 +13,36 @@ use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::Tenant;
 use crate::weaviate::ShardIndexes;
 
-/// The time between two lines of progress.
+/// The time between two progress messages while the job waits for the server's indexing queue.
 const PROGRESS: Duration = Duration::from_secs(10);
-/// A queue of unknown length counts as stalled only after this many times the duration of the run so far.
+/// An indexing queue whose length the API key may not see counts as stalled only after the wait has lasted this many
+/// times as long as the attempt before it.
 const BLIND_PATIENCE: u32 = 100;
 
-/// The time until the next question: short at first, for a move that has blocked writes.
+/// The delay before the server is polled again, in a wait that started at `began`. It grows with the wait, and is short
+/// at first because a migration may be blocking writes.
 pub(super) fn interval(began: Instant) -> Duration {
     (began.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_secs(2))
 }
 
-/// What is left of the vectors that some queues held at the start. Applications may keep a queue from ever being empty,
-/// but it is worked off in order, by at least as much as it shrinks.
+/// Tracks how many of the vectors that were in the server's indexing queues at the start are still waiting, by node and
+/// shard. Applications may keep a queue from ever being empty, but the server works it off in order, by at least as
+/// much as it shrinks.
 #[derive(Default)]
 struct Backlog(BTreeMap<(String, String), Queue>);
 
+/// The indexing queue of one replica of a shard, as it was last seen.
 #[derive(Clone, Copy)]
 struct Queue {
+    /// The number of vectors in the indexing queue when it was last seen.
     length: u64,
+    /// The most vectors that can still be in the indexing queue of those that it held at the start.
     ours: u64,
 }
 
 impl Backlog {
+    /// Takes in the current lengths of the indexing queues, and returns how many of the vectors that were queued at the
+    /// start may still be waiting.
     fn left_after(&mut self, shards: Vec<ShardIndexes>) -> u64 {
         let mut left = 0;
         for shard in shards {
@@ -51,7 +63,7 @@ impl Backlog {
 }
 
 impl IndexCheck<'_> {
-    /// The replicas of the shards of these tenants; `None` if the key may not see them.
+    /// The state of the indexes in each replica of the shards of these tenants; `None` if the API key may not see that.
     async fn shards(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<Vec<ShardIndexes>>> {
         let shards = self.live.server().shard_indexes(&self.live.name).await?;
         let is_wanted = |it: &ShardIndexes| {
@@ -60,7 +72,8 @@ impl IndexCheck<'_> {
         Ok(shards.map(|all| all.into_iter().filter(is_wanted).collect()))
     }
 
-    /// For a key that may not see the length of a queue.
+    /// True if the server says that it is still indexing the collection. This is the fallback for an API key that may
+    /// not see the lengths of the queues. If the key may not ask this either, the answer is false and a note says so.
     async fn is_indexing(&self) -> Result<bool> {
         match self.live.server().is_indexing(&self.live.name).await {
             Err(error) if error.reaction() == Reaction::Forbidden => {
@@ -72,7 +85,8 @@ impl IndexCheck<'_> {
         }
     }
 
-    /// How many vectors of these tenants wait for their index: `None` if none do, and 0 if their number is unknown.
+    /// How many vectors of these tenants wait in the server's indexing queues: `None` if none do, and `Some(0)` if some
+    /// do but their number is unknown.
     pub async fn queued(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<u64>> {
         let Some(shards) = self.shards(tenants).await? else {
             return Ok(self.is_indexing().await?.then_some(0));
@@ -81,8 +95,8 @@ impl IndexCheck<'_> {
         Ok((left > 0).then_some(left))
     }
 
-    /// Returns once the vectors that are queued now are in their indexes. Fails with [`Kind::Exhausted`] if a queue stalls.
-    /// True if the server was seen to have a queue.
+    /// Waits until the server has indexed the vectors of these tenants that are queued now. Returns true if the server
+    /// was seen to have an indexing queue. Fails with [`Kind::Exhausted`] if a queue stalls.
     pub async fn wait_for_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         if self.indexes.is_empty() || tenants.is_empty() {
             return Ok(false);
@@ -128,7 +142,9 @@ impl IndexCheck<'_> {
         }
     }
 
-    /// Like [`IndexCheck::flush`], before and after the queue: the server does not flush what that adds to a flat index.
+    /// Flushes the indexes of these tenants, waits for the server's indexing queue, and flushes again if there is a
+    /// queue: the server does not flush what the queue adds to a flat index. Returns false if the server does not allow
+    /// the flush.
     pub async fn drain_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         let is_flushed = self.flush(tenants).await?;
         if self.wait_for_queue(tenants).await? {
@@ -137,6 +153,7 @@ impl IndexCheck<'_> {
         Ok(is_flushed)
     }
 
+    /// True if more time has passed since `since` than `--retry-for` allows.
     fn is_overdue(&self, since: Instant) -> bool {
         self.live
             .policy
@@ -144,12 +161,14 @@ impl IndexCheck<'_> {
             .is_some_and(|patience| since.elapsed() > patience)
     }
 
+    /// Makes the server load the shards of these tenants, by listing one key of each.
     async fn load(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let list = |tenant| self.live.server().first_keys(&self.live.name, tenant, 1);
         for_each(tenants, list).await.map(drop)
     }
 
-    /// Makes what the indexes of these tenants have survive a crash of the server. False if the server does not allow it.
+    /// Has the server write the index logs of these tenants to their files, so that the indexes survive a crash of the
+    /// server. Returns false if the server does not allow that.
     pub async fn flush(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         if self.indexes.is_empty() {
             return Ok(true);
@@ -169,7 +188,8 @@ impl IndexCheck<'_> {
         Ok(!is_refused)
     }
 
-    /// True if a crash can take vectors out of an index although their batch was flushed.
+    /// True if a crash of the server can lose vectors that its indexing queue has added to an index, although their
+    /// batch was flushed.
     pub async fn has_unsafe_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         if self.indexes.are_flushed_by_queue(&self.live.client) {
             return Ok(false);

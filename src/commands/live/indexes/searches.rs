@@ -1,6 +1,8 @@
-//! The two questions to an index: which objects of a page it has, and whether a search for one object's value finds it.
+//! Sends the searches of an index check. They answer two questions: which objects of a page an index has, and whether a
+//! search for one object's own vector or coordinates finds that object.
 //!
-//! An object counts as found where an answer proves nothing. The gaps of the check then say so.
+//! Where an answer proves nothing, the object counts as found, and the `CheckGaps` of the check say what was not
+//! verified.
 
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
@@ -11,16 +13,20 @@ use crate::error::{Kind, Reaction, Result};
 use crate::model::{Key, ObjectId};
 use crate::weaviate::{Client, Embedding, Hit, Index, Query};
 
-/// The results of the first search for an object's own vector. It is almost always among them.
+/// The number of results that the first search for an object's own vector asks for. The object is almost always among
+/// them.
 const FEW: u32 = 10;
-/// How often a search fails while the server is up before that is reported.
+/// How often a search that fails while the server is up is retried, before the failure is reported.
 const FAILURES: u32 = 8;
 
 impl IndexCheck<'_> {
+    /// The most results that a search may ask for at this server, as far as the check has learnt.
     pub(super) fn limit(&self) -> usize {
         self.limit.load(Ordering::Relaxed)
     }
 
+    /// Builds a search of `index` for the value `near` in the tenant of `key`, without a filter and for as many results
+    /// as possible.
     pub(super) fn query<'q>(
         &'q self,
         key: &'q Key,
@@ -37,7 +43,8 @@ impl IndexCheck<'_> {
         }
     }
 
-    /// Those of these objects of one tenant that a search among their ids does not return. The order stays.
+    /// Returns those of `keys`, all of one tenant, that a search filtered to their ids does not return. Their order is
+    /// kept. Returns none if this node cannot search the index.
     pub(super) async fn lacked(
         &self,
         node: &Client,
@@ -67,8 +74,9 @@ impl IndexCheck<'_> {
         Ok(keys)
     }
 
-    /// False if searches for the object's own value do not return it, although they have room for it. `trusts_ids` if a
-    /// search for one id asks the index.
+    /// True if a search for an object's own vector or coordinates finds the object, or if the results prove nothing
+    /// because near-duplicates fill them. `trusts_ids` says that a search filtered to one id asks the index, so that a
+    /// hit there is enough.
     pub(super) async fn finds(
         &self,
         node: &Client,
@@ -129,7 +137,8 @@ impl IndexCheck<'_> {
         Ok(is_hidden)
     }
 
-    /// `None` if this address cannot search the index.
+    /// Sends one search to `node`, with retries, and lowers the limit if the server finds it too large. Returns `None`
+    /// if this node refuses or keeps failing to search the index, and records that as a gap of the check.
     pub(super) async fn search(&self, node: &Client, query: Query<'_>) -> Result<Option<Vec<Hit>>> {
         let place = (node.address().to_owned(), query.index.clone());
         let (mut tries, mut failures) = (self.live.policy.tries("search"), 0);
@@ -168,7 +177,8 @@ impl IndexCheck<'_> {
     }
 }
 
-/// The index of ids keeps the spelling of an object's first write, which may be in upper case.
+/// The ids of `keys` as text for a search filter: in lower case, and with `with_upper_case` in upper case too. The
+/// server's index of ids keeps the spelling of an object's first write, which may be in upper case.
 fn spellings(keys: &[Key], with_upper_case: bool) -> Vec<String> {
     let lower = keys.iter().map(|key| key.id.to_string());
     let upper = lower

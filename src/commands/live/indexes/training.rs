@@ -1,8 +1,9 @@
-//! Trains the PQ and SQ of a target where its source had them trained, and nowhere else.
+//! Trains the vector compression (PQ or SQ, a quantizer) in those tenants of a target in which the source had it
+//! trained.
 //!
-//! A quantizer that has learnt from a few vectors spoils the recall of all later ones, and cannot be trained again. [`is_due`]
-//! decides for each tenant. An update of the definition trains every active tenant that has a vector, so the others are
-//! inactive meanwhile. Every request is retried on its own.
+//! A quantizer that has learnt from a few vectors spoils the recall of all later ones, and cannot be trained again. So
+//! `is_training_due` decides for each tenant. An update of the schema trains every active tenant that has a vector, so
+//! the other tenants are inactive meanwhile. Every request is retried on its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,10 +25,13 @@ use crate::journal::JobFolder;
 use crate::model::Tenant;
 use crate::weaviate::{Collection, Quantizers, ShardIndexes};
 
-/// How often the training is requested. A shard that has just been loaded ignores the request.
+/// How often the training of a vector compression is requested at most. A shard that has just been loaded ignores the
+/// request.
 const REQUESTS: u32 = 3;
 
-/// True if a tenant that holds this many objects is to be trained now. `is_whole` if the job writes no more of them.
+/// True if the vector compression of a tenant with this many `objects` should be trained now. `source` says whether it
+/// is trained in the source, if that is known. `limit` is the `trainingLimit`, and `is_whole` is true if the job writes
+/// no more objects to the tenant.
 pub(super) fn is_due(source: Option<bool>, objects: u64, limit: u64, is_whole: bool) -> bool {
     match source {
         Some(true) => objects >= limit || is_whole && objects > 0,
@@ -36,18 +40,19 @@ pub(super) fn is_due(source: Option<bool>, objects: u64, limit: u64, is_whole: b
     }
 }
 
-/// How far the job is with the tenants.
+/// How far a job has got with writing the objects of the tenants whose vector compression may be trained.
 #[derive(Clone, Copy)]
 pub(crate) enum Filled<'a> {
-    /// It still writes. Some tenants are known to end with these numbers of objects.
+    /// The job is still writing. The map has the final number of objects of each tenant for which that is known.
     Partly(&'a BTreeMap<Tenant, u64>),
-    /// It has written all objects.
+    /// The job has written all objects.
     Wholly,
-    /// An earlier job has filled them, and later ones have changed them.
+    /// An earlier job has filled the tenants, and later jobs, such as the syncs of a standby, have changed them.
     Earlier,
 }
 
 impl Filled<'_> {
+    /// True if a tenant that holds this many `objects` gets no more from the job.
     pub(super) fn is_whole(self, tenant: &Tenant, objects: u64) -> bool {
         match self {
             Filled::Partly(totals) => totals.get(tenant).is_some_and(|total| objects >= *total),
@@ -56,18 +61,18 @@ impl Filled<'_> {
     }
 }
 
-/// The outcome of [`Trainer::train`].
+/// The outcome of one call that trains the vector compression of a collection's tenants.
 #[derive(Default)]
 pub(crate) struct Trained {
-    /// True if the definition was updated.
+    /// True if the trainer has set out to update the collection's schema, which is how a training is requested.
     pub is_changed: bool,
-    /// The tenants that are not due yet, with their numbers of objects.
+    /// The tenants whose vector compression is not due for training yet, each with its number of objects.
     pub waiting: BTreeMap<Tenant, u64>,
-    /// What may differ from the source, one sentence each.
+    /// Sentences for the user on how the vector compression of the target may differ from that of the source.
     pub notes: BTreeSet<String>,
 }
 
-/// Trains one collection, which belongs to the job.
+/// Has the server train the vector compression (PQ or SQ) of one target collection, which must belong to the job.
 pub(crate) struct Trainer {
     pub session: Session,
     pub live: Handle,
@@ -78,7 +83,8 @@ pub(crate) struct Trainer {
 }
 
 impl Trainer {
-    /// Trains the active tenants that are due, or `only` some of them. The job must not write to the collection meanwhile.
+    /// Trains the vector compression of the active tenants that are due, or of those among `only`. `source` says where
+    /// the source has it trained. The job must not write to the collection meanwhile.
     pub async fn train(
         &self,
         source: &Training,
@@ -95,7 +101,7 @@ impl Trainer {
         let shards = self.live.server().shard_indexes(name).await?;
         let trained = self.trained(shards.as_deref());
         if trained.is_none() && matches!(filled, Filled::Earlier) {
-            // Every sync would request it again.
+            // The server does not show which tenants are trained, so every sync would request the training again.
             return Ok(outcome);
         }
         let mut untrained = BTreeSet::from([Tenant::NONE]);
@@ -148,14 +154,16 @@ impl Trainer {
         Ok(outcome)
     }
 
-    /// Activates the tenants that an interrupted training has left inactive.
+    /// Activates the tenants that were deactivated to keep them out of a training, including those that an interrupted
+    /// training has left inactive.
     pub async fn end_pause(&self) -> Result<()> {
         let Handle { client, name, .. } = &self.live;
         let end = || Box::pin(paused::end(&self.folder, client, name));
         self.live.policy.run("activate tenants", end).await
     }
 
-    /// Returns a note unless all are seen to be trained.
+    /// Trains the vector compression of the `due` tenants, while the `spared` tenants are inactive so that they stay
+    /// untrained. Returns a note for the user unless all due tenants are seen to be trained.
     async fn train_sparing(
         &self,
         due: &BTreeSet<Tenant>,
@@ -165,7 +173,7 @@ impl Trainer {
         let (client, name, policy) = (&self.live.client, &self.live.name, &self.live.policy);
         let doing = &format!("train the compression of `{name}`");
         self.session.reporter.event(&Event::Stage { doing });
-        // An interrupted run may have requested it.
+        // An interrupted attempt may have requested the training already.
         if self.wait().await?.is_some_and(|it| it.is_superset(due)) {
             return Ok(None);
         }
@@ -190,13 +198,14 @@ impl Trainer {
             .as_ref()
             .is_err_and(|it| it.kind() == Kind::Exhausted)
         {
-            // The next run does it, so that this one does not wait for the server twice.
+            // The next attempt activates the paused tenants, so that this one does not wait for the server twice.
             return outcome;
         }
         self.end_pause().await.and(outcome)
     }
 
-    /// Only objects in active tenants identify the collection for the run after a crash.
+    /// Makes sure that one of the `due` tenants, which stay active during the training, holds a witness. After a crash,
+    /// the next attempt can identify the collection only by objects in active tenants.
     async fn add_witness(&self, due: &BTreeSet<Tenant>) -> Result<()> {
         let marks = self.guard.marks();
         if marks
@@ -212,10 +221,12 @@ impl Trainer {
             .change(|marks| marks.add(found.into_iter().take(2)))
     }
 
+    /// Requests the training by sending the unchanged schema, several times if necessary, and waits for it. Returns a
+    /// note for the user unless all `due` tenants are seen to be trained.
     async fn request(&self, due: &BTreeSet<Tenant>) -> Result<Option<String>> {
         let (name, began) = (&self.live.name, Instant::now());
         for _ in 0..REQUESTS {
-            // The objects may have added properties.
+            // The schema is read again, because the written objects may have added properties.
             let Collection::Found(now) = self.live.server().collection(name).await? else {
                 let what = format!("collection `{name}` no longer exists");
                 return Err(Error::new(Kind::TargetRefused, what));
@@ -230,7 +241,7 @@ impl Trainer {
                 }
             }
             self.sleep(began, self.live.policy.first_delay).await?;
-            // Another replica may have begun only now.
+            // Another replica may have begun its training only now.
             if self.wait().await?.is_some_and(|it| it.is_superset(due)) {
                 return Ok(None);
             }
@@ -238,7 +249,8 @@ impl Trainer {
         Ok(Some(self.untrained(TOO_FEW)))
     }
 
-    /// Waits until no shard is read-only. Returns the trained tenants, if the server shows them.
+    /// Waits until no shard of the collection is read-only, as a shard is while it trains its vector compression.
+    /// Returns the trained tenants, if the server shows them.
     async fn wait(&self) -> Result<Option<BTreeSet<Tenant>>> {
         let (client, name, began) = (&self.live.client, &self.live.name, Instant::now());
         loop {
@@ -263,6 +275,8 @@ impl Trainer {
         }
     }
 
+    /// Sleeps until the next poll of a wait that started at `began`, and for `at_least` that long, unless the job is
+    /// stopped first.
     async fn sleep(&self, began: Instant, at_least: Duration) -> Result<()> {
         let sleep = async {
             tokio::time::sleep(interval(began).max(at_least)).await;
@@ -271,6 +285,8 @@ impl Trainer {
         self.session.stop.cuts_short(sleep).await
     }
 
+    /// The tenants whose vector compression is trained, according to the states of their shards; `None` if the server
+    /// does not show that.
     fn trained(&self, shards: Option<&[ShardIndexes]>) -> Option<BTreeSet<Tenant>> {
         self.quantizers.trained_by_update(shards?)
     }
@@ -284,6 +300,8 @@ impl Trainer {
         Ok(tenants.into_iter().zip(counts).collect())
     }
 
+    /// A note for the user that the vector compression is not trained, with the reason `why` and advice on how to train
+    /// it.
     fn untrained(&self, why: &str) -> String {
         let name = &self.live.name;
         format!(
@@ -294,4 +312,5 @@ impl Trainer {
     }
 }
 
+/// The reason in a note about a vector compression that is not trained because a tenant has too few vectors.
 const TOO_FEW: &str = "where it has too few vectors for that";

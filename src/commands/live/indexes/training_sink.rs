@@ -1,7 +1,9 @@
-//! Trains while the objects arrive, so that the target never needs much more memory than its source.
+//! Trains the vector compression of a target while the objects arrive, so that the target never needs much more memory
+//! than its source.
 //!
-//! The sink counts what it writes. Once the tenants that are due hold `trainingLimit` objects together, the next batch
-//! waits for their training, and so do all other lanes. The last stage trains the rest.
+//! The sink counts what it writes. Once the tenants that are due for training hold `trainingLimit` objects together,
+//! the next batch waits for their training, and so do all other lanes. The stage that makes the objects searchable
+//! trains the rest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,40 +17,49 @@ use crate::model::Tenant;
 use crate::pipe::{Appetite, Applied, Page, Sink};
 use crate::sync::Mutex;
 
-/// What is known about the source now. A copy learns the state of an inactive tenant when it reads the tenant.
+/// A function that returns in which tenants the source's vector compression is trained, as far as that is known now. A
+/// copy learns this for an inactive tenant only when it reads the tenant.
 pub(crate) type SourceTraining = Box<dyn Fn() -> Result<Training> + Send + Sync>;
 
-/// Passes batches on. It must be inside of a sink that activates tenants: a lane that waits for room would block a training.
+/// A sink that passes batches on to another one, and trains the target's vector compression between them once that is
+/// due. It must be wrapped by the sink that activates tenants, not the other way round: a lane that waits to activate a
+/// tenant would block a training.
 pub(crate) struct TrainingSink<K> {
     sink: K,
     early: Option<EarlyTraining>,
 }
 
+/// Decides when to train a target's vector compression while objects are still being written, and holds back all writes
+/// during a training.
 pub(crate) struct EarlyTraining {
     trainer: Trainer,
     source: SourceTraining,
+    /// The final number of objects of each tenant for which that is known.
     totals: BTreeMap<Tenant, u64>,
-    /// Each write holds it shared.
+    /// The lock that keeps writes and training apart. Each write holds it shared, and a training holds it exclusively.
     gate: RwLock<()>,
     fill: Mutex<Fill>,
 }
 
-/// The objects in the target, as far as this run knows. The trainer counts them again.
+/// How many objects each tenant of the target holds as far as this attempt knows, and which tenants are due for
+/// training. The trainer counts the objects again before it trains.
 #[derive(Default)]
 struct Fill {
     source: Training,
     objects: BTreeMap<Tenant, u64>,
+    /// The tenants that are due for training and wait for it.
     due: BTreeSet<Tenant>,
-    /// The objects that these tenants had when they became due.
+    /// The sum of the objects that the tenants in `due` had when each became due for training.
     objects_due: u64,
-    /// The tenants that the trainer has dealt with.
+    /// The tenants that the trainer has dealt with, which do not become due for training again.
     settled: BTreeSet<Tenant>,
-    /// True until the trainer has seen what earlier runs have written.
+    /// True until the trainer has counted the objects that earlier attempts have written.
     is_unknown: bool,
 }
 
 impl EarlyTraining {
-    /// `totals` are the final numbers of objects, where they are known. `has_begun` if an earlier run has written.
+    /// Prepares to train the vector compression during the writes. `totals` are the final numbers of objects of the
+    /// tenants, where they are known. `has_begun` is true if an earlier attempt has written objects.
     pub fn new(
         trainer: Trainer,
         source: SourceTraining,
@@ -69,6 +80,8 @@ impl EarlyTraining {
         })
     }
 
+    /// Adds the objects of a written batch to the numbers of their tenants, and notes the tenants that become due for
+    /// training.
     fn add(&self, written: Vec<(Tenant, u64)>) {
         let (mut fill, limit) = (self.fill.lock(), self.trainer.quantizers.limit());
         for (tenant, more) in written {
@@ -85,13 +98,15 @@ impl EarlyTraining {
         }
     }
 
-    /// It stays true after a training that has failed, so that no lane writes to a paused tenant.
+    /// True if the trainer must run before the next write. It stays true after a training has failed, so that no lane
+    /// writes to a tenant that was deactivated for the training.
     fn must_train(&self) -> bool {
         let fill = self.fill.lock();
         fill.is_unknown || fill.objects_due >= self.trainer.quantizers.limit()
     }
 
-    /// Returns once a batch may be written.
+    /// Trains the vector compression if that is due, and returns once a batch may be written. No training starts until
+    /// the returned guard is dropped.
     async fn enter(&self) -> Result<RwLockReadGuard<'_, ()>> {
         let shared = self.gate.read().await;
         if !self.must_train() {
@@ -105,6 +120,7 @@ impl EarlyTraining {
         Ok(alone.downgrade())
     }
 
+    /// Trains the tenants that are due, and updates the numbers of objects from the trainer's counts.
     async fn train(&self) -> Result<()> {
         let (session, source) = (&self.trainer.session, (self.source)()?);
         session.stop.check()?;
@@ -113,7 +129,8 @@ impl EarlyTraining {
             (!fill.is_unknown).then(|| fill.due.clone())
         };
         let filled = Filled::Partly(&self.totals);
-        // The last stage tries again, and reports what is left.
+        // The notes of the outcome are dropped: the stage that makes the objects searchable tries again, and reports
+        // what is left.
         let outcome = self.trainer.train(&source, only.as_ref(), filled).await?;
         let mut fill = self.fill.lock();
         let mut settled = std::mem::take(&mut fill.due);
@@ -132,7 +149,7 @@ impl<K> TrainingSink<K> {
 }
 
 impl<K: Sink> Sink for TrainingSink<K> {
-    /// With the number of objects in each of its tenants.
+    /// A batch of the inner sink, with the number of its objects in each tenant.
     type Batch = (K::Batch, Vec<(Tenant, u64)>);
     const NEEDS_INTENT: bool = K::NEEDS_INTENT;
     const WORKERS: u32 = K::WORKERS;

@@ -1,7 +1,8 @@
-//! Reads the tenants of a collection in order: activates inactive ones a few at a time, and passes over deleted ones.
+//! Reads the tenants of a collection in order. It activates inactive tenants a few at a time, and skips deleted ones.
 //!
-//! A lane is read in parts. A part ends before the next tenant that cannot be read as it is, or with the window of
-//! tenants that were activated for it. A lane with inactive tenants is not split.
+//! A window is the small group of inactive tenants that one lane keeps active while it reads them. A lane is read in
+//! parts. A part ends before the next tenant that cannot be read in its present state, or with the last tenant of the
+//! window. A lane with inactive tenants is not split. `temporary_activation` records and undoes the activations.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -22,41 +23,46 @@ use crate::pipe::{Budget, Page, Selection, Source};
 use crate::sync::Mutex;
 use crate::weaviate::CollectionSource;
 
-/// A list of this number of tenants costs the server less than a page.
+/// The number of tenants that the server can list at a lower cost than one page of objects. It sets how many pages are
+/// read between two requests for the states of all tenants.
 const LISTED_PER_PAGE: u64 = 500;
-/// A page of a tenant that is listed a second time.
+/// The size of a page when the ids of a tenant are listed a second time, to explain a count that differs.
 const LISTING: Budget = Budget::of(1_000, 4 << 20);
 
-/// In the job's state: the number of activated tenants whose count differs from the number of objects read.
+/// An entry in the job's state: the number of activated tenants in which the server counts more or fewer objects than
+/// the job has read.
 pub(crate) const UNCOUNTED: Note<u64> = Note::named("uncounted tenants");
 
-/// In the job's state: a tenant was left out of which a part may have been read.
+/// A flag in the job's state: the job has left out a deactivated tenant, although it may have read some of its objects.
 pub(crate) const CUT_SHORT: Flag = Flag::named("tenant cut short");
 
-/// Inactive tenants that may be activated while they are read, and the job that deactivates them.
+/// The inactive tenants that a job may activate while it reads them, with the folder of that job, which records the
+/// activations so that they are undone.
 pub(crate) struct TenantsToActivate {
     pub tenants: BTreeSet<Tenant>,
     pub folder: Arc<JobFolder>,
 }
 
-/// What happens at a tenant that was deactivated and may not be activated.
+/// What a reader does when it reaches a tenant that has been deactivated and that the job may not activate.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IfUnreadable {
+    /// Request the tenant anyway, so that the server's refusal fails the read.
     Fail,
-    /// Pass over it, and record [`CUT_SHORT`] where that applies.
+    /// Skip the tenant, and set the flag `TENANT_CUT_SHORT` if some of its objects may have been read.
     LeaveOut,
-    /// Pass over it; for a pass that only checks what was read.
+    /// Skip the tenant and record nothing. This suits a pass that only checks what an earlier pass has read.
     Ignore,
 }
 
-/// A source that reads a collection.
+/// A source that reads a live collection. Its pages may name objects and tenants differently from the server, so it can
+/// translate those names back.
 pub(crate) trait OfCollection: Source {
-    /// One of its pages with the keys that the server knows.
+    /// Returns a page of this source with the keys under which the server stores its objects.
     fn as_stored<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         Cow::Borrowed(page)
     }
 
-    /// The name by which the server knows the tenant of one of its objects.
+    /// Translates a tenant name in a page of this source into the name that the tenant has on the server.
     fn stored_tenant<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {
         tenant
     }
@@ -72,7 +78,8 @@ impl OfCollection for CollectionSource {
     }
 }
 
-/// A collection whose inactive tenants are activated while they are read.
+/// A source that wraps the reader of a collection. It activates inactive tenants while they are read, and deactivates
+/// them afterwards.
 pub(crate) struct ActivatingSource<S = CollectionSource> {
     source: S,
     live: Handle,
@@ -80,44 +87,51 @@ pub(crate) struct ActivatingSource<S = CollectionSource> {
     /// All tenants to read, sorted.
     tenants: Vec<Tenant>,
     presence: Arc<Presence>,
-    /// False if a tenant that others delete or deactivate is an error.
+    /// True if the source adapts when applications delete or deactivate tenants. Otherwise such a change is an error.
     is_following: bool,
     if_unreadable: IfUnreadable,
-    /// The number of pages so far, if the states of the tenants must be requested between them.
+    /// The number of pages requested so far. It is `Some` only if a read would activate an inactive tenant, so that the
+    /// states of the tenants must be requested again between pages.
     pages: Option<AtomicU64>,
+    /// For each lane, the inactive tenants that it has activated and is reading.
     windows: tokio::sync::Mutex<HashMap<LaneId, Window>>,
-    /// Checks the identity of the collection before each page, and collects witnesses.
+    /// The guard that checks before each page that the collection was not replaced, and collects witnesses from the
+    /// pages.
     guard: Option<Arc<Guard>>,
-    /// False if it reads only some objects of its tenants, so that they are not counted.
+    /// True if the objects read in each activated tenant are compared with the server's count. False if the source
+    /// reads only some objects of its tenants.
     is_counting: bool,
     numbers: Mutex<Numbers>,
-    /// Set if only some objects are selected. The journal does not count the others that an earlier attempt has read.
+    /// The filter of the job, if it selects only some objects. It is needed to list a tenant again, because the journal
+    /// does not count the unselected objects that an earlier attempt has read.
     selection: Option<Selection>,
-    /// The number of objects in active tenants that were read and are not selected.
+    /// The number of objects that were read but not selected by the job's filter, in tenants that needed no activation.
     unselected: Arc<AtomicU64>,
 }
 
+/// The numbers of objects that an `ActivatingSource` has read, and the server's counts with which it compares them.
 #[derive(Default)]
 struct Numbers {
-    /// The objects that were read in each tenant, and in all.
+    /// The number of objects that were read in each tenant.
     read: HashMap<Tenant, u64>,
+    /// The number of objects that were read in all tenants together.
     total: u64,
-    /// The count of each activated tenant after it was read.
+    /// The server's count of the objects in each activated tenant, taken after the tenant was read.
     counted: BTreeMap<Tenant, u64>,
-    /// The objects in each tenant that this attempt has read and not selected.
+    /// For each tenant, the number of objects that this attempt has read and that the job's filter has not selected.
     passed_over: HashMap<Tenant, u64>,
 }
 
-/// The part of a lane that can be read now.
+/// The next stretch of a lane that can be read without activating or skipping another tenant.
 struct Part {
     lane: Lane,
     cursor: Cursor,
-    /// Its last key, if more of the lane follows.
+    /// The last key of this part of the lane; `None` if the part reaches to the end of the lane.
     end: Option<Key>,
 }
 
 impl<S: OfCollection> ActivatingSource<S> {
-    /// Reads `tenants`, and activates those in `to_activate` for it.
+    /// Wraps `source`, which reads `tenants`, so that the tenants in `to_activate` are active while they are read.
     pub fn new(
         source: S,
         live: &Handle,
@@ -132,7 +146,7 @@ impl<S: OfCollection> ActivatingSource<S> {
             live: live.clone(),
             folder: folder.clone(),
             tenants,
-            // It follows no tenant.
+            // With an empty list of tenants, `Presence` tracks no changes.
             presence: Presence::new(live, &[], to_activate, false),
             is_following: false,
             if_unreadable: IfUnreadable::Fail,
@@ -146,7 +160,7 @@ impl<S: OfCollection> ActivatingSource<S> {
         }
     }
 
-    /// Follows what applications do to the tenants.
+    /// Makes the source adapt when applications delete or deactivate tenants, which `presence` tracks.
     pub fn following(self, presence: &Arc<Presence>) -> Self {
         ActivatingSource {
             presence: presence.clone(),
@@ -156,6 +170,7 @@ impl<S: OfCollection> ActivatingSource<S> {
         }
     }
 
+    /// Sets what the source does at a deactivated tenant that it may not activate. By default, the read fails.
     pub fn if_unreadable(self, if_unreadable: IfUnreadable) -> Self {
         ActivatingSource {
             if_unreadable,
@@ -163,17 +178,20 @@ impl<S: OfCollection> ActivatingSource<S> {
         }
     }
 
-    /// Counts the objects that are read and not selected, except in tenants that it activates.
+    /// Makes the source add to `unselected` the number of objects that it reads and the job's filter does not select.
+    /// Objects in tenants that the source activates are not added.
     pub fn counting_unselected(self, unselected: Arc<AtomicU64>) -> Self {
         ActivatingSource { unselected, ..self }
     }
 
-    /// Checks with `guard` that it is still the same collection.
+    /// Makes the source check with `guard`, before it reads, that the collection was not replaced by another of the
+    /// same name.
     pub fn guarded(self, guard: Option<Arc<Guard>>) -> Self {
         ActivatingSource { guard, ..self }
     }
 
-    /// For a pass after the one that has counted them.
+    /// Turns off the comparison of the objects read in each activated tenant with the server's count. This suits a pass
+    /// after the one that has compared them.
     pub fn without_counts(self) -> Self {
         ActivatingSource {
             is_counting: false,
@@ -181,7 +199,8 @@ impl<S: OfCollection> ActivatingSource<S> {
         }
     }
 
-    /// Adds the objects that earlier attempts have read with this selection.
+    /// Starts the numbers of objects read from the `receipts` of earlier attempts, which have read with the filter
+    /// `selection`.
     pub fn continuing(mut self, receipts: &[&Receipt], selection: &Selection) -> Self {
         for tally in receipts.iter().flat_map(|receipt| &receipt.tenants) {
             self.add(&tally.tenant, tally.count);
@@ -190,22 +209,25 @@ impl<S: OfCollection> ActivatingSource<S> {
         self
     }
 
-    /// The number of objects that were read in a tenant, selected or not.
+    /// The number of objects that were read in a tenant, whether or not the job's filter has selected them.
     pub fn read_of(&self, tenant: &Tenant) -> u64 {
         self.numbers.lock().read.get(tenant).copied().unwrap_or(0)
     }
 
-    /// The count of each activated tenant after it was read.
+    /// The server's count of the objects in each tenant that this source has activated, taken after the tenant was
+    /// read.
     pub fn counts_of_activated(&self) -> BTreeMap<Tenant, u64> {
         self.numbers.lock().counted.clone()
     }
 
+    /// Adds `count` to the number of objects that were read in a tenant, and to the total.
     fn add(&self, tenant: &Tenant, count: u64) {
         let (tenant, mut numbers) = (self.source.stored_tenant(tenant), self.numbers.lock());
         *numbers.read.entry(tenant.clone()).or_default() += count;
         numbers.total += count;
     }
 
+    /// Adds the objects of a page to the numbers of read and of unselected objects.
     fn count_page(&self, page: &Page) {
         sizes(page).for_each(|(tenant, count)| self.add(tenant, count));
         for (tenant, count) in runs(&page.unselected) {
@@ -217,13 +239,14 @@ impl<S: OfCollection> ActivatingSource<S> {
             .fetch_add(unselected.map(|it| it.1).sum(), Ordering::Relaxed);
     }
 
-    /// The tenants of the lane that are not read to their end.
+    /// The tenants that a lane has yet to read, wholly or in part, if it stands at the key `from` and ends at `until`.
     fn ahead(&self, from: Option<&Key>, until: Option<&Key>) -> &[Tenant] {
         let is_read = |it: &Tenant| from.is_some_and(|from| end_of(it) <= *from);
         let rest = &self.tenants[self.tenants.partition_point(is_read)..];
         &rest[..rest.partition_point(|it| until.is_none_or(|until| *it <= until.tenant))]
     }
 
+    /// True if the source skips a tenant that has this obstacle.
     fn passes_over(&self, obstacle: Obstacle) -> bool {
         match obstacle {
             Obstacle::Inactive => false,
@@ -232,12 +255,16 @@ impl<S: OfCollection> ActivatingSource<S> {
         }
     }
 
+    /// True if the tenant was last seen inactive, and the job may activate it.
     fn is_inactive(&self, tenant: &Tenant) -> bool {
         self.presence.obstacle(tenant) == Some(Obstacle::Inactive)
     }
 
-    /// The next inactive tenants. Where applications use them, no more than about one page reaches: nobody can tell that
-    /// an application has activated a tenant while the job keeps it active.
+    /// Chooses the next inactive tenants to activate together, from the tenants `ahead`. `page` is the number of
+    /// objects in a page.
+    ///
+    /// If applications may use the tenants, the window covers only as many tenants as fill about one page. While the
+    /// job keeps a tenant active, nobody can tell that an application has activated it too.
     fn next_window(&self, ahead: &[Tenant], page: u32) -> Vec<Tenant> {
         let reach = if self.is_following {
             let numbers = self.numbers.lock();
@@ -317,7 +344,8 @@ impl<S: OfCollection> ActivatingSource<S> {
         Ok(part)
     }
 
-    /// Keeps the window of the lane if it `fits`, and otherwise replaces it by the `next` one. Returns its tenants.
+    /// Keeps the lane's window of activated tenants if it `fits`, and otherwise replaces it by the tenants that `next`
+    /// returns. Makes sure that the tenants of the window are active, and returns them.
     async fn keep_open(
         &self,
         lane: &Lane,
@@ -349,7 +377,8 @@ impl<S: OfCollection> ActivatingSource<S> {
         Ok(window.tenants.clone())
     }
 
-    /// Counts the objects in the window of the lane and deactivates its tenants. `last` is not yet counted as read.
+    /// Ends the lane's window of activated tenants: compares their counts with the objects read, and deactivates them.
+    /// `last` is a page whose objects are not yet in the numbers of objects read.
     async fn close(&self, lane: &Lane, last: Option<&Page>) -> Result<()> {
         let mut windows = self.windows.lock().await;
         let Some(window) = windows.get_mut(&lane.id) else {
@@ -366,7 +395,8 @@ impl<S: OfCollection> ActivatingSource<S> {
         Ok(())
     }
 
-    /// Compares the number of objects in the tenants with the number that was read.
+    /// Compares the server's count of each tenant with the number of objects read, including those of the page `last`.
+    /// Adds the number of tenants that differ to the job's state.
     async fn count(&self, lane: &Lane, tenants: &[Tenant], last: Option<&Page>) -> Result<()> {
         let Handle { client, name, .. } = &self.live;
         let mut uncounted = 0;
@@ -399,8 +429,10 @@ impl<S: OfCollection> ActivatingSource<S> {
         Ok(())
     }
 
-    /// Replicas count the objects whose deletion they have missed, some for ever. So if the count differs, a listing of
-    /// each node decides, where there is one.
+    /// True if `read` objects are all that a tenant holds, given that the server counts `count`.
+    ///
+    /// Replicas count the objects whose deletion they have missed, some for ever. So if the two numbers differ, a
+    /// listing of the ids on each node decides, provided that the client can reach each node.
     async fn has_read_all(&self, tenant: &Tenant, read: u64, count: u64) -> Result<bool> {
         let Handle { client, name, .. } = &self.live;
         if count == read || !client.checks_replicas(name) || !client.lists_each_node() {
@@ -411,14 +443,16 @@ impl<S: OfCollection> ActivatingSource<S> {
         Ok(listed == Some(read) && !client.evidence(name).misses_a_node(read, count))
     }
 
-    /// The number of objects in a tenant that this attempt has not selected, including those of the `last` page.
+    /// The number of objects in a tenant that this attempt has read and the job's filter has not selected, including
+    /// those of the page `last`.
     fn passed_over(&self, tenant: &Tenant, last: Option<&Page>) -> u64 {
         let keys = last.into_iter().flat_map(|it| &it.unselected);
         let in_last = keys.filter(|it| self.source.stored_tenant(&it.tenant) == tenant);
         in_last.count() as u64 + self.numbers.lock().passed_over.get(tenant).unwrap_or(&0)
     }
 
-    /// Lists a tenant again. True if the listing agrees with its count, and has as many selected objects as were read.
+    /// True if the job has read all objects of a tenant that its filter selects. Lists the tenant again: the listing
+    /// must agree with the server's `count`, and have `read` selected objects. False if the job has no filter.
     async fn has_read_selected(&self, tenant: &Tenant, read: u64, count: u64) -> Result<bool> {
         let Some(selection) = self.selection.clone() else {
             return Ok(false);
@@ -442,7 +476,9 @@ impl<S: OfCollection> ActivatingSource<S> {
         Ok(selected == read && self.has_read_all(tenant, selected + others, count).await?)
     }
 
-    /// Reads from the same collection as before. After a failure, its identity and the window are checked again.
+    /// Runs the request `read` after checking that the collection is still the same one, and repeats it if a change of
+    /// tenants has made it fail. After a failure, the identity of the collection and the lane's activated tenants are
+    /// checked again.
     async fn read<T, F: Future<Output = Result<T>>>(
         &self,
         lane: &Lane,
@@ -467,6 +503,8 @@ impl<S: OfCollection> ActivatingSource<S> {
         self.presence.despite_changes(once).await
     }
 
+    /// Reads the next page of a lane, after activating the tenants that it needs, and shows the page to the identity
+    /// guard.
     async fn fetch_part(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
         let every = 1 + self.tenants.len() as u64 / LISTED_PER_PAGE;
         if let Some(pages) = &self.pages
@@ -493,7 +531,9 @@ impl<S: OfCollection> ActivatingSource<S> {
         self.finish(part, page).await
     }
 
-    /// Turns the page of a part into one of its lane. Deactivates first: after an error the page is requested again.
+    /// Turns a page that was read from a part of a lane into a page of the whole lane, and counts its objects. At the
+    /// end of the part, the activated tenants are deactivated first, because after an error the page is requested
+    /// again.
     async fn finish(&self, part: Part, mut page: Page) -> Result<Page> {
         if page.is_last {
             self.close(&part.lane, Some(&page)).await?;
@@ -514,6 +554,8 @@ impl<S: OfCollection> ActivatingSource<S> {
         Ok(page)
     }
 
+    /// Reads the objects of an interrupted batch again, with their inactive tenants activated. Leaves out the objects
+    /// of deleted tenants.
     async fn read_again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
         let keys = Vec::from_iter(
             keys.iter()
@@ -535,6 +577,7 @@ impl<S: OfCollection> ActivatingSource<S> {
         Ok(page)
     }
 
+    /// Skips an object that the server cannot return, in the part of the lane that can be read now.
     async fn skip_in_part(
         &self,
         lane: &Lane,
@@ -553,17 +596,19 @@ impl<S: OfCollection> ActivatingSource<S> {
     }
 }
 
+/// The highest possible key in a tenant. A cursor after this key has passed the whole tenant.
 fn end_of(tenant: &Tenant) -> Key {
     Key::of(ObjectId::MAX).in_tenant(tenant)
 }
 
-/// The length of each run of keys with the same tenant.
+/// For each run of consecutive keys with the same tenant, that tenant and the number of keys.
 fn runs(keys: &[Key]) -> impl Iterator<Item = (&Tenant, u64)> {
     let runs = keys.chunk_by(|one, two| one.tenant == two.tenant);
     runs.map(|run| (&run[0].tenant, run.len() as u64))
 }
 
-/// The same for all objects that a page has met.
+/// The numbers of objects that a page covers, by tenant, including unselected and unreadable objects. A tenant may
+/// appear several times.
 fn sizes(page: &Page) -> impl Iterator<Item = (&Tenant, u64)> {
     let unreadable = page.unreadable.iter().map(|it| (&it.key.tenant, 1));
     runs(&page.keys)
@@ -593,7 +638,7 @@ impl<S: OfCollection> Source for ActivatingSource<S> {
             return Ok(None);
         }
         match self.source.split_point(lane, page).await {
-            // The next page finds out why.
+            // The request for the next page finds out why the server refuses.
             Err(error) if self.presence.is_refusal(&error) => Ok(None),
             point => point,
         }

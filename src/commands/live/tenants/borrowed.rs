@@ -1,7 +1,8 @@
-//! The existing tenants that a restore or a copy has activated at the server of its targets: a file in the job folder.
+//! Records and deactivates borrowed tenants: existing inactive tenants that a restore or a copy has activated at the
+//! server of its targets. The record is a file in the job's folder.
 //!
-//! They belong to a target, or to a collection that a target refers to. Each is recorded before it is activated. No call
-//! retries, and each may be repeated.
+//! A borrowed tenant belongs to a target, or to a collection that a target refers to. Each is recorded before it is
+//! activated, and stays active if an application has written to it since. No call retries, and each may be repeated.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,21 +18,26 @@ use crate::model::CollectionName;
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Role, TenantStatus};
 
+/// The file in the job's folder that lists the borrowed tenants of all its collections.
 const FILE: &str = "borrowed-tenants.json";
 
-/// The collections of a job share the file.
+/// The lock that is held while the file of borrowed tenants is rewritten, because all collections of a job share that
+/// file.
 static WRITING: Mutex<()> = Mutex::new(());
 
-/// The entry of one collection.
+/// The record of the inactive tenants that a restore or a copy has activated in one collection.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Entry {
-    /// The tenants to deactivate, with the times of their activations in Unix milliseconds. Release 0.1.3 recorded no times.
+    /// The tenants that the job must still deactivate, each with the time of its activation in Unix milliseconds.
+    /// Release 0.1.3 recorded no times.
     pub active: BTreeMap<String, Option<i64>>,
-    /// The tenants that stay active because others have written to them, until the user is told.
+    /// The tenants that stay active because other programs have written to them. They are listed here until the user
+    /// has been warned of them.
     pub in_use: BTreeSet<String>,
 }
 
-/// True if this file records the job's activations at this server. Other activations are obligations.
+/// True if the job records its activations at this server as borrowed tenants, as a restore or a copy does at its
+/// target unless it is a repair. All other activations are recorded as obligations.
 pub(super) fn applies(folder: &JobFolder, client: &Client) -> Result<bool> {
     let job = folder.state()?.spec.identity;
     Ok(client.role() == Role::Target
@@ -39,7 +45,7 @@ pub(super) fn applies(folder: &JobFolder, client: &Client) -> Result<bool> {
         && !job.is_repair())
 }
 
-/// The entries of a job, by the names of their collections.
+/// Reads the records of the borrowed tenants of a job, by the names of their collections.
 pub(super) fn all(folder: &JobFolder) -> Result<BTreeMap<String, Entry>> {
     if let Some(text) = folder.text(FILE)? {
         return serde_json::from_str(&text).map_err(|cause| {
@@ -64,7 +70,8 @@ pub(super) fn all(folder: &JobFolder) -> Result<BTreeMap<String, Entry>> {
     Ok(all)
 }
 
-/// The tenants of one collection that the job must still deactivate.
+/// The borrowed tenants of one collection that the job must still deactivate, each with the time of its activation if
+/// that is known.
 pub(super) fn active(
     folder: &JobFolder,
     name: &CollectionName,
@@ -75,7 +82,7 @@ pub(super) fn active(
         .active)
 }
 
-/// Changes an entry. The change is durable on return.
+/// Applies `change` to the record of the borrowed tenants of one collection. The change is durable on return.
 pub(super) fn change(
     folder: &JobFolder,
     name: &CollectionName,
@@ -88,7 +95,7 @@ pub(super) fn change(
     folder.save(FILE, serde_json::json!(entries).to_string().as_bytes())
 }
 
-/// Records tenants that were inactive at this time.
+/// Records that the job is about to activate these tenants, which were inactive at `time`, in Unix milliseconds.
 pub(super) fn note(
     folder: &JobFolder,
     name: &CollectionName,
@@ -103,8 +110,8 @@ pub(super) fn note(
     })
 }
 
-/// Deactivates those of these tenants that the job has activated, unless others have written to them since. A caller that
-/// has the job's own writes open passes them.
+/// Deactivates those of `tenants` that the job has borrowed, unless other programs have written to them since their
+/// activation. A caller that has the record of the job's own writes open passes it as `own`.
 pub(super) async fn give_back(
     folder: &JobFolder,
     client: &Client,
@@ -129,7 +136,7 @@ pub(super) async fn give_back(
     })
 }
 
-/// Those of these active tenants that others have written to since their activation.
+/// Returns those of the active `tenants` that other programs have written to since the job activated them.
 async fn used_by_others(
     folder: &JobFolder,
     client: &Client,
@@ -153,14 +160,14 @@ async fn used_by_others(
     }
     let mut opened = None;
     if own.is_none() && OwnWrites::exists(folder, name)? {
-        // The file may be long, so it is read only if anybody has written.
+        // The file of the job's own writes may be long, so it is read only if anybody has written.
         names = written_to(client, name, &names, &activation).await;
         opened = (!names.is_empty())
             .then(|| OwnWrites::open(folder, name))
             .transpose()?;
     }
     let mut in_use = Vec::new();
-    // Without the file, any write may be the job's own.
+    // Without that file, any write may be the job's own, so no tenant counts as used by others.
     for tenant in names {
         if let Some((own, Activation { time, .. })) =
             own.or(opened.as_ref()).zip(activation(&tenant))

@@ -1,11 +1,15 @@
-//! Changes the states of tenants on the server. Nothing is recorded here, no call retries, and each may be repeated.
+//! Sends the requests that activate and deactivate tenants on the server.
+//!
+//! Nothing is recorded here: a caller that changes a state only for a while must record the tenant first, so that the
+//! change can be undone after a crash. No call retries, and each may be repeated.
 
 use crate::commands::live::tenants::presence::with_status;
 use crate::error::Result;
 use crate::model::CollectionName;
 use crate::weaviate::{Client, TenantState, TenantStatus};
 
-/// Fails if one of the tenants is deleted. Each state must be final, or the caller has recorded the tenant.
+/// Sets the states of tenants on the server, and fails if one of the tenants is deleted. Each state must be the
+/// tenant's final one, unless the caller has recorded the tenant so that the change can be undone.
 pub(crate) async fn set(
     client: &Client,
     name: &CollectionName,
@@ -14,7 +18,7 @@ pub(crate) async fn set(
     client.set_tenants(name, states).await
 }
 
-/// Deactivates those of these tenants that are active, whoever has activated them.
+/// Deactivates those of `tenants` that are active, no matter who has activated them.
 pub(super) async fn deactivate(
     client: &Client,
     name: &CollectionName,
@@ -24,8 +28,8 @@ pub(super) async fn deactivate(
     switch(client, name, active, TenantStatus::Hot, TenantStatus::Cold).await
 }
 
-/// Like [`set`], for tenants that applications may delete. The server then refuses the request, and it is repeated for the
-/// others.
+/// Changes the status of tenants that applications may delete meanwhile. If the server refuses the request, it is
+/// repeated for those tenants that still exist and have the status `from`.
 pub(super) async fn switch(
     client: &Client,
     name: &CollectionName,
@@ -45,7 +49,7 @@ pub(super) async fn switch(
     }
 }
 
-/// These tenants, all with the same status.
+/// Pairs the name of each tenant with the same `status`, as the requests that create or change tenants need it.
 pub(crate) fn states(
     tenants: impl IntoIterator<Item = impl ToString>,
     status: TenantStatus,

@@ -1,5 +1,6 @@
-//! The tenants that a job writes or refers to and that end inactive. It has either *created* them, or it *borrows* them
-//! because they exist. They are active only a few at a time, because each active tenant costs the server memory and open files.
+//! Manages the tenants that a job writes to or refers to, and that must be inactive when it ends. The job has either
+//! *created* such a tenant, or *borrows* it because it existed before. Only a few are active at a time, because each
+//! active tenant costs the server memory and open files.
 //!
 //! Only objects in active tenants can identify the collection. So no inactive tenant is created before the job has a
 //! witness, and the tenants of its first witnesses stay active to the end. No call retries, and each may be repeated.
@@ -26,54 +27,63 @@ use crate::weaviate::{Client, TenantState, TenantStatus};
 /// The maximum number of tenants that one request creates.
 pub(crate) const CREATED_AT_ONCE: usize = 1_000;
 
-/// Activates and deactivates these tenants of one collection for all lanes and stages. It ignores all other tenants.
+/// Manages the tenants of one collection that must be inactive when the job ends. It activates a few at a time for all
+/// lanes and stages, deactivates them after use, and ignores all other tenants.
 pub(crate) struct InactiveTenants {
     client: Arc<Client>,
     pub name: CollectionName,
-    /// `None` for a collection that the job only refers to.
+    /// The guard that checks the identity of the collection; `None` for a collection that the job only refers to.
     guard: Option<Arc<Guard>>,
     folder: Arc<JobFolder>,
     record: Mutex<TenantRecord>,
     existing: Mutex<Existing>,
-    /// A merge records its writes here, so that those of applications can be told apart.
+    /// The record in which a merge lists the objects that it writes, so that the writes of applications can be told
+    /// apart from its own.
     pub own_writes: Option<OwnWrites>,
-    /// True if other processes write to the collection, too. They may be using a tenant that is idle here.
+    /// True if this process does one share of a partitioned job. Other processes then write to the collection too, and
+    /// may be using a tenant that is idle here.
     is_share: bool,
-    /// One permit for each tenant in use.
+    /// Limits how many tenants are activated at once: each tenant in use takes one permit.
     room: Arc<Semaphore>,
-    /// `None` until the server was asked what an earlier run has left active.
+    /// The managed tenants that may be active now. `None` until the server was asked which ones an earlier attempt has
+    /// left active.
     activated: tokio::sync::Mutex<Option<Activations>>,
 }
 
-/// The tenants that the job has not created.
+/// What a job knows about those tenants of a collection that it has not created itself.
 #[derive(Default)]
 struct Existing {
-    /// These are borrowed when they are needed.
+    /// The existing tenants that are inactive. The job borrows (activates) each one when it needs it.
     inactive: BTreeSet<Tenant>,
-    /// The job writes objects to these, so its later stages visit them.
+    /// The tenants to which the job writes objects, and which its later stages therefore visit.
     filled: BTreeSet<Tenant>,
-    /// These stay active for the rest of the attempt.
+    /// The tenants that stay active for the rest of the attempt, even when they are idle.
     pinned: BTreeSet<Tenant>,
 }
 
-/// The tenants that may be active.
+/// The tenants that the job may have activated and not yet deactivated, each with its current users.
 type Activations = BTreeMap<Tenant, Activation>;
 
+/// What is known about one tenant that the job may have activated: whether it surely is active, and whether it is in
+/// use.
 #[derive(Default)]
 struct Activation {
-    /// False unless the last request about the tenant has activated it.
+    /// True if the job's last request about the tenant has activated it. Otherwise the state of the tenant is
+    /// uncertain.
     is_certain: bool,
-    /// Each [`TenantsInUse`] has a clone.
+    /// Counts the users of the tenant: each [`TenantsInUse`] holds a clone, so a single reference means that the tenant
+    /// is idle.
     users: Arc<()>,
 }
 
-/// Keeps tenants active until it is dropped.
+/// A guard that keeps activated tenants from being deactivated until it is dropped.
 pub(crate) struct TenantsInUse {
     _uses: Vec<Arc<()>>,
     _room: OwnedSemaphorePermit,
 }
 
 impl InactiveTenants {
+    /// Starts to manage the inactive tenants of a collection, from the record in the job's folder. Sends no request.
     pub fn open(
         client: Arc<Client>,
         name: &CollectionName,
@@ -95,7 +105,9 @@ impl InactiveTenants {
         }))
     }
 
-    /// Learns which existing tenants are inactive, and returns them. The job writes objects to the `filled` ones.
+    /// Asks the server which existing tenants are inactive or borrowed by the job, and remembers and returns them.
+    /// `filled` are the tenants to which the job writes objects. A share of a partitioned job asks nothing and returns
+    /// none.
     pub async fn look(&self, filled: BTreeSet<Tenant>) -> Result<BTreeSet<Tenant>> {
         if self.is_share {
             return Ok(BTreeSet::new());
@@ -107,7 +119,7 @@ impl InactiveTenants {
         inactive.retain(|it| !self.has_created(it));
         let state = self.folder.state()?;
         if SHARES.is_in(&state) && !PLANNED.is_in(&state) {
-            // All processes of a partitioned job must know them, and only this record reaches them all.
+            // All processes of a partitioned job must know these tenants, and only this record reaches them all.
             self.change(|record| record.tenants.extend(&inactive & &filled))?;
         }
         let mut existing = self.existing.lock();
@@ -115,33 +127,40 @@ impl InactiveTenants {
         Ok(inactive)
     }
 
+    /// True if there are no inactive tenants to manage: the job creates none and borrows none.
     pub fn is_empty(&self) -> bool {
         self.creates_none() && self.existing.lock().inactive.is_empty()
     }
 
+    /// True if the record of the inactive tenants that the job creates is empty.
     fn creates_none(&self) -> bool {
         self.record.lock().tenants.is_empty()
     }
 
+    /// True if the job activates this tenant only while it needs it, because it creates the tenant as inactive or
+    /// borrows it.
     pub fn has(&self, tenant: &Tenant) -> bool {
         self.has_created(tenant) || self.borrows(tenant)
     }
 
+    /// True if the tenant is recorded as one that the job creates and keeps inactive. It need not exist yet.
     pub fn has_created(&self, tenant: &Tenant) -> bool {
         self.record.lock().tenants.contains(tenant)
     }
 
+    /// True if the tenant existed before the job and was inactive, so that the job activates it only for a while.
     pub fn borrows(&self, tenant: &Tenant) -> bool {
         !self.has_created(tenant) && self.existing.lock().inactive.contains(tenant)
     }
 
-    /// The inactive tenants that the job does not write to.
+    /// The existing inactive tenants to which the job writes no objects.
     pub fn untouched(&self) -> BTreeSet<Tenant> {
         let existing = self.existing.lock();
         &existing.inactive - &existing.filled
     }
 
-    /// Records that the job is about to write these objects, so that their new times keep no tenant active.
+    /// Records that the job is about to write these objects, as far as they are in borrowed tenants. Their new update
+    /// times then do not count as writes of applications, which would keep the tenants active.
     pub fn intend(&self, keys: &[Key]) -> Result<()> {
         let keys = keys.iter().filter(|it| self.borrows(&it.tenant)).cloned();
         self.own_writes
@@ -149,12 +168,16 @@ impl InactiveTenants {
             .map_or(Ok(()), |own| own.intend(&Vec::from_iter(keys)))
     }
 
+    /// True if this process does one share of a partitioned job, so that other processes write to the collection too.
     pub fn is_share(&self) -> bool {
         self.is_share
     }
 
-    /// Takes charge of those of these tenants that the job creates. A few may stay active to the end instead, unless the
-    /// collection `is_in_use`: there a cancellation or a restart must know them.
+    /// Records those of `tenants` that the job itself creates, so that it keeps them inactive except while it uses
+    /// them.
+    ///
+    /// If they fit into one window, nothing is recorded and they stay active to the end. That shortcut is not taken if
+    /// applications use the collection (`is_in_use`), because a cancellation or a restart must then know the tenants.
     pub async fn adopt(&self, mut tenants: BTreeSet<Tenant>, is_in_use: bool) -> Result<()> {
         if self.creates_none() && tenants.len() <= if is_in_use { 0 } else { WINDOW } {
             return Ok(());
@@ -168,7 +191,8 @@ impl InactiveTenants {
         self.change(|record| (record.tenants, record.are_created) = (tenants, false))
     }
 
-    /// Takes charge of tenants that the job has created as active, before applications begin to use the collection.
+    /// Records tenants that the job has already created as active, so that it keeps them inactive from now on. Call
+    /// this before applications begin to use the collection.
     pub fn adopt_created(&self, tenants: BTreeSet<Tenant>) -> Result<()> {
         self.change(|record| {
             record.are_created |= record.tenants.is_empty() && !tenants.is_empty();
@@ -176,12 +200,13 @@ impl InactiveTenants {
         })
     }
 
-    /// Ends the charge of all tenants, once they have their final states.
+    /// Empties the record of the inactive tenants that the job has created. Call this once they have their final
+    /// states.
     pub fn forget(&self) -> Result<()> {
         self.change(|record| *record = TenantRecord::default())
     }
 
-    /// Activates tenants for the rest of the job.
+    /// Activates these tenants, and keeps them active for the rest of the job.
     pub async fn keep_active(&self, tenants: &[Tenant]) -> Result<()> {
         self.create_all().await?;
         let own = self.among(tenants);
@@ -190,7 +215,8 @@ impl InactiveTenants {
         self.change(|record| record.tenants.retain(|tenant| !own.contains(tenant)))
     }
 
-    /// Activates tenants. Waits while too many are in use, and deactivates idle ones to make room.
+    /// Activates the managed tenants among `tenants`, and keeps them active until the result is dropped; `None` if
+    /// there are none. Waits while too many tenants are in use, and deactivates idle ones to make room.
     pub async fn activate(&self, tenants: &[Tenant]) -> Result<Option<TenantsInUse>> {
         let mut wanted = self.among(tenants);
         if wanted.is_empty() {
@@ -235,12 +261,12 @@ impl InactiveTenants {
         }))
     }
 
-    /// No lane activates or deactivates a tenant until the result is dropped.
+    /// Keeps all lanes from activating or deactivating a tenant until the returned guard is dropped.
     pub async fn freeze(&self) -> impl Send + '_ {
         self.activated.lock().await
     }
 
-    /// Deactivates those of these tenants that are no longer in use.
+    /// Deactivates those of `tenants` that the job has activated and that no lane uses any more.
     pub async fn deactivate(&self, tenants: &[Tenant]) -> Result<()> {
         let mut activated = self.activated.lock().await;
         match activated.as_mut() {
@@ -249,7 +275,8 @@ impl InactiveTenants {
         }
     }
 
-    /// Between two stages: deactivates what any run has left active. Returns the inactive tenants that the job fills.
+    /// Deactivates the idle tenants that this or an earlier attempt has left active. Call this between two stages.
+    /// Returns the managed tenants that are now inactive, without the existing ones to which the job writes no objects.
     pub async fn deactivate_all(&self) -> Result<BTreeSet<Tenant>> {
         if self.is_empty() {
             return Ok(BTreeSet::new());
@@ -266,7 +293,8 @@ impl InactiveTenants {
         Ok(&BTreeSet::from_iter(inactive) - &self.untouched())
     }
 
-    /// Creates the missing tenants as inactive, once in a job.
+    /// Creates all recorded tenants that are still missing, in the inactive state. After one success in a job, it does
+    /// nothing.
     pub async fn create_all(&self) -> Result<()> {
         if self.creates_none() || self.are_created() {
             return Ok(());
@@ -276,6 +304,8 @@ impl InactiveTenants {
         self.change(|record| record.are_created = true)
     }
 
+    /// Deactivates those of `tenants` that are in `activated` and have no user. Pinned tenants and those with a witness
+    /// stay active.
     async fn deactivate_idle(&self, activated: &mut Activations, tenants: &[Tenant]) -> Result<()> {
         let mut idle = self.among(tenants);
         idle.retain(|tenant| {
@@ -283,7 +313,7 @@ impl InactiveTenants {
             activation.is_some_and(|it| Arc::strong_count(&it.users) == 1)
         });
         idle.retain(|tenant| !self.existing.lock().pinned.contains(tenant));
-        // In this order, because a tenant can get a witness until it is idle.
+        // The witnesses are looked up last, because a tenant can get a witness until it is idle.
         for tenant in self.witness_tenants() {
             idle.remove(&tenant);
         }
@@ -299,6 +329,7 @@ impl InactiveTenants {
         Ok(())
     }
 
+    /// The tenants that are active in the server's list `listed`, and that the job has created or recorded as borrowed.
     fn activations(&self, listed: &[TenantState]) -> Result<Activations> {
         let borrowed = borrowed::active(&self.folder, &self.name)?;
         let mut own = self.among(&active(listed));
@@ -316,6 +347,7 @@ impl InactiveTenants {
         }
     }
 
+    /// The tenants that hold the witnesses by which the job recognises the collection. They must stay active.
     fn witness_tenants(&self) -> Vec<Tenant> {
         self.guard
             .iter()
@@ -323,18 +355,22 @@ impl InactiveTenants {
             .collect()
     }
 
+    /// Makes the next identity check of the collection ask the server, instead of relying on the last result.
     fn distrust(&self) {
         self.guard.iter().for_each(|it| it.distrust());
     }
 
+    /// Returns those of `tenants` that the job creates as inactive or borrows.
     fn among(&self, tenants: &[Tenant]) -> BTreeSet<Tenant> {
         tenants.iter().filter(|it| self.has(it)).cloned().collect()
     }
 
+    /// True once all recorded tenants have been created on the server.
     fn are_created(&self) -> bool {
         self.record.lock().are_created
     }
 
+    /// Applies `change` to the record of the created tenants, and saves the record if that has changed it.
     fn change(&self, change: impl FnOnce(&mut TenantRecord)) -> Result<()> {
         let mut record = self.record.lock();
         let mut changed = record.clone();
@@ -346,6 +382,7 @@ impl InactiveTenants {
         Ok(())
     }
 
+    /// Creates those of `tenants` that are recorded as the job's own on the server, with this status.
     async fn create(&self, tenants: &BTreeSet<Tenant>, status: TenantStatus) -> Result<()> {
         let own = states(tenants.iter().filter(|it| self.has_created(it)), status);
         for some in own.chunks(CREATED_AT_ONCE) {
@@ -355,6 +392,8 @@ impl InactiveTenants {
         Ok(())
     }
 
+    /// Activates or deactivates managed tenants. A borrowed tenant is recorded before its activation, and stays active
+    /// if an application has written to it.
     async fn set(&self, tenants: &BTreeSet<Tenant>, status: TenantStatus) -> Result<()> {
         let (folder, client, name) = (&self.folder, &self.client, &self.name);
         let (created, existing): (Vec<String>, Vec<String>) = tenants
@@ -376,7 +415,8 @@ impl InactiveTenants {
     }
 }
 
-/// Divides the tenants of some objects into sorted windows, each with few inactive ones. There is at least one.
+/// Sorts the distinct `tenants` and divides them into windows: groups that each have no more inactive tenants than may
+/// be activated at once. Returns at least one window, which may be empty.
 pub(crate) fn divide<'t>(
     tenants: impl Iterator<Item = &'t Tenant>,
     is_inactive: impl Fn(&Tenant) -> bool,

@@ -1,10 +1,13 @@
-//! Which tenants take part, and every change of their states.
+//! Tracks the states of the tenants that take part in a job, and makes every change to those states.
 //!
-//! `change` sends the requests. A tenant that is active only for a while is recorded before it is activated: `owed` does
-//! that for tenants that exist, with `borrowed` at the server of a target, and `record` for those that the job creates.
-//! `writes` finds the tenants that applications have begun to use. `inactive` shares a few active tenants among the lanes
-//! of a job that writes, `scope` does some work with tenants active, and `paused` makes tenants inactive for a moment.
-//! `undo` puts back what a job has left in its targets.
+//! A tenant that is active only for a while is recorded before it is activated, so that a resume or a cancellation can
+//! deactivate it. `temporary_activation` does that for existing tenants, through `borrowed` at the server of a target,
+//! and `record` for tenants that the job creates. `change` sends the requests. `presence` tracks the tenants that
+//! applications delete or deactivate, and `writes` finds those that they have begun to use.
+//!
+//! `activation` and `window` activate tenants for a job that reads. `inactive` and `sink` share a few active tenants
+//! among the lanes of a job that writes. `scope` does one piece of work with tenants active, and `paused` makes tenants
+//! inactive for a moment. `undo` puts back the states that a job has left changed in its targets.
 
 pub(crate) mod activation;
 mod borrowed;
@@ -20,5 +23,5 @@ pub(crate) mod undo;
 mod window;
 pub(crate) mod writes;
 
-/// The maximum number of inactive tenants that are activated at the same time.
+/// The size of a window: the maximum number of inactive tenants that are activated together.
 pub(crate) const WINDOW: usize = 8;

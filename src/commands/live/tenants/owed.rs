@@ -1,5 +1,8 @@
-//! Activates inactive tenants for a while, and undoes only that: a tenant that an application has activated before, or
-//! has written to since, stays active. No call retries, and each may be repeated.
+//! Activates inactive tenants for a while, and deactivates them again.
+//!
+//! Each activation is recorded first, so that it can be undone after a crash. Only the job's own change is undone: a
+//! tenant stays active if an application had activated it before, or has written to it since. No call retries, and each
+//! may be repeated.
 
 use std::collections::BTreeMap;
 
@@ -16,25 +19,29 @@ use crate::journal::{JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, Role, TenantStatus};
 
-/// In the state of a job that only reads: its [`Activations`], as JSON.
+/// An entry in the state of a job that only reads: when it activated each tenant and how many objects the tenant had
+/// then, as JSON.
 const ACTIVATIONS: Note<String> = Note::named("activations");
 
-/// The tenants that the job must still deactivate, by [`key`].
+/// The time and the object count of the activation of each tenant that the job must still deactivate, by a hash of the
+/// names of collection and tenant.
 type Activations = BTreeMap<String, Activation>;
 
-/// Activates those of these tenants that are inactive now. The job records them first, so that the next run or
-/// `jobs cancel` deactivates them after a crash.
+/// Activates those of `tenants` that are inactive now. The job records them first, so that the next attempt or `jobs
+/// cancel` deactivates them after a crash.
 pub(crate) async fn activate(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<()> {
-    // An application may activate a tenant and write to it between the look and our own request.
+    // The time is taken first: an application may activate a tenant and write to it between our request for its state
+    // and our own activation.
     let time = Timestamp::now().as_millisecond();
     let mut inactive = with_status(client, name, tenants, TenantStatus::Cold).await?;
     if client.has_grpc() {
-        // gRPC may lead to a copy of the server, so REST must confirm that the others need nothing.
+        // The gRPC address may lead to a copy of the server, so REST must confirm that the other tenants need no
+        // activation.
         let others = Vec::from_iter(tenants.iter().filter(|it| !inactive.contains(it)));
         let states = client.asked_states(name, &others).await?.into_iter();
         inactive.extend(
@@ -62,7 +69,7 @@ pub(crate) async fn activate(
         TenantStatus::Hot,
     )
     .await?;
-    // The repair of a replica changes counts, too.
+    // The repair of a replica changes counts too, so they show writes only in a collection without replicas.
     if is_watched && client.replication(name).is_none() {
         let counts = counts(client, name, &inactive).await;
         note_activations(folder, name, &inactive, time, &counts)?;
@@ -70,7 +77,8 @@ pub(crate) async fn activate(
     Ok(())
 }
 
-/// Undoes [`activate`] for these tenants.
+/// Deactivates those of `tenants` that the job has activated with [`activate`] or has created as inactive, and removes
+/// the records of the activations. An existing tenant stays active if an application is seen to have written to it.
 pub(crate) async fn deactivate_own(
     folder: &JobFolder,
     client: &Client,
@@ -99,7 +107,7 @@ pub(crate) async fn deactivate_own(
     Ok(())
 }
 
-/// The tenants that the job has activated and must still deactivate.
+/// The tenants of a collection that the job has activated and must still deactivate, according to its obligations.
 pub(crate) fn activated(
     folder: &JobFolder,
     client: &Client,
@@ -108,7 +116,8 @@ pub(crate) fn activated(
     Ok(recorded(folder, client, name)?.concat())
 }
 
-/// Deactivates tenants that the job has activated, except those that others have written to. Returns their number.
+/// Deactivates tenants that the job has activated, and returns how many it has deactivated. A job that only reads at
+/// this server spares the tenants that other programs have written to.
 pub(in crate::commands::live) async fn deactivate_unused(
     folder: &JobFolder,
     client: &Client,
@@ -118,7 +127,7 @@ pub(in crate::commands::live) async fn deactivate_unused(
     let mut unused = with_status(client, name, tenants, TenantStatus::Hot).await?;
     if only_reads(folder, client)? {
         let activations = activations(folder)?;
-        // It can take a second to date a write, so the other tenants get another look.
+        // It can take a second to find out when a write happened, so the remaining tenants are checked again.
         while !unused.is_empty() {
             let activation = |tenant: &str| activations.get(&key(name.as_str(), tenant)).copied();
             let written = Box::pin(written_to(client, name, &unused, &activation)).await;
@@ -133,7 +142,7 @@ pub(in crate::commands::live) async fn deactivate_unused(
     Ok(count)
 }
 
-/// Splits tenants into those that the job has created as inactive, which have their own record, and all others.
+/// Splits `tenants` into those that the job has created as inactive, which have their own record, and all others.
 pub(super) fn split_created(
     folder: &JobFolder,
     client: &Client,
@@ -150,12 +159,14 @@ pub(super) fn split_created(
         .partition(|it| record.tenants.contains(&Tenant::named(it))))
 }
 
-/// True if every write at this server is that of somebody else.
+/// True if the job only reads at this server, as a backup and the source of a copy do. Every write there then comes
+/// from another program.
 fn only_reads(folder: &JobFolder, client: &Client) -> Result<bool> {
     let kind = folder.state()?.spec.identity.kind;
     Ok(kind == JobKind::Backup || kind == JobKind::Copy && client.role() == Role::Source)
 }
 
+/// The obligation to deactivate these tenants of a collection again.
 fn obligation(client: &Client, name: &CollectionName, tenants: Vec<String>) -> Obligation {
     Obligation::WokenTenants {
         url: client.address().to_owned(),
@@ -164,7 +175,8 @@ fn obligation(client: &Client, name: &CollectionName, tenants: Vec<String>) -> O
     }
 }
 
-/// The tenants of each recorded activation in this collection.
+/// The job's obligations to deactivate tenants of this collection at this server, as one list of tenants for each
+/// obligation.
 fn recorded(
     folder: &JobFolder,
     client: &Client,
@@ -179,7 +191,8 @@ fn recorded(
     Ok(tenants.collect())
 }
 
-/// Records the activation of these tenants, with their counts if they are known.
+/// Records in the job's state when these tenants were activated, with their object counts if those are known. Drops the
+/// entries of tenants that the job no longer has to deactivate.
 fn note_activations(
     folder: &JobFolder,
     name: &CollectionName,
@@ -212,7 +225,7 @@ fn note_activations(
         .map(drop)
 }
 
-/// Empty for a job of an earlier release.
+/// Reads the times and object counts of the job's activations from its state. A job of an earlier release has none.
 fn activations(folder: &JobFolder) -> Result<Activations> {
     let text = ACTIVATIONS.of(&folder.state()?)?;
     Ok(text
@@ -220,7 +233,8 @@ fn activations(folder: &JobFolder) -> Result<Activations> {
         .unwrap_or_default())
 }
 
-/// A hash, because the state of an encrypted backup must name no tenant.
+/// The key under which the job's state records the activation of a tenant. It is a hash of the names, because the state
+/// of an encrypted backup must name no tenant.
 fn key(collection: &str, tenant: &str) -> String {
     blake3::hash(format!("{collection}/{tenant}").as_bytes()).to_hex()[..16].to_owned()
 }

@@ -1,8 +1,8 @@
-//! What applications have done to the tenants of a collection while a job reads it.
+//! Tracks which tenants applications delete, deactivate or activate while a job reads their collection.
 //!
 //! After a refused request, the server is asked for the states of the tenants; the text of the refusal decides nothing.
-//! A tenant counts as deleted only if the server says so for its name. One that could not be read stays absent for the
-//! rest of the run, so that all passes over the collection agree.
+//! A tenant counts as deleted only if the server says so when asked for it by name. A tenant that could not be read
+//! stays absent for the rest of the attempt, so that all passes over the collection agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,16 +14,18 @@ use crate::model::{CollectionName, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
 
-/// How often a refused request is repeated although no tenant is seen to have changed. One may have been inactive for a
-/// moment, and a node learns of an activation later than the leader.
+/// How often a refused request is repeated although no tenant is seen to have changed. A tenant may have been inactive
+/// for a moment, and a node learns of an activation later than the cluster's leader.
 const REPEATS: u32 = 4;
+/// The delay before a refused request is repeated, which is multiplied by the square of the number of repeats so far.
 const PAUSE: Duration = Duration::from_millis(40);
 
-/// A change of one of these tenants makes all of them be counted again.
+/// The number of tenants whose objects are counted together. If one tenant of such a group changes its state meanwhile,
+/// the whole group is counted again.
 const COUNTED_AT_ONCE: usize = 900;
 
-/// Those of these tenants that the server says are deleted, while their collection exists. A tenant that the key may not
-/// see is an error. Does not retry.
+/// Returns those of `tenants` that the server says are deleted. Fails if their whole collection is deleted, or if the
+/// API key may not see one of the tenants. Does not retry.
 pub(crate) async fn deleted(
     client: &Client,
     name: &CollectionName,
@@ -41,7 +43,8 @@ pub(crate) async fn deleted(
     Err(Error::new(client.role().refused(), message))
 }
 
-/// The outcome of a request about one tenant; `None` if it has failed because the tenant is deleted.
+/// Passes on the `outcome` of a request about one tenant, but returns `None` if the request has failed because the
+/// tenant is deleted.
 pub(crate) async fn unless_deleted<T>(
     live: &Handle,
     tenant: &Tenant,
@@ -69,7 +72,7 @@ pub(crate) async fn unless_deleted<T>(
     }
 }
 
-/// Those of these tenants that have this status now.
+/// Asks the server for the states of `tenants`, and returns those that have this status now.
 pub(crate) async fn with_status(
     client: &Client,
     name: &CollectionName,
@@ -83,7 +86,8 @@ pub(crate) async fn with_status(
         .collect())
 }
 
-/// The tenants of a collection. There are none if it has no tenants, does not exist, or is hidden from the key.
+/// Lists the tenants of a collection. The list is empty if the collection is not multi-tenant, does not exist, or is
+/// hidden from the API key.
 pub(crate) async fn visible_tenants(
     client: &Client,
     name: &CollectionName,
@@ -98,32 +102,38 @@ pub(crate) async fn visible_tenants(
     }
 }
 
-/// Why a tenant cannot be read as it is.
+/// The reason why a job cannot read a tenant in its present state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
-    /// It was seen inactive, and the job may activate it.
+    /// The tenant was last seen inactive, and the job may activate it.
     Inactive,
-    /// It has this status, and the job may not change that.
+    /// The tenant has this status, in which it cannot be read, and the job may not activate it.
     Unreadable(TenantStatus),
+    /// The tenant has been deleted.
     Deleted,
 }
 
-/// The tenants that a job reads, as they were last seen. All its lanes and stages share it.
+/// Tracks whether each tenant that a job reads was last seen active, inactive or deleted. All lanes and stages of the
+/// job share one such value.
 pub(crate) struct Presence {
     pub live: Handle,
+    /// True if the job may activate a tenant that it finds deactivated.
     pub may_activate: bool,
     known: Mutex<Known>,
 }
 
+/// The states of a job's tenants as they were last seen, which [`Presence`] keeps behind a lock.
 struct Known {
-    /// Empty for a collection without tenants.
+    /// The tenants whose states are tracked. Empty for a collection without tenants.
     tenants: BTreeSet<Tenant>,
+    /// The tenants that cannot be read in their present state, each with the reason.
     obstacles: BTreeMap<Tenant, Obstacle>,
+    /// How many changes of a tenant's state have been seen.
     changes: u64,
 }
 
 impl Presence {
-    /// All `tenants` are active, except those that are `inactive`.
+    /// Starts to track `tenants`. All of them count as active, except those in `inactive`, which the job may activate.
     pub fn new(
         live: &Handle,
         tenants: &[Tenant],
@@ -147,26 +157,29 @@ impl Presence {
         Arc::new(presence)
     }
 
-    /// Adds active tenants.
+    /// Starts to track more tenants, which count as active.
     pub fn include(&self, tenants: &[Tenant]) {
         let named = tenants.iter().filter(|it| it.name().is_some());
         self.known.lock().tenants.extend(named.cloned());
     }
 
+    /// All tracked tenants, whatever their states, sorted.
     pub fn tenants(&self) -> Vec<Tenant> {
         self.known.lock().tenants.iter().cloned().collect()
     }
 
-    /// The number of changes that were seen.
+    /// How many changes of a tenant's state have been seen so far.
     pub fn changes(&self) -> u64 {
         self.known.lock().changes
     }
 
+    /// The reason why a tenant cannot be read in its present state; `None` if it was last seen active.
     pub fn obstacle(&self, tenant: &Tenant) -> Option<Obstacle> {
         self.known.lock().obstacles.get(tenant).copied()
     }
 
-    /// The first tenant from this one on whose obstacle `matters`. That must not call this value.
+    /// The first tenant at or after `from` that has an obstacle for which `matters` returns true. `matters` runs under
+    /// the lock of this `Presence`, so it must not call its methods.
     pub fn next_obstacle(
         &self,
         from: &Tenant,
@@ -188,12 +201,13 @@ impl Presence {
         self.obstacle(tenant) == Some(Obstacle::Deleted)
     }
 
-    /// True if the job cannot read the tenant.
+    /// True if the job cannot read the tenant at all, because it is deleted, or is not active and may not be activated.
     pub fn is_absent(&self, tenant: &Tenant) -> bool {
         self.obstacle(tenant)
             .is_some_and(|it| it != Obstacle::Inactive)
     }
 
+    /// True if at least one tenant is inactive, so that the job must activate it to read it.
     pub fn activates_any(&self) -> bool {
         self.known
             .lock()
@@ -202,7 +216,8 @@ impl Presence {
             .any(|it| *it == Obstacle::Inactive)
     }
 
-    /// Learns which tenants were deactivated or deleted. Returns those that are active.
+    /// Asks the server which tracked tenants were deactivated or deleted, and remembers that. Returns the tenants that
+    /// the server lists as active, except those that already count as absent.
     pub async fn refresh(&self) -> Result<Vec<Tenant>> {
         let (Handle { client, name, .. }, mut unlisted) = (&self.live, self.tenants());
         if unlisted.is_empty() {
@@ -227,7 +242,8 @@ impl Presence {
         Ok(active)
     }
 
-    /// Between two passes: also learns which tenants were activated, except for the job's `own`.
+    /// Asks the server which tenants were deactivated, deleted or activated, and remembers that. Call this between two
+    /// passes. The tenants in `own`, which the job itself has activated, do not count as activated.
     pub async fn refresh_all(&self, own: &[String]) -> Result<()> {
         for tenant in self.refresh().await? {
             if own.iter().all(|it| it != tenant.as_str()) {
@@ -237,6 +253,7 @@ impl Presence {
         Ok(())
     }
 
+    /// Remembers the obstacle of a tracked tenant, or that it has none, and counts the change if it is one.
     fn set(&self, tenant: &Tenant, obstacle: Option<Obstacle>) {
         let mut known = self.known.lock();
         if known.tenants.contains(tenant) {
@@ -248,7 +265,8 @@ impl Presence {
         }
     }
 
-    /// True if a request for an inactive tenant activates it for good, so that the job must look before it reads.
+    /// True if the collection has `autoTenantActivation`. A request for an inactive tenant then activates it for good,
+    /// so the job must check the states of the tenants before it reads.
     pub fn is_activated_by_reads(&self) -> bool {
         let flag = "/multiTenancyConfig/autoTenantActivation";
         self.live
@@ -257,7 +275,8 @@ impl Presence {
             .is_ok_and(|it| it.pointer(flag).is_some_and(|on| *on == true))
     }
 
-    /// Repeats a request for as long as changes of tenants may be why it fails.
+    /// Runs a request, and repeats it for as long as deleted or deactivated tenants may be the reason why it fails. The
+    /// states of the tenants are refreshed before each repeat.
     pub async fn despite_changes<T, F: Future<Output = Result<T>>>(
         &self,
         request: impl Fn() -> F,
@@ -285,11 +304,12 @@ impl Presence {
         }
     }
 
+    /// True if the error is a permanent refusal by the server, such as a request for a deleted or inactive tenant gets.
     pub fn is_refusal(&self, error: &Error) -> bool {
         error.kind() == self.live.client.role().refused() && error.reaction() == Reaction::Permanent
     }
 
-    /// The number of objects in each of these tenants that is active.
+    /// Counts the objects in each of `tenants` that is active. The result leaves out all other tenants.
     pub async fn counted(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
         let mut counts = Vec::new();
         if self.is_activated_by_reads() {
@@ -301,12 +321,13 @@ impl Presence {
         Ok(counts)
     }
 
-    /// Like [`Presence::counted`], with `None` for each of the others.
+    /// The number of objects in each of `tenants`, in their order, with `None` for a tenant that is not active.
     pub async fn counts(&self, tenants: &[Tenant]) -> Result<Vec<Option<u64>>> {
         let counts = BTreeMap::from_iter(self.counted(tenants).await?);
         Ok(tenants.iter().map(|it| counts.get(it).copied()).collect())
     }
 
+    /// Counts the objects in those of `tenants` that were last seen active, without a repeat after a refusal.
     async fn count_active(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
         let active = Vec::from_iter(tenants.iter().filter(|it| self.is_active(it)).cloned());
         let counts = self.live.client.counts_of(&self.live.name, &active).await?;

@@ -1,4 +1,7 @@
-//! Does some work with inactive tenants active. They are recorded first, and every request is retried.
+//! Activates inactive tenants for the duration of one piece of work, and deactivates them afterwards.
+//!
+//! `temporary_activation` records the tenants before they are activated, so that a crash cannot leave them active for
+//! good. This module adds the retries: every request is retried.
 
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::owed;
@@ -8,7 +11,8 @@ use crate::model::CollectionName;
 use crate::retry::Policy;
 use crate::weaviate::{Client, TenantStatus};
 
-/// The tenants of one collection, and the job that must deactivate those that it activates.
+/// Activates tenants of one collection for a piece of work and deactivates them afterwards, with retries. The
+/// activations are recorded in the job's folder.
 pub(crate) struct TenantScope<'a> {
     policy: &'a Policy,
     folder: &'a JobFolder,
@@ -31,8 +35,8 @@ impl<'a> TenantScope<'a> {
         }
     }
 
-    /// Does `work` while these tenants are active. However it ends, deactivates those of them that this run or an
-    /// interrupted one has activated.
+    /// Does `work` while `tenants` are active. Whether the work succeeds or fails, it then deactivates those tenants
+    /// that this attempt or an interrupted one has activated.
     pub async fn with_active<T>(
         &self,
         tenants: &[String],
@@ -54,7 +58,8 @@ impl<'a> TenantScope<'a> {
         outcome
     }
 
-    /// The first half of [`TenantScope::with_active`], for work that is not one call.
+    /// Records and activates those of `tenants` that are inactive, with retries. This is the first half of
+    /// `with_tenants_active`, for work that is not a single call.
     pub async fn enter(&self, tenants: &[String]) -> Result<()> {
         if tenants.is_empty() {
             return Ok(());
@@ -63,7 +68,8 @@ impl<'a> TenantScope<'a> {
         self.policy.run("activate tenants", activate).await
     }
 
-    /// The second half.
+    /// Deactivates those of `tenants` that the job has activated, with retries. This is the second half of
+    /// `with_tenants_active`.
     pub async fn leave(&self, tenants: &[String]) -> Result<()> {
         if tenants.is_empty() {
             return Ok(());

@@ -1,7 +1,8 @@
-//! Writes to inactive tenants: activates a few, writes their objects, and deactivates them again.
+//! Writes objects to inactive tenants: activates a few tenants, writes their objects, and deactivates them again.
 //!
-//! A batch may span hundreds of tenants. The inner sink gets one batch for each window of them, and the engine gets the
-//! sum of their receipts. The tenants of a window stay active while its batch is retried.
+//! A batch may span hundreds of tenants, so it is divided into windows: groups of tenants that are active together. The
+//! inner sink gets one batch for each window, and the engine gets the sum of their receipts. The tenants of a window
+//! stay active while its batch is retried.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -14,38 +15,44 @@ use crate::model::{Key, Tenant};
 use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Sink};
 use crate::sync::Mutex;
 
-/// A sink whose inactive tenants are activated while they are written.
+/// A sink that wraps another one, and activates inactive tenants while their objects are written.
 pub(crate) struct ActivatingSink<K> {
     sink: K,
-    /// The collection that is written.
+    /// The inactive tenants of the collection to which the sink writes.
     target: Arc<InactiveTenants>,
-    /// The collections in which the tenant of an object must be active.
+    /// The inactive tenants of each collection in which an object's tenant must be active for the write: the target,
+    /// and the collections that its references lead to.
     collections: Vec<Arc<InactiveTenants>>,
-    /// For each tenant, the number of objects that this run has not written.
+    /// For each tenant, the number of expected objects that this attempt has not written yet.
     unwritten: Mutex<HashMap<Tenant, u64>>,
 }
 
+/// A batch of an [`ActivatingSink`], which is written one window (a group of tenants that are active together) at a
+/// time.
 pub(crate) struct WindowedBatch<B> {
     lane: Lane,
-    /// The batch of the inner sink that is being written.
+    /// The batch of the inner sink that is being written now.
     current: Option<B>,
     in_use: Vec<TenantsInUse>,
-    /// The windows that are not written yet, with their objects.
+    /// The groups of tenants that are not written yet, each with a page of its objects.
     windows: VecDeque<(Vec<Tenant>, Page)>,
-    /// The tenant that the next batch may continue.
+    /// The tenant of the batch's last object. The next batch may have more objects for that tenant.
     last: Option<Tenant>,
     to_deactivate: Vec<Tenant>,
-    /// The outcome and the progress of the finished windows.
+    /// The sum of the outcomes of the windows (groups of tenants) that have been written.
     applied: Option<Applied>,
+    /// The progress that the written windows (groups of tenants) have made, for [`Sink::done`].
     done: usize,
 }
 
 impl<K: Sink> ActivatingSink<K> {
-    /// `referred` are the other collections that the written references lead to.
+    /// Wraps `sink`, which writes to the collection of `target`. `referred` are the inactive tenants of the other
+    /// collections that the written references lead to.
     pub fn new(sink: K, target: &Arc<InactiveTenants>, referred: &[Arc<InactiveTenants>]) -> Self {
         let mut collections = Vec::from_iter(referred.iter().chain([target]).cloned());
         collections.retain(|inactive| !inactive.is_empty());
-        // All sinks of a job wait for room in the same order, so that their lanes cannot block each other.
+        // All sinks of a job wait for the collections' permits in the same order, so that their lanes cannot block each
+        // other.
         collections.sort_by(|one, two| one.name.cmp(&two.name));
         ActivatingSink {
             sink,
@@ -55,7 +62,8 @@ impl<K: Sink> ActivatingSink<K> {
         }
     }
 
-    /// Records the start or the end of a write for the objects in borrowed tenants that the merge has decided to write.
+    /// Records with `record` the start or the end of a write, for those objects of a page that are in borrowed tenants
+    /// and that the merge has decided to write.
     fn note(&self, page: &Page, record: fn(&OwnWrites, &[Key]) -> Result<()>) -> Result<()> {
         let keys = page
             .keys
@@ -67,14 +75,15 @@ impl<K: Sink> ActivatingSink<K> {
             .map_or(Ok(()), |own| record(own, &own.among(keys)?))
     }
 
-    /// With the number of objects in each tenant. A share of a partitioned job deactivates a tenant only after it has
-    /// written all of them, because until then another share may be writing to it.
+    /// Tells the sink how many objects it will get for each tenant. A share of a partitioned job deactivates a tenant
+    /// only after it has written all of those objects, because until then another share may be writing to the tenant.
     pub fn expecting(self, counts: &[(Tenant, u64)]) -> Self {
         self.unwritten.lock().extend(counts.iter().cloned());
         self
     }
 
-    /// The tenants of a written window that are no longer needed.
+    /// Counts the objects of `page` as written, and returns the tenants of its `window` that can now be deactivated.
+    /// The tenant `last` stays active if the next batch may have more objects for it.
     fn finished(&self, mut window: Vec<Tenant>, page: &Page, last: Option<&Tenant>) -> Vec<Tenant> {
         let mut unwritten = self.unwritten.lock();
         for key in &page.keys {
@@ -166,7 +175,7 @@ impl<K: Sink> Sink for ActivatingSink<K> {
     }
 }
 
-/// Shows the objects of these tenants, which are sorted.
+/// A mask that reduces a page to the objects of some tenants. The list of tenants must be sorted.
 struct InTenants(Vec<Tenant>);
 
 impl InTenants {
@@ -174,6 +183,7 @@ impl InTenants {
         self.0.binary_search(&key.tenant).is_ok()
     }
 
+    /// Returns the part of a page that belongs to the tenants of this mask.
     fn of(self, page: &Page) -> Page {
         let unreadable = page.unreadable.iter();
         Page {

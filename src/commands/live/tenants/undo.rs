@@ -1,4 +1,7 @@
-//! Puts back the states of the tenants that an interrupted job has changed in its targets, and that its obligations do not name.
+//! Puts back the states of the tenants that an interrupted job has changed in its targets.
+//!
+//! It activates paused tenants, and deactivates borrowed tenants and those that the job has created as inactive. It
+//! checks the identity of each collection first. Changes that are recorded as obligations are left to `obligations`.
 
 use std::collections::BTreeSet;
 
@@ -15,12 +18,14 @@ use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, TenantStatus};
 
-/// True if [`in_targets`] needs the server.
+/// True if the job has records of created, paused or borrowed tenants, so that `restore_tenant_states` needs the
+/// server.
 pub(crate) fn is_due(folder: &JobFolder, state: &State) -> Result<bool> {
     Ok(!changed_targets(folder, state)?.is_empty() || !borrowed::all(folder)?.is_empty())
 }
 
-/// For a job that ends. Changes only the collections in which it [may undo](may_undo) its changes.
+/// Puts back the tenant states in the targets of a job that ends: activates paused tenants, and deactivates borrowed
+/// ones and those created as inactive. Changes only the collections in which the job may undo its changes.
 pub(crate) async fn in_targets(
     session: &Session,
     client: &Client,
@@ -52,7 +57,8 @@ pub(crate) async fn in_targets(
     give_back(session, client, folder).await
 }
 
-/// Deactivates the existing tenants that a restore or a copy has activated, and names those that stay active.
+/// Deactivates the existing tenants that a restore or a copy has activated. Warns of those that stay active because
+/// another program has written to them.
 pub(crate) async fn give_back(
     session: &Session,
     client: &Client,
@@ -66,7 +72,7 @@ pub(crate) async fn give_back(
             marks = Marks::read(folder, &state, &name)?;
             marks.definition = None;
         }
-        // A collection that was created again since has only new objects, and these keep their tenants active.
+        // A collection that was re-created meanwhile has only new objects, and these keep their tenants active.
         let same = ask(&policy, client, &name, &marks).await?;
         if same.is_yes() || is_home(&state, client) && !matches!(same, Same::No(_)) {
             let tenants = Vec::from_iter(entry.active.into_keys());
@@ -86,6 +92,7 @@ pub(crate) async fn give_back(
     Ok(())
 }
 
+/// The targets of a job in which it has recorded tenants as created inactive or as paused.
 fn changed_targets(folder: &JobFolder, state: &State) -> Result<BTreeSet<CollectionName>> {
     let recorded = TenantRecord::all(folder)?.into_keys();
     let mut all: BTreeSet<_> = recorded

@@ -1,4 +1,7 @@
-//! The inactive tenants that one lane has activated to read them.
+//! A window: the few inactive tenants that one lane activates together in order to read them.
+//!
+//! Opening a window records and activates its tenants and checks their replicas, and closing it deactivates them.
+//! `activation` decides which tenants form a window.
 
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::quantizers;
@@ -7,14 +10,17 @@ use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::Tenant;
 
+/// The few inactive tenants that one lane activates together in order to read them.
 pub(super) struct Window {
-    /// Sorted.
+    /// The tenants that are activated together, sorted.
     pub tenants: Vec<Tenant>,
-    /// False after a failure: the job or an application may have deactivated them.
+    /// True if the tenants of the window are known to be active. It is reset after a failed read, because the job or an
+    /// application may have deactivated them.
     pub is_active: bool,
-    /// True until a page of the window was read.
+    /// True until the first page with objects has been read from the tenants of the window.
     pub is_unseen: bool,
-    /// True once no replica of its tenants is seen to be stale. They are repaired only while they are active.
+    /// True once a check has found no stale replica among the tenants of the window. The server repairs replicas only
+    /// while their tenants are active.
     is_checked: bool,
 }
 
@@ -28,6 +34,8 @@ impl Window {
         }
     }
 
+    /// Activates the tenants of the window, unless they are known to be active. Until it has succeeded once, it also
+    /// checks their replicas and records whether their vector compression is trained.
     pub async fn open(&mut self, live: &Handle, folder: &JobFolder) -> Result<()> {
         if !self.is_active {
             owed::activate(folder, &live.client, &live.name, &self.names()).await?;
@@ -43,6 +51,7 @@ impl Window {
         Ok(())
     }
 
+    /// Deactivates those tenants of the window that the job has activated.
     pub async fn close(&self, live: &Handle, folder: &JobFolder) -> Result<()> {
         owed::deactivate_own(folder, &live.client, &live.name, &self.names()).await
     }

@@ -1,4 +1,7 @@
 //! Finds out whether applications have written to a tenant since a job has activated it. Such a tenant stays active.
+//!
+//! Update times and object counts show the writes. A merge writes to the tenant itself, so it records its own writes in
+//! [`OwnWrites`] to tell them apart. A request that fails counts as no write.
 
 use std::path::PathBuf;
 
@@ -11,20 +14,24 @@ use crate::journal::JobFolder;
 use crate::model::{CollectionName, Key, Tenant};
 use crate::weaviate::{Client, Collection};
 
-/// The clocks of the nodes may differ by this many milliseconds. The difference from our own clock is measured.
+/// The number of milliseconds by which the clocks of the server's nodes may differ from each other. The difference
+/// between the server's clock and ours is measured instead.
 const MARGIN: i64 = 100;
 
-/// What shows whether others have written to a tenant since the job has activated it.
+/// The time at which the job activated a tenant, and its object count then. They show later whether other programs have
+/// written to the tenant.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Activation {
-    /// Before the tenant was seen inactive, in Unix milliseconds.
+    /// A time just before the job saw the tenant inactive and activated it, in Unix milliseconds.
     pub time: i64,
-    /// Its objects right after the activation. A deletion leaves no time, and a slow batch an early one.
+    /// The number of objects in the tenant right after its activation, if known. It shows writes that update times
+    /// miss: a deletion leaves no time, and a slow batch leaves an early one.
     pub count: Option<u64>,
 }
 
-/// Those of these active tenants that were written to since their activation. A request that fails shows none: the job
-/// may be ending because objects cannot be read, and that must not leave its tenants active.
+/// Returns those of the active `tenants` that anybody has written to since their activation. A request that fails
+/// counts as no write: the job may be ending because objects cannot be read, and that must not leave its tenants
+/// active.
 pub(super) async fn written_to(
     client: &Client,
     name: &CollectionName,
@@ -49,7 +56,7 @@ pub(super) async fn written_to(
             written.push(tenant.clone());
         }
     }
-    // The listings take a while, so the one request for all tenants comes last.
+    // The listings take a while, so the single request that counts all tenants comes last.
     let after = counts(client, name, tenants).await;
     for (tenant, (before, after)) in tenants.iter().zip(before.into_iter().zip(after)) {
         if after > before || after < before && is_exact && keeps_objects(client, name).await {
@@ -59,20 +66,21 @@ pub(super) async fn written_to(
     written
 }
 
-/// The number of objects in each of these tenants; empty after a failure.
+/// The number of objects in each of `tenants`, in their order. The list is empty if the request fails.
 pub(super) async fn counts(client: &Client, name: &CollectionName, tenants: &[String]) -> Vec<u64> {
     let tenants = Vec::from_iter(tenants.iter().map(|it| Tenant::named(it)));
     client.counts_of(name, &tenants).await.unwrap_or_default()
 }
 
-/// False if the server itself may delete objects, at the end of their time to live.
+/// True if the collection is known to have no time to live, so that the server never deletes objects by itself.
 async fn keeps_objects(client: &Client, name: &CollectionName) -> bool {
     let found = client.collection(name).await;
     matches!(found, Ok(Collection::Found(it)) if matches!(it.has_ttl(), Ok(false)))
 }
 
-/// The objects that a merge may have written, each with the time of its last write once that has ended. The file stays on
-/// this machine.
+/// A file of the objects that a merge may have written, which tells its writes apart from those of applications. It has
+/// the time of each object's last write, once that write has ended. The file is local and is not copied to a
+/// checkpoint.
 pub(crate) struct OwnWrites(Versions);
 
 impl OwnWrites {
@@ -81,18 +89,20 @@ impl OwnWrites {
         Ok(folder.versions_path(0)?.with_file_name(file))
     }
 
+    /// True if the job has a file of its own writes to this collection.
     pub fn exists(folder: &JobFolder, name: &CollectionName) -> Result<bool> {
         Ok(Self::path(folder, name)?.exists())
     }
 
-    /// Opens or creates the file. Only one value may write to it.
+    /// Opens or creates the file of the job's own writes to a collection. Only one `OwnWrites` at a time may write to
+    /// that file.
     pub fn open(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         let path = Self::path(folder, name)?;
         let file = Versions::open(&path)?;
         JobFolder::sync_names(&path).map(|()| OwnWrites(file))
     }
 
-    /// Records objects before they are written. The record is durable on return.
+    /// Records that the job is about to write these objects. The record is durable on return.
     pub fn intend(&self, keys: &[Key]) -> Result<()> {
         if keys.is_empty() {
             return Ok(());
@@ -101,7 +111,7 @@ impl OwnWrites {
         self.0.make_durable()
     }
 
-    /// Records that later updates of these objects come from others.
+    /// Records that the job has finished writing these objects, so that later updates count as those of other programs.
     pub fn finish(&self, keys: &[Key]) -> Result<()> {
         self.0.set(
             keys,
@@ -109,12 +119,13 @@ impl OwnWrites {
         )
     }
 
-    /// Those of these objects that are recorded.
+    /// Returns those of `keys` that the job has recorded as its own writes.
     pub fn among<'k>(&self, keys: impl Iterator<Item = &'k Key>) -> Result<Vec<Key>> {
         self.0.among(keys).map(Vec::from_iter)
     }
 
-    /// True if others have written to an active tenant since this time. A request that fails shows no write.
+    /// True if another program has written to an active tenant after the time `since`, in Unix milliseconds. The job's
+    /// recorded writes do not count, and a request that fails counts as no write.
     pub(super) async fn has_others(
         &self,
         client: &Client,
