@@ -1,5 +1,8 @@
-//! Names the objects that a job has stored and that a count has missed. The server has not restarted unnoticed, or the search
-//! check has run since, so another program has deleted them and they are not written again.
+//! Finds out which objects are missing when the final count of a target collection is too low.
+//!
+//! The keys that the job has written are compared with a listing of the collection, and the missing ones are recorded
+//! for the report. They are not written again, because another program must have deleted them: either the server has
+//! not restarted unnoticed, or the search check has run since the restart.
 
 use std::collections::BTreeSet;
 
@@ -12,11 +15,12 @@ use crate::commands::receiver::findability::Absent;
 use crate::error::Result;
 use crate::model::{Definition, Key, ObjectId, Tenant};
 
-/// The number of missing keys that are in memory.
+/// The most keys of missing objects that are held in memory before they are written to the job's list on disk.
 const IN_MEMORY: usize = 2_000;
 
 impl Target<'_> {
-    /// Adds those of the `written` objects that a listing lacks to [`Target::absent`]. `made` is the definition of the target.
+    /// Lists the target collection, and records for the job's report which of the `written` objects it lacks. `made` is
+    /// the schema of the collection.
     pub async fn find_absent(&self, made: &Definition, written: &Versions) -> Result<()> {
         let absent = self.absent_keys()?;
         if self.absent()?.count == 0 {
@@ -42,7 +46,8 @@ impl Target<'_> {
         self.record_findability(&result)
     }
 
-    /// A comparison leaves these objects out, because the job reports them already.
+    /// Adds the keys of the objects that were recorded as missing from the target to `keys`. A comparison with the
+    /// source leaves these objects out, because the job reports them already.
     pub async fn add_absent_to(&self, keys: &mut BTreeSet<Key>) -> Result<()> {
         let absent = self.absent_keys()?;
         let mut recorded = absent.between(None, None);
@@ -52,6 +57,8 @@ impl Target<'_> {
         Ok(())
     }
 
+    /// Lists the objects of one tenant of the target, and adds each of its `written` keys that the listing lacks to
+    /// `absent`.
     async fn find_absent_in(
         &self,
         made: &Definition,
@@ -66,7 +73,7 @@ impl Target<'_> {
             written.around(&ends),
             Keys::of(&live.policy.apart(), &source),
         );
-        // The last key of the listing so far, which is `None` at its end.
+        // The key that was last read from the listing: `None` before the first one, and `Some(None)` after the end.
         let (mut last, mut missing) = (None::<Option<Key>>, Vec::new());
         while let Some((key, _)) = wanted.next().await? {
             if key.tenant != *tenant {

@@ -1,11 +1,15 @@
-//! Requests that the user sends, because no command of this program does only that.
+//! Builds `curl` commands for hints and notes.
+//!
+//! Some remedies, such as loading an offloaded tenant, have no elysiactl command of their own, so the user must send
+//! the request to Weaviate. This module only writes the text of the command, which never contains the API key.
 
 use serde_json::Value;
 
 use crate::commands::inventory::quoted;
 use crate::weaviate::Client;
 
-/// A command for a hint or a note. `body` has only names, which contain no quote.
+/// The text of a `curl` command with which the user can PUT `body` to `/v1/{path}` on the server, for use in a hint or
+/// a note. `body` is not escaped for the shell, so it must hold only names, which contain no quotes.
 pub(in crate::commands) fn put_by_hand(client: &Client, path: &str, body: &Value) -> String {
     let url = quoted(&format!("{}/v1/{path}", client.address()));
     format!(

@@ -1,4 +1,8 @@
-//! What the plan of a restore or a copy refuses before anything is written. A dry run makes the same checks.
+//! The checks that a restore or a copy makes before it writes anything. A dry run makes the same checks.
+//!
+//! They refuse a job that would fail halfway: the server lacks a module or enough nodes, the API key lacks a
+//! permission, a tenant is offloaded, or a reference points to a collection that does not exist. They also make the
+//! user confirm the cost of computing vectors. Nothing here changes the server.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +23,8 @@ use crate::model::{CollectionName, DataType, Definition, Tenant};
 use crate::weaviate::{Capability, Client, Collection, TenantStatus};
 
 impl TargetPlan {
-    /// The definition of the collection to merge into, if there is one.
+    /// The schema of the existing collection that the job merges into; `None` if the collection does not exist or the
+    /// job is not a merge.
     pub fn merged_into(&self) -> Option<&Definition> {
         match &self.there {
             Collection::Found(found) if self.rules.merge => Some(found),
@@ -27,11 +32,13 @@ impl TargetPlan {
         }
     }
 
+    /// True if a collection with the target's name exists on the server. An alias with that name does not count.
     pub fn exists(&self) -> bool {
         matches!(self.there, Collection::Found(_))
     }
 
-    /// Refuses a server that lacks a setting, a module or nodes for the definition. `is_new` if the job creates the collection.
+    /// Refuses the job if the server cannot take the target's schema, because of an unsupported setting or a reserved
+    /// property name. If the job creates the collection (`is_new`), missing modules and too few nodes are refused too.
     pub async fn check_server(&self, session: &Session, is_new: bool) -> Result<()> {
         self.check_lacks(session)?;
         self.check_names(is_new)?;
@@ -58,7 +65,9 @@ impl TargetPlan {
         Ok(())
     }
 
-    /// Tells the cautions, and refuses what the server or the key does not allow. `tenants` are the patterns of `--tenant`.
+    /// Checks that the server supports the target's schema and that the API key has the permissions that the job needs,
+    /// and reports the plan's cautions to the user. `tenants` are the patterns of `--tenant`; `writes` and `deletes`
+    /// say whether the job writes and deletes objects.
     pub async fn check(
         &self,
         session: &Session,
@@ -84,7 +93,8 @@ impl TargetPlan {
         permissions::check(session, &self.client, self.name.as_str(), &steps).await
     }
 
-    /// Names the tenants of the collection `name` that the job will activate, and refuses if it may not.
+    /// Adds a caution to the plan that names the inactive tenants of collection `name` that the job will activate for a
+    /// while. Refuses the job if such a tenant is offloaded, or if the API key may not activate tenants.
     async fn plan_activation(&mut self, session: &Session, name: &CollectionName) -> Result<()> {
         let (policy, list) = (session.context().policy, || {
             visible_tenants(&self.client, name)
@@ -122,8 +132,9 @@ impl TargetPlan {
     }
 }
 
-/// The number of nodes and the refusal, if the definition has more replicas than that. If the key may not list the nodes,
-/// the server decides.
+/// Checks whether the cluster has fewer nodes than the replication factor of the schema. If so, returns the number of
+/// nodes and the error that refuses the job. Returns `None` also if the API key may not list the nodes; the server then
+/// decides.
 pub(in crate::commands) async fn lacking_nodes(
     session: &Session,
     client: &Client,
@@ -145,7 +156,9 @@ pub(in crate::commands) async fn lacking_nodes(
     Ok(Some((nodes, Error::new(Kind::TargetRefused, message))))
 }
 
-/// Adds to the plans what happens to the tenants that the job writes to or refers to.
+/// Finds the inactive tenants that the job must activate, in the existing collections that it writes to or refers to,
+/// and adds cautions about them to the plan of each target. Also warns if references to objects that are not selected
+/// will be refused. Fails if a needed tenant cannot be activated.
 pub(in crate::commands) async fn plan_tenants(
     session: &Session,
     group: Vec<&mut TargetPlan>,
@@ -172,7 +185,9 @@ pub(in crate::commands) async fn plan_tenants(
     Ok(())
 }
 
-/// The first reference that the server would refuse: its target, and the reason. `others` are created at the same time.
+/// Finds the first reference property of the schema that the server would refuse, because the collection that it points
+/// to is missing, or has tenants while the referring one has none. Returns the name of that collection and a message.
+/// `others` are the collections that are created at the same time, which count as existing.
 pub(in crate::commands) async fn bad_reference(
     session: &Session,
     client: &Client,
@@ -200,7 +215,8 @@ pub(in crate::commands) async fn bad_reference(
     Ok(None)
 }
 
-/// Refuses such a reference in any collection of the group.
+/// Refuses the job if one of its target collections has a reference property that the server would not accept, for
+/// example because it points to a collection that neither exists nor is created by the job.
 pub(in crate::commands) async fn check_references(
     session: &Session,
     group: &[&TargetPlan],
@@ -219,7 +235,8 @@ pub(in crate::commands) async fn check_references(
     Ok(())
 }
 
-/// The end of a hint that keeps the references to other collections than `target`, if there are any.
+/// The end of a hint, with the `--property` flag that leaves out only the references to collection `target`. Empty if
+/// the schema has no references to other collections that would be worth keeping.
 fn without_target(definition: &Definition, target: &CollectionName) -> Result<String> {
     let mut kept = definition.properties()?;
     kept.retain(|property| !property.targets().contains(target));
@@ -233,13 +250,15 @@ fn without_target(definition: &Definition, target: &CollectionName) -> Result<St
     ))
 }
 
-/// The question before the server computes vectors, because that costs money.
+/// The question that asks the user to confirm that the server will compute vectors, which costs money. It shows the
+/// `plan`, with `cost` as an additional line.
 pub(in crate::commands) fn cost_question(mut plan: Plan, cost: String) -> Question {
     plan.field(Caution::COMPUTED, &cost);
     Risk::Cost(cost).of(plan)
 }
 
-/// Refuses a cost that the user has not confirmed.
+/// Refuses the job if the server would compute vectors, which costs money, and the user has not confirmed that. `cost`
+/// describes the unconfirmed work, and is `None` if there is none.
 pub(in crate::commands) fn check_cost(cost: Option<String>) -> Result<()> {
     let Some(cost) = cost else {
         return Ok(());

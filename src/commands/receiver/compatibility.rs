@@ -1,4 +1,8 @@
-//! Checks whether a server supports the settings of a definition.
+//! Checks whether the Weaviate version of the target server supports the schema of a restore or a copy.
+//!
+//! A schema from another version may have settings that this server does not know, or property names that it reserves.
+//! Both are refused before anything is written, although `--force-schema` lets the job drop settings whose loss costs
+//! no data. Which version supports what is known only to the module `weaviate`.
 
 use serde_json::json;
 
@@ -8,18 +12,20 @@ use crate::error::Result;
 use crate::model::{DataType, Definition, PropertyType};
 use crate::weaviate::{Fitted, Loss, reserved_suffix, without_default_vectorizer};
 
-/// Adapts the definition to a server of this version.
+/// Adapts a schema to a server of the given Weaviate version, and lists the features that the server lacks. A schema
+/// that names no vectorizer gets an explicit setting, so that the server does not apply its default vectorizer.
 pub(in crate::commands) fn to_server(wanted: &Definition, version: &str) -> Result<Fitted> {
     Fitted::to(&without_default_vectorizer(wanted)?, version.into())
 }
 
-/// The unsupported settings, as text.
+/// The settings of a schema that the target server does not support, joined with semicolons for a message.
 pub(in crate::commands) fn lacking(fitted: &Fitted) -> String {
     let lacks: Vec<&str> = fitted.lacks.iter().map(|(_, what)| what.as_str()).collect();
     lacks.join("; ")
 }
 
-/// A sentence about properties whose values no client can write back, because the server would hash them again.
+/// A warning that names the properties of type `blobHash`, which stay empty in the target: the server keeps only hashes
+/// of their values, and would hash these again if a client wrote them back. `None` if the schema has no such property.
 pub(in crate::commands) fn lost_blobs(definition: &Definition) -> Result<Option<String>> {
     let hashes = definition.properties()?.into_iter().filter(has_blob_hash);
     let names: Vec<String> = hashes.map(|it| format!("`{}`", it.name)).collect();
@@ -31,12 +37,14 @@ pub(in crate::commands) fn lost_blobs(definition: &Definition) -> Result<Option<
     }))
 }
 
+/// True if the property, or one nested in it, has the type `blobHash`.
 fn has_blob_hash(property: &PropertyType) -> bool {
     property.data_type == DataType::BlobHash || property.nested.iter().any(has_blob_hash)
 }
 
 impl TargetPlan {
-    /// Refuses the properties that the job would create and whose names the server reserves. `is_new` if it creates all.
+    /// Refuses the job if it would create a property whose name ends in a suffix that this Weaviate version reserves.
+    /// `is_new` is true if the job creates the collection; otherwise only the properties that a merge adds are checked.
     pub(super) fn check_names(&self, is_new: bool) -> Result<()> {
         let definition = &self.fitted.definition;
         let mut names = Vec::from_iter(definition.properties()?.into_iter().map(|it| it.name));
@@ -67,7 +75,8 @@ impl TargetPlan {
         ))
     }
 
-    /// Refuses a definition that the server does not support. With `--force-schema`, settings may be dropped, but not data.
+    /// Refuses the job if the target's schema has settings that the server's version does not support. With
+    /// `--force-schema` the settings are dropped with a warning instead, unless that would lose data.
     pub(super) fn check_lacks(&self, session: &Session) -> Result<()> {
         let (fitted, rules) = (&self.fitted, self.rules);
         let lacks = &fitted.lacks;

@@ -1,4 +1,8 @@
-//! Compares the contents of objects, as far as a job writes them.
+//! Reduces objects to hashes, so that an object of the source can be compared with the one in the target.
+//!
+//! Only the parts that a job writes are compared. Lists of references and vectors that the target may compute are
+//! hashed separately, so an object that only waits for the references pass can be told from one that really differs.
+//! What happens to a differing object is left to the conflict policy.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -11,39 +15,45 @@ use crate::format::{Digester, Shape};
 use crate::model::{Beacon, Definition, Key, Times};
 use crate::pipe::{Vector, Visit, Walk};
 
-/// The content of an object. The default differs from that of any object.
+/// The hashes of one object's properties, references and vectors, for comparing it with another version of the object.
+/// The default value differs from the content of every real object.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(in crate::commands) struct Content {
-    /// The hash of everything except `references` and `computed`.
+    /// The hash of the object's properties and vectors, except those that are ignored or hashed separately.
     hash: [u8; 32],
-    /// The hash of each list of references, with the name of its property.
+    /// One hash for each reference property of the object, over the property's name and its list of references.
     references: BTreeSet<[u8; 32]>,
-    /// These lists as JSON, by property.
+    /// The object's lists of references as JSON, by the name of their property.
     lists: BTreeMap<String, String>,
-    /// The hash of each vector that the target may compute.
+    /// One hash for each vector of the object that the target's server may compute itself.
     computed: BTreeSet<[u8; 32]>,
-    /// The hash of each value of [`ContentHasher::others`].
+    /// The hashes of the object's values for the properties that only the target's schema has, by property path.
+    /// [`ContentHasher::others`] names these properties.
     #[serde(skip)]
     others: BTreeMap<String, [u8; 32]>,
+    /// True if the object has a vector that was left out of the hashes because of [`ContentHasher::hidden_vectors`].
     #[serde(skip)]
     has_hidden_vectors: bool,
     #[serde(skip)]
     pub times: Times,
 }
 
+/// The content hashes of several objects, by the key of each object.
 pub(in crate::commands) type Contents = HashMap<Key, Content>;
 
-/// How an existing object compares with the one to write.
+/// The result of comparing an object that exists in the target with the object that the job would write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::commands) enum Match {
     Equal,
-    /// Some properties with references or their centroids are absent, and the rest is equal. Objects are like this between the two passes.
+    /// The existing object is equal, except that it lacks some reference properties or the centroid vectors that are
+    /// computed from them. Objects are in this state between the objects pass and the references pass.
     LacksReferences,
     Different,
 }
 
 impl Content {
-    /// Compares an existing object with this one. Times do not count, nor do computed vectors that this one lacks.
+    /// Compares this object, which the job would write, with the one that exists in the target. Creation and update
+    /// times are ignored, and so are computed vectors that only the existing object has.
     pub fn compare(&self, existing: &Content) -> Match {
         let has_others = self
             .others
@@ -66,7 +76,8 @@ impl Content {
         !self.references.is_empty()
     }
 
-    /// True if an existing object has a value of a spared property, which it would lose if this one were written.
+    /// True if writing this object would erase a value that the `existing` object has in a property that only the
+    /// target's schema declares.
     pub fn erases(&self, existing: &Content) -> bool {
         existing
             .others
@@ -74,27 +85,32 @@ impl Content {
             .any(|it| !self.others.contains_key(it))
     }
 
-    /// True if it has a value of a spared property, or a vector that does not count.
+    /// True if the object holds data that the job does not write: a value of a property that only the target's schema
+    /// has, or a vector that is left out of the comparison.
     pub fn has_unwritten_values(&self) -> bool {
         self.has_hidden_vectors || !self.others.is_empty()
     }
 
-    /// Each property with references, and its list as JSON.
+    /// The object's lists of references as JSON, by the name of their property.
     pub fn lists(&self) -> &BTreeMap<String, String> {
         &self.lists
     }
 
-    /// True if an existing object has these contents, and no list of references that differs. It may lack lists.
+    /// True if the `existing` object has the same properties and vectors as this one, and each of its lists of
+    /// references is equal to this object's list. The existing object may lack whole lists, and computed vectors are
+    /// ignored.
     pub fn includes(&self, existing: &Content) -> bool {
         self.hash == existing.hash && existing.references.is_subset(&self.references)
     }
 
-    /// A short hash of everything except references and computed vectors, which is never the smallest or the largest number.
+    /// A 63-bit hash of the object's content without its references and computed vectors. It is never `i64::MIN` or
+    /// `i64::MAX`.
     pub fn fingerprint(&self) -> i64 {
         short(&self.hash)
     }
 
-    /// A short hash of a time and of everything except computed vectors, in the same range.
+    /// A 63-bit hash of `time` and of the object's content, with its references but without computed vectors. It is
+    /// never `i64::MIN` or `i64::MAX`.
     pub fn checksum(&self, time: i64) -> i64 {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&time.to_le_bytes()).update(&self.hash);
@@ -104,12 +120,13 @@ impl Content {
         short(hasher.finalize().as_bytes())
     }
 
-    /// The references that a copy lacks; `None` if it differs in anything else.
+    /// The references of this object that its `copy` lacks, as beacons (Weaviate's URLs of referenced objects). `None`
+    /// if the copy differs in anything else.
     pub fn lacking_beacons(&self, copy: &Content) -> Option<Vec<String>> {
         if self.hash != copy.hash || !self.computed.is_subset(&copy.computed) {
             return None;
         }
-        // The collections may have other names.
+        // Only the ids are compared, because the referenced collections may have other names in the copy.
         let id = |beacon: &str| Beacon::parse(beacon).map(|it| it.id.to_owned());
         let (mut lacking, mut copied) = (Vec::new(), copy.beacons()?.into_iter().peekable());
         for (property, beacon) in self.beacons()? {
@@ -123,7 +140,8 @@ impl Content {
         copied.next().is_none().then_some(lacking)
     }
 
-    /// All references in order, each with its property.
+    /// All references of the object in order, each as the name of its property and its beacon. `None` if a list of
+    /// references is malformed.
     fn beacons(&self) -> Option<Vec<(&str, String)>> {
         let mut all = Vec::new();
         for (property, json) in &self.lists {
@@ -134,27 +152,29 @@ impl Content {
         Some(all)
     }
 
-    /// True if only the times and computed vectors may differ.
+    /// True if both objects are equal, ignoring their times and the vectors that the server computes.
     pub fn equals_without_computed(&self, other: &Content) -> bool {
         self.hash == other.hash && self.references == other.references
     }
 
-    /// True if `other`, which the target has, needs no write.
+    /// True if `other`, the object in the target, already equals this object of the source, so that it needs no write.
     pub fn equals(&self, other: &Content) -> bool {
         self.compare(other) == Match::Equal
     }
 
-    /// True if only the times and the references may differ.
+    /// True if both objects are equal, ignoring their times, their references and the vectors that the server computes.
     pub fn equals_without_references(&self, other: &Content) -> bool {
         self.hash == other.hash
     }
 }
 
+/// Shortens a hash to a signed number of 63 bits, so that it is never `i64::MIN` or `i64::MAX`.
 fn short(hash: &[u8; 32]) -> i64 {
     i64::from_le_bytes(hash.first_chunk().copied().unwrap_or_default()) >> 1
 }
 
-/// True if there is a value at the end of this path of nested properties.
+/// True if the JSON `value` holds something other than null at this `path` of nested property names. In a list, one
+/// such element is enough.
 fn has_value(value: &Value, mut path: std::str::Split<'_, char>) -> bool {
     match value.as_array() {
         Some(all) => all.iter().any(|it| has_value(it, path.clone())),
@@ -164,24 +184,27 @@ fn has_value(value: &Value, mut path: std::str::Split<'_, char>) -> bool {
     }
 }
 
-/// What counts as the content of an object.
+/// Computes the [`Content`] hashes of objects. Its fields say which properties and vectors are ignored, and which are
+/// hashed separately.
 #[derive(Clone)]
 pub(in crate::commands) struct ContentHasher {
     pub shape: Arc<Shape>,
-    /// Properties that do not count, unless they are in `references`.
+    /// The properties that are left out of the hashes, unless they are also in `references`.
     pub hidden: BTreeSet<String>,
-    /// Vectors that do not count, by name; empty for the unnamed one.
+    /// The names of the vectors that are left out of the hashes. The empty name stands for the unnamed vector.
     pub hidden_vectors: BTreeSet<String>,
-    /// Properties that the second pass writes. Each is hashed separately.
+    /// The reference properties, which the references pass writes after the objects. Each is hashed separately.
     pub references: BTreeSet<String>,
-    /// Vectors that the target may compute, besides centroids. Each is hashed separately.
+    /// The names of the vectors that the target's server may compute, in addition to centroid vectors, which always
+    /// count as computed. Each is hashed separately.
     pub computed: BTreeSet<String>,
-    /// Properties that only the target has, and that the job spares. Each is hashed separately.
+    /// The paths of the properties that only the target's schema has, and whose values the job must not erase. Each is
+    /// hashed separately.
     pub others: BTreeSet<String>,
 }
 
 impl ContentHasher {
-    /// Everything except these properties.
+    /// Creates a hasher that covers all vectors and all properties of an object, except the `hidden` properties.
     pub fn without(shape: Arc<Shape>, hidden: BTreeSet<String>) -> Self {
         ContentHasher {
             shape,
@@ -193,7 +216,8 @@ impl ContentHasher {
         }
     }
 
-    /// Everything in a collection with this definition, with each list of references by itself.
+    /// Creates a hasher that covers whole objects of a collection with this schema, and hashes each list of references
+    /// separately.
     pub fn with_lists(definition: &Definition) -> Result<Self> {
         Ok(ContentHasher {
             references: definition.reference_names()?,
@@ -201,7 +225,8 @@ impl ContentHasher {
         })
     }
 
-    /// The contents of the visited objects. Of a repeated key, the last object counts.
+    /// Hashes each of the `objects`, and returns the contents by key. If a key occurs more than once, its last object
+    /// counts.
     pub fn of(&self, objects: &dyn Walk) -> Result<HashMap<Key, Content>> {
         let mut hasher = Hasher {
             digester: Digester::new(self.shape.clone()),
@@ -215,15 +240,20 @@ impl ContentHasher {
     }
 }
 
+/// The visitor that walks over a page of objects for a [`ContentHasher`], and collects the [`Content`] of each.
 struct Hasher<'a> {
+    /// Hashes the ordinary properties and vectors of the current object.
     digester: Digester,
+    /// Hashes one list of references, or one computed vector, at a time.
     list_digester: Digester,
     of: &'a ContentHasher,
+    /// The object that is being visited, with the hashes collected so far.
     object: Option<(Key, Content)>,
     contents: HashMap<Key, Content>,
 }
 
 impl Hasher<'_> {
+    /// Adds the list of references in property `name` to the content of the current object. A null counts as no list.
     fn add_references(&mut self, name: &str, json: &str) -> Result<()> {
         let is_absent = json.trim_ascii() == "null";
         if let Some((key, content)) = self.object.as_mut().filter(|_| !is_absent) {

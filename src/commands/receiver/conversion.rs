@@ -1,7 +1,9 @@
-//! Derives the conversion of the objects from the two definitions and the patch, and says what it does.
+//! Works out how objects must be converted when `--schema-patch` or a replaced schema renames, retypes or drops
+//! properties and vectors, and describes that conversion for the plan. `format::Conversion` applies it to the objects.
 //!
-//! Types of properties never change in a source, and a job records its patch and its target. So every run of a job
-//! derives the same conversion.
+//! The conversion is derived from the source's schema, the target's schema and the patch. Types of properties never
+//! change in a source, and a job records its patch and its target, so every attempt of a job derives the same
+//! conversion.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +21,8 @@ use crate::format::{Conversion, PropertyChange, PropertyChanges};
 use crate::model::{DataType, Definition, PropertyType, closest, stored_name};
 
 impl Reshape {
-    /// What becomes of the objects of `source` in `target`; `None` if they stay as they are.
+    /// Derives the conversion that makes objects of the `source` schema fit the `target` schema, by renaming, retyping
+    /// and dropping properties and vectors. `None` if the objects can be written unchanged.
     pub(in crate::commands) fn conversion(
         &self,
         source: &Definition,
@@ -38,6 +41,8 @@ impl Reshape {
         Ok(is_needed.then(|| Arc::new(conversion)))
     }
 
+    /// The vectors of the `source` schema that are renamed or dropped in `target`: each old name with its new name, or
+    /// with `None` if the vector is dropped. The empty name stands for the unnamed vector.
     fn vector_changes(
         &self,
         source: &Definition,
@@ -75,7 +80,8 @@ impl Reshape {
         Ok(all)
     }
 
-    /// The lines of the plan for this conversion of `source`.
+    /// The lines of the plan that say which properties and vectors of `source` the conversion changes or drops, and
+    /// that warn of names in the patch that look misspelt.
     pub(in crate::commands) fn describe(
         &self,
         source: &Definition,
@@ -125,7 +131,9 @@ impl Reshape {
         Ok(all)
     }
 
-    /// A name with a `dataType` is a new property, so a typing error in a change of the type cannot be refused.
+    /// A warning if the patch adds a property whose name is similar to one that the source has, and leaves that one
+    /// unchanged. The user probably meant to change its type, but an unknown name with a `dataType` is a valid
+    /// addition, so it cannot be refused.
     fn misspelt_properties(&self, source: &Definition) -> Result<Option<Caution>> {
         let (known, patch) = (source.properties()?, self.by_name());
         let is_unchanged = |name: &&str| patch.names().all(|it| stored_name(it) != *name);
@@ -145,7 +153,8 @@ impl Reshape {
         }))
     }
 
-    /// Refuses a property that holds references at one end and values at the other.
+    /// Refuses a schema change that turns a reference property of `source` into a property with values in `target`, or
+    /// the other way round.
     pub(in crate::commands) fn check_references(
         &self,
         source: &Definition,
@@ -174,8 +183,9 @@ impl Reshape {
         Ok(())
     }
 
-    /// The hint for a patch whose list leaves out properties that objects have; `None` for other patches. `omitted` are
-    /// their paths.
+    /// The hint for a schema patch that gives `properties` as a list and thereby leaves out properties that objects
+    /// have. The hint shows the equivalent patch with changes by name. `omitted` holds the paths of the properties that
+    /// are left out. `None` if the patch has no such list.
     pub(in crate::commands) fn hint_for_list(
         &self,
         source: &Definition,
@@ -236,6 +246,7 @@ impl Reshape {
     }
 }
 
+/// Names a vector in a message: "the unnamed vector" for the empty name, and otherwise "vector" with the name.
 fn vector_words(name: &str) -> String {
     match name {
         "" => "the unnamed vector".to_owned(),
@@ -243,11 +254,14 @@ fn vector_words(name: &str) -> String {
     }
 }
 
+/// Finds the property with this name in a list. The case of the first letter does not matter.
 fn find<'a>(all: &'a [PropertyType], name: &str) -> Option<&'a PropertyType> {
     all.iter()
         .find(|it| stored_name(&it.name) == stored_name(name))
 }
 
+/// Works out which of the `source` properties are dropped, renamed or given another type on the way to `target`,
+/// including nested properties.
 fn changes(source: &[PropertyType], target: &[PropertyType], patch: ByName<'_>) -> PropertyChanges {
     let mut all = PropertyChanges::new();
     for old in source {
@@ -276,7 +290,8 @@ fn changes(source: &[PropertyType], target: &[PropertyType], patch: ByName<'_>) 
     all
 }
 
-/// The paths of the properties of `source` that `target` lacks, although the patch neither drops nor renames them.
+/// The paths of the properties of `source` that `target` lacks, although the schema patch neither drops nor renames
+/// them explicitly.
 pub(in crate::commands) fn omitted(
     source: &[PropertyType],
     target: &[PropertyType],
@@ -296,6 +311,8 @@ pub(in crate::commands) fn omitted(
     all
 }
 
+/// Adds a phrase for each property change to `converted` (renamed or retyped) or to `dropped`. `within` is the path of
+/// the parent property with a trailing dot, or empty at the top level.
 fn describe(
     changes: &PropertyChanges,
     within: &str,

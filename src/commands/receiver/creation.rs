@@ -1,4 +1,9 @@
-//! Creates the target collection, finds the one that an earlier run created, or checks the one to merge into.
+//! The stage `Create` of a restore or a copy: makes sure that the target collection exists with the wanted schema.
+//!
+//! The stage creates the collection, recognises one that an earlier attempt created, or checks the one to merge into.
+//! The name is recorded before the collection is created, so the stage is safe to repeat after a crash or a lost reply.
+//! If the job is refused before it has committed a batch, the empty collection is deleted again. Tenants are created in
+//! a later stage.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -25,24 +30,26 @@ use crate::weaviate::{
     definition_holds, is_name_taken, split_references,
 };
 
-/// The target collection, ready for its tenants.
+/// The result of the stage `Create`, which the journal keeps: the schema of the target collection, and what the
+/// collection held before the job created tenants or wrote objects.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::commands) struct Made {
-    /// The definition as the server returns it.
+    /// The schema of the target collection, as the server returns it.
     pub definition: Definition,
-    /// The number of objects before the job wrote any.
+    /// The number of objects that the target collection held before the job wrote any.
     pub before: u64,
     /// The tenants that were active before the job created any. Applications may be using them.
     #[serde(default)]
     pub active: BTreeSet<Tenant>,
-    /// The tenants that were inactive before the job. Their objects are not counted.
+    /// The tenants that were inactive before the job. Their objects are not included in `before`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub inactive: BTreeSet<Tenant>,
 }
 
 impl Target<'_> {
-    /// Creates the collection, if it is missing, without references to collections that do not exist: the server
-    /// refuses these. [`Target::make`] adds them when all collections exist.
+    /// Creates the target collection ahead of the others if it is missing and has reference properties, leaving out the
+    /// references to collections that do not exist yet, which the server would refuse. `create_or_adopt_collection`
+    /// adds those when all collections of the job exist.
     pub async fn make_without_references(&self) -> Result<()> {
         let references = self.definition.references()?;
         if references.is_empty() || self.rules.retried_since.is_some() {
@@ -65,7 +72,8 @@ impl Target<'_> {
         self.claim_and_create(&create).await
     }
 
-    /// Makes sure that the collection exists and is the job's own, or the one to merge into. Safe to repeat.
+    /// Creates the target collection, or accepts an existing one that is the job's own or the one to merge into, and
+    /// records what identifies it. `filled` are the tenants that the job writes objects to. Safe to repeat.
     pub(super) async fn make(&self, filled: BTreeSet<Tenant>) -> Result<Made> {
         let verb = if self.rules.merge { "check" } else { "create" };
         self.session.reporter.event(&Event::Stage {
@@ -93,11 +101,11 @@ impl Target<'_> {
                     shards: self.guard.marks().shards,
                 })?;
         }
-        // Any objects in a collection of our own were written by an earlier run.
+        // Only a merge counts existing objects: those in the job's own collection come from an earlier attempt.
         let mut counts = Vec::new();
         if self.rules.merge {
             counts = self.counts(&made).await?;
-            // An earlier job may have left them active.
+            // Tenants that belong inactive are not counted, even if an earlier job has left them active.
             counts.retain(|it| !self.inactive.has(&it.0));
             lookup::warn_of_slow_counts(self.session, &self.client);
         }
@@ -109,7 +117,8 @@ impl Target<'_> {
         })
     }
 
-    /// Accepts an existing collection: the one to merge into, or our own whose creation was not acknowledged.
+    /// Takes an existing collection as the target and returns its completed schema. It must be the collection to merge
+    /// into, or one that this job created before a crash or a lost reply; any other is refused.
     async fn accept(&self, found: Definition) -> Result<Definition> {
         let is_claimed = self.is_created()?;
         let is_ours = (is_claimed || !self.rules.merge) && self.is_ours(&found).await?;
@@ -133,13 +142,14 @@ impl Target<'_> {
         }
     }
 
-    /// The handle of the collection, which has the definition `made`.
+    /// A handle for reading the target collection on its server. `made` is the schema that the collection has there.
     pub fn handle(&self, made: &Definition) -> Handle {
         Handle::new(self.session, &self.client, &self.name, made)
     }
 
-    /// Records what identifies the collection while this job writes to it. If no active tenant has an object, it looks into
-    /// the first of the `borrowed` ones.
+    /// Records what identifies the target collection while this job writes to it: its shard names, its schema and, for
+    /// a merge, some existing objects as witnesses. If there are no witnesses from active tenants, it activates the
+    /// first of the `borrowed` inactive tenants for a while and takes them from there.
     async fn mark(&self, made: &Definition, borrowed: BTreeSet<Tenant>) -> Result<()> {
         let (live, rules, mut marks) = (self.handle(made), self.rules, self.guard.marks());
         marks.shards = Incarnation::of(&self.client, &self.name, made)
@@ -171,20 +181,23 @@ impl Target<'_> {
         self.guard.trust()
     }
 
-    /// True if this job created the collection. That is proven, or the run crashed before it could record anything and
-    /// the collection is empty. The journal is not used, because an older copy of it may have been restored.
+    /// True if this job created the existing collection with the schema `found`. Either the recorded identity proves
+    /// that, or the job recorded the name, crashed before it could record an identity, and the collection is empty. The
+    /// journal's progress is no evidence, because an older copy of the journal may have been restored.
     pub(super) async fn is_ours(&self, found: &Definition) -> Result<bool> {
         match look_at(&self.client, &self.name, found, &self.guard.marks()).await? {
             Same::Yes(_) => Ok(true),
             Same::No(_) => Ok(false),
             Same::Unknown(_) => Ok(self.is_created()?
                 && has_only_active_tenants(&self.client, &self.name, found).await?
-                // Without its journal, the job has compared the objects with its source before it continued.
+                // A job that has lost its journal has compared the objects with its source before it continued.
                 && (!self.rules.merge && JOURNAL_LOST.is_in(&self.folder.state()?)
                     || self.count_all(found).await? == 0)),
         }
     }
 
+    /// Creates the target collection with its complete schema, and returns the schema that the server shows. If that is
+    /// refused after the creation, the collection is deleted again.
     async fn create(&self) -> Result<Definition> {
         let creatable = creatable_as_it_is(&self.definition)?;
         for left_out in &creatable.left_out {
@@ -193,7 +206,7 @@ impl Target<'_> {
         self.claim_and_create(&creatable.create).await?;
         match erased(self.recreate_completely()).await {
             Err(error) if session::is_refusal(&error) => {
-                // This run has just created it, so it may delete it.
+                // This attempt has just created the collection, so it may delete it.
                 self.client.delete(&self.name).await?;
                 Err(error)
             }
@@ -201,8 +214,8 @@ impl Target<'_> {
         }
     }
 
-    /// Records the name before the collection is created, so that after a lost reply an empty collection counts as
-    /// ours.
+    /// Records that the job creates a collection with the target's name, and then sends the request. In this order, an
+    /// empty collection counts as the job's own even if the server's reply is lost.
     async fn claim_and_create(&self, definition: &serde_json::Value) -> Result<()> {
         let is_first_attempt = !self.is_created()?;
         self.folder
@@ -213,7 +226,7 @@ impl Target<'_> {
             })?;
         match self.client.create(definition).await {
             Err(error) if is_first_attempt && is_name_taken(&error) => {
-                // Somebody else was quicker. A later run must not take their collection for ours.
+                // Another client has created the collection first. A later attempt must not take it for the job's own.
                 self.release()?;
                 Err(error.with_hint(self.rules.words.new))
             }
@@ -221,8 +234,9 @@ impl Target<'_> {
         }
     }
 
-    /// Removes the empty collection that this job created, if the job was refused before its first committed batch.
-    /// Collections with tenants cannot be identified while they are empty, so only the run that created one removes it.
+    /// Deletes the collection that this job created if it is still empty and the job was `refused` before its first
+    /// committed batch. An empty collection with tenants cannot be identified, so only the process that created it
+    /// deletes it.
     async fn take_back(&self, refused: &Error) -> Result<()> {
         let is_claimed = self.is_created()?;
         if !is_claimed || self.folder.state()?.tally.batches > 0 {
@@ -258,8 +272,8 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// Undoes what a refused job has done. It removes its empty collection, and undoes its temporary changes in one that it
-    /// has merged into.
+    /// Cleans up the target after the job has stopped with the error `refused`: deletes the empty collection that the
+    /// job created, or undoes its temporary changes to a collection that it has merged into.
     pub(super) async fn withdraw(&self, refused: &Error) -> Result<()> {
         let (folder, client, state) = (&self.folder, &self.client, self.folder.state()?);
         if self.rules.merge && (self.indexing.mender.has_stored() || RESUMED.is_in(&state)) {
@@ -277,7 +291,9 @@ impl Target<'_> {
         self.release()
     }
 
-    /// Discharges all obligations of this collection. The source of a copy may have the same name.
+    /// Removes all of the job's obligations for the target collection from its records, so that a restart or a
+    /// cancellation no longer deletes or changes the collection. Only obligations at the target's server are removed,
+    /// because the source of a copy may have the same name.
     pub fn release(&self) -> Result<()> {
         let is_of_it = |owed: &Obligation| {
             owed.place()
@@ -290,8 +306,9 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// Like [`Target::complete`], for our own empty collection. If the server has added a quantization that the archive
-    /// does not have, re-creates the collection without it. With `--force-schema` it is kept.
+    /// Completes the schema of the job's own empty collection, like `complete_schema`. If the server has added a
+    /// default vector quantization that the source does not have, the collection is deleted and created again without
+    /// it. With `--force-schema` the quantization is kept.
     async fn recreate_completely(&self) -> Result<Definition> {
         let made = match self.complete(&self.definition).await {
             Err(error) if error.kind() == Kind::Incompatible => error,
@@ -318,12 +335,14 @@ impl Target<'_> {
         Ok(made)
     }
 
-    /// Adds references and named vectors to a new collection and checks its definition. Safe to repeat.
+    /// Adds the reference properties and named vectors that a new collection could not be created with, checks that its
+    /// schema is now the wanted one, and returns that schema. Safe to repeat.
     async fn complete(&self, asked: &Definition) -> Result<Definition> {
         if !asked.references()?.is_empty()
             && let Collection::Found(found) = self.client.collection(&self.name).await?
         {
-            // Named vectors beside an unnamed one come later, and with them the settings for their modules.
+            // Named vectors beside an unnamed one are added by the update below, together with the properties' settings
+            // for their modules. So the properties are taken from the schema before that update.
             let first = Definition::parse(creatable_as_it_is(asked)?.create.to_string())?;
             for property in Additions::of(&first, &found)?.bodies() {
                 self.client.add_property(&self.name, property).await?;
@@ -351,6 +370,8 @@ impl Target<'_> {
         Ok(made)
     }
 
+    /// Refuses the new collection if its schema has `differences` from the wanted one; with `--force-schema` only
+    /// warns.
     fn check_definition(&self, differences: &[SettingDifference]) -> Result<()> {
         check_definition(self.session, self.rules, &self.name, differences)
     }

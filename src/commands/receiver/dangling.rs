@@ -1,5 +1,8 @@
-//! References to objects that no longer exist. A server keeps them when their target is deleted, and no query follows them.
-//! A collection with tenants refuses to get them, so a copy without them is as complete as it can be.
+//! Recognises objects that differ from their source only because their dangling references could not be written.
+//!
+//! A reference dangles when the object that it points to has been deleted. The server keeps such a reference, and no
+//! query follows it. But a collection with tenants refuses to store a new one, so an object that was restored or copied
+//! without it is as complete as it can be. This module only reads from the server.
 
 use std::collections::HashMap;
 
@@ -11,28 +14,36 @@ use crate::model::{Beacon, CollectionName, Key, ObjectId, Renames, Tenant};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, TenantStatus};
 
-/// Asks one server whether the targets of references exist.
+/// Finds dangling references by asking one server whether the referenced objects exist.
 pub(in crate::commands) struct Dangling<'a> {
     client: &'a Client,
     policy: &'a Policy,
-    /// From the names in the beacons to those at this server.
+    /// Maps the collection names in the references to the names that the collections have at this server.
     renames: Renames,
-    /// True for the collections and tenants in which a missing object proves something.
+    /// Returns true for the collections and tenants that are complete at this server, so that an object which is
+    /// missing there proves that a reference to it dangles.
     is_whole: &'a IsWhole<'a>,
-    /// The places by collection and by the tenant that refers to it.
+    /// A cache of where referenced objects are looked up, by the referenced collection and the tenant of the referring
+    /// object.
     places: HashMap<(String, Tenant), Place>,
 }
 
+/// A function that says whether a tenant of a collection is complete, so that an object missing from it really does not
+/// exist.
 type IsWhole<'a> = dyn Fn(&CollectionName, &Tenant) -> bool + Sync + 'a;
 
-/// Where the targets of references are.
+/// Where the objects are looked up that one tenant's references point to in another collection.
 enum Place {
+    /// The referenced objects are in this active tenant, which is `Tenant::NONE` for a collection without tenants.
     In(Tenant),
+    /// The referenced collection has no such tenant, so all references into it dangle.
     Deleted,
+    /// The referenced collection was not found or its tenant is not active, so nothing is known about the objects.
     Unreadable,
 }
 
 impl<'a> Dangling<'a> {
+    /// Creates a finder of dangling references that asks the server of `client`.
     pub fn at(
         client: &'a Client,
         policy: &'a Policy,
@@ -49,7 +60,7 @@ impl<'a> Dangling<'a> {
         }
     }
 
-    /// The objects whose `copies` lack references to missing objects, and nothing else.
+    /// The keys of the objects whose `copies` differ from the `originals` only in that they lack dangling references.
     pub async fn among(&mut self, originals: &Contents, copies: &Contents) -> Result<Vec<Key>> {
         let mut found = Vec::new();
         for (key, original) in originals {
@@ -62,6 +73,8 @@ impl<'a> Dangling<'a> {
         Ok(found)
     }
 
+    /// True if the `copy` of an object lacks some references of the `original`, all of these dangle, and nothing else
+    /// differs. False if the API key may not read a referenced object.
     async fn explains(&mut self, key: &Key, original: &Content, copy: &Content) -> Result<bool> {
         let Some(lacking) = original.lacking_beacons(copy).filter(|it| !it.is_empty()) else {
             return Ok(false);
@@ -76,6 +89,8 @@ impl<'a> Dangling<'a> {
         Ok(true)
     }
 
+    /// True if it is certain that the object that `beacon` points to does not exist. Always false if the referring
+    /// object has no `tenant`, because only collections with tenants refuse dangling references.
     async fn is_missing(&mut self, tenant: &Tenant, beacon: &str) -> Result<bool> {
         let target = Beacon::parse(beacon).and_then(|it| {
             let name = CollectionName::parse(self.renames.name(it.collection?)).ok()?;
@@ -108,7 +123,8 @@ impl<'a> Dangling<'a> {
     }
 }
 
-/// A request for an object of an inactive tenant would fail, or activate it.
+/// Finds out where the objects of collection `name` can be looked up for references from `tenant`. The tenant's state
+/// is checked first, because a request for an object of an inactive tenant would fail, or activate it.
 async fn place(client: &Client, name: &CollectionName, tenant: &Tenant) -> Result<Place> {
     let Collection::Found(found) = client.collection(name).await? else {
         return Ok(Place::Unreadable);
@@ -124,7 +140,7 @@ async fn place(client: &Client, name: &CollectionName, tenant: &Tenant) -> Resul
     })
 }
 
-/// The note for this number of objects.
+/// The note that tells the user in how many `objects` dangling references were left out; `None` if there are none.
 pub(in crate::commands) fn dangling_note(objects: u64) -> Option<String> {
     (objects > 0).then(|| {
         let objects = counted(objects, "object");

@@ -1,4 +1,8 @@
-//! The definition of the target collection: that of the source with the user's changes.
+//! Derives the schema of the target collection from the schema of the source and the user's changes.
+//!
+//! The user can replace the schema, patch it, remove its vectorizers, and set the numbers of replicas and shards.
+//! `Reshape::derive_target_schema` makes exactly these changes. `Reshape::apply_implied_changes` then makes those that
+//! follow from them, and validates the result. Nothing here talks to a server.
 
 use std::collections::BTreeSet;
 
@@ -14,34 +18,36 @@ use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, PropertyType, Renames, set_member};
 use crate::weaviate::{definitions_match, with_name, with_names, with_properties};
 
-/// The user's changes to a definition.
+/// The changes that the user asks for in the schema of the collection that a restore or a copy writes.
 #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Reshape {
-    /// Replaces the definition.
+    /// A schema that is used instead of the source's schema. The other changes are applied on top of it.
     pub schema: Option<Definition>,
     /// True to create the collection without vectorizer modules.
     pub without_vectorizers: bool,
-    /// A JSON merge patch (RFC 7396) for the definition. Its `properties` may also be an object with changes by name.
+    /// A JSON merge patch (RFC 7396) for the schema. Its `properties` may also be an object that maps the names of
+    /// properties to their changes.
     pub patch: Option<Value>,
-    /// The number of replicas.
+    /// The number of replicas that the target collection gets; `None` keeps the number in the schema.
     pub replication_factor: Option<u32>,
-    /// The number of shards.
+    /// The number of shards that the target collection gets; `None` keeps the number in the schema.
     pub shards: Option<u32>,
 }
 
-/// The definition to create.
+/// The schema that the target collection should have after the user's changes, with a description of these changes for
+/// the plan.
 #[derive(Clone)]
 pub(in crate::commands) struct Wanted {
-    /// The definition, with the name of the target collection.
+    /// The schema with the user's changes and with the name of the target collection.
     pub definition: Definition,
-    /// The changes to the source's definition; empty if the user asked for none.
+    /// One phrase for each setting that differs from the source's schema; empty if the user asked for no change.
     pub changes: Vec<String>,
-    /// What these changes cost.
+    /// Warnings about side effects of the schema changes, such as a vector index that loses its compression.
     pub cautions: Vec<Caution>,
 }
 
 impl Reshape {
-    /// True if the user changes nothing.
+    /// True if the user has asked for no change to the schema.
     pub fn is_empty(&self) -> bool {
         self.schema.is_none()
             && !self.without_vectorizers
@@ -50,12 +56,12 @@ impl Reshape {
             && self.shards.is_none()
     }
 
-    /// What the patch does to properties by their names.
+    /// The part of the schema patch that drops, renames, changes or adds properties by their names.
     pub(in crate::commands) fn by_name(&self) -> ByName<'_> {
         ByName::of(self.patch.as_ref())
     }
 
-    /// True if the patch turns multi-tenancy off.
+    /// True if the schema patch turns multi-tenancy off.
     pub(in crate::commands) fn removes_tenants(&self) -> bool {
         let settings = self
             .patch
@@ -64,14 +70,15 @@ impl Reshape {
         settings.is_some_and(|it| it.is_null() || it.get("enabled").is_some_and(|it| *it != true))
     }
 
-    /// The definition of the source, in which the properties have their new names.
+    /// The `source` schema with the properties renamed as the patch says, and with no other change.
     pub(in crate::commands) fn renamed(&self, source: &Definition) -> Result<Definition> {
         let mut value = source.value()?;
         self.by_name().rename_in(&mut value);
         Definition::parse(value.to_string())
     }
 
-    /// The definition of the target, in which the properties have their names in `source`. Filters need these.
+    /// The `target` schema with the patch's renames undone, so that its properties have their names from `source`.
+    /// Filters need these names, because they are applied before the objects are converted.
     pub(in crate::commands) fn with_old_names(
         &self,
         source: &Definition,
@@ -89,7 +96,7 @@ impl Reshape {
         Definition::parse(value.to_string())
     }
 
-    /// The names of the properties of `source` that hold references, after the changes.
+    /// The names that the reference properties of `source` have after the schema patch, without those that it drops.
     pub(in crate::commands) fn reference_names(
         &self,
         source: &Definition,
@@ -100,7 +107,8 @@ impl Reshape {
             .collect())
     }
 
-    /// Keeps the selected properties of a changed definition, and those that the patch adds by name.
+    /// Reduces the `changed` schema to the properties that `--property` selects and those that the patch adds by name.
+    /// Without such a selection, the schema is returned as it is.
     pub(in crate::commands) fn narrow(
         &self,
         subset: &Subset,
@@ -124,8 +132,8 @@ impl Reshape {
         )
     }
 
-    /// Applies the changes to the definition of the source, and renames it to `name`. `renames` has the new names of its
-    /// group.
+    /// Derives the target's schema: applies the user's changes to the `source` schema and gives it the collection name
+    /// `name`. `renames` has the new names of all collections of the job. Refuses a patch that renames the collection.
     pub(in crate::commands) fn apply(
         &self,
         source: &Definition,
@@ -145,7 +153,7 @@ impl Reshape {
             None => source.clone(),
         };
         let mut reshape = self.clone();
-        // The saved definition of the source is a patch that changes nothing.
+        // A saved schema of the source, used as a patch, must change nothing, so it gets the new collection names.
         if let Some(patch) = &self.patch
             && let Ok(saved) = Definition::parse(patch.to_string())
             && renames.name(saved.name()?.as_str()) == name.as_str()
@@ -168,9 +176,10 @@ impl Reshape {
         })
     }
 
-    /// Makes the changes that follow from those of the user, and refuses a result that the server would refuse.
+    /// Makes the schema changes that follow from the user's own, such as adapting the settings of an index whose type
+    /// has changed, and refuses a result that the server would refuse.
     ///
-    /// This is a step of its own, because the identity of a restore holds the definition without it.
+    /// This is a step of its own, because the identity of a restore job holds the schema as it was before this step.
     pub(in crate::commands) fn complete(
         &self,
         source: &Definition,
@@ -202,7 +211,8 @@ impl Reshape {
         Ok(())
     }
 
-    /// Removes the settings of its old type from each vector index whose type the patch has changed.
+    /// For each vector index whose type the patch changes, removes the settings that only the old type has from the
+    /// `wanted` schema. Adds a caution if the index thereby loses its compression.
     fn convert_indexes(&self, source: &Definition, wanted: &mut Wanted) -> Result<()> {
         let Some(patch) = &self.patch else {
             return Ok(());
@@ -237,6 +247,8 @@ impl Reshape {
         Ok(())
     }
 
+    /// Applies the user's changes to the schema `base`, in this order: the removal of vectorizers, the patch, the
+    /// replication factor and the number of shards.
     pub(in crate::commands) fn change(&self, base: Definition) -> Result<Definition> {
         let changes_nothing = Reshape {
             schema: None,
@@ -265,6 +277,7 @@ impl Reshape {
     }
 }
 
+/// One phrase of the form "PATH from OLD to NEW" for each setting in which the two schemas differ.
 fn differences(old: &Definition, new: &Definition) -> Result<Vec<String>> {
     let all = definitions_match(old, new)?.into_iter();
     Ok(all
@@ -272,7 +285,9 @@ fn differences(old: &Definition, new: &Definition) -> Result<Vec<String>> {
         .collect())
 }
 
-/// A collection with tenants has zeros as its sharding settings, and the server refuses their automation without them.
+/// Removes what is left of multi-tenancy from a schema in which the patch has turned it off. A collection with tenants
+/// has zeros and empty texts as its sharding settings, and the server refuses automatic tenant creation and activation
+/// in a collection without tenants.
 fn remove_settings_of_tenants(class: &mut Value) {
     if let Some(sharding) = class
         .get_mut("shardingConfig")
@@ -287,7 +302,7 @@ fn remove_settings_of_tenants(class: &mut Value) {
     }
 }
 
-/// Removes the modules that compute vectors, and their settings of properties.
+/// Removes the vectorizer modules of `definition` from its JSON `value`, and all module settings of its properties.
 fn remove_vectorizers(definition: &Definition, value: &mut Value) -> Result<()> {
     merge(value, &without_modules(&definition.vectorizers()?));
     let properties = value.get_mut("properties").and_then(Value::as_array_mut);
@@ -299,7 +314,8 @@ fn remove_vectorizers(definition: &Definition, value: &mut Value) -> Result<()> 
     Ok(())
 }
 
-/// The server derives the other numbers in the sharding configuration from this one.
+/// Sets the number of shards in a schema, and removes the other sharding numbers, which the server derives from it.
+/// Refuses a collection with tenants.
 fn set_shards(class: &mut Value, shards: u32) -> Result<()> {
     if class["multiTenancyConfig"]["enabled"] == Value::Bool(true) {
         return Err(Error::new(

@@ -1,4 +1,8 @@
-//! What existing objects would lose in a merge, because the server replaces an object whole.
+//! Protects the data that existing objects would lose in a merge.
+//!
+//! Weaviate replaces an object as a whole, so overwriting it erases every property, reference and vector that the job
+//! does not write. The plan warns of such losses, and refuses a merge of selected properties that would erase the
+//! others. This module also says which properties a comparison must ignore because the job never writes them.
 
 use std::collections::BTreeSet;
 
@@ -16,16 +20,19 @@ use crate::model::Definition;
 use crate::pipe::{Budget, Page, Source};
 use crate::weaviate::definitions_match;
 
+/// The size of the pages in which the source's keys are listed to check existing objects: 1,000 keys or 4 MiB.
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 impl Rules {
-    /// True if the job erases no value of a property that only the collection has. So such a property is no obstacle.
+    /// True if the job is a merge that never erases values of properties that only the existing collection has. Such
+    /// properties then do not prevent the merge.
     pub(super) fn spares_other_properties(&self) -> bool {
         let may_erase = self.on_conflict == ConflictPolicy::Overwrite || self.force_schema;
         self.merge && (self.is_narrowed || !may_erase)
     }
 
-    /// The properties that the job spares in the collection that was `found`. Nested ones have their paths as names.
+    /// The properties that the existing collection (`found`) has beyond the `wanted` schema, and whose values the merge
+    /// must preserve. Empty if the job may erase them. A nested property is named by its path.
     pub(super) fn other_properties(
         &self,
         wanted: &Definition,
@@ -42,7 +49,8 @@ impl Rules {
             .collect())
     }
 
-    /// The properties that a comparison leaves out. Objects that are equal in everything else keep them.
+    /// The properties of the existing collection (`found`) that the job does not write, and that a comparison therefore
+    /// ignores. An existing object that is equal in everything else keeps its values for them.
     pub fn unwritten(&self, wanted: &Definition, found: &Definition) -> Result<BTreeSet<String>> {
         let references = &found.reference_names()? - &wanted.reference_names()?;
         Ok(&references | &self.other_properties(wanted, found)?)
@@ -50,7 +58,9 @@ impl Rules {
 }
 
 impl TargetPlan {
-    /// Says what overwritten objects lose. `lacking` names each vector that the source lacks, and the objects without it.
+    /// Adds cautions to the plan that say which vectors and references existing objects lose when the merge overwrites
+    /// them. Each entry of `lacking` is the name of a vector that the source lacks, and a phrase for the objects that
+    /// lack it.
     pub async fn warn_of_erased(
         &mut self,
         session: &Session,
@@ -85,9 +95,11 @@ impl TargetPlan {
         Ok(())
     }
 
-    /// Refuses a merge of some properties if an existing object has values of others, or one of the `lacking` vectors.
-    /// `source` has the keys that the job writes, and is `None` if they are not known in advance. Inactive tenants are not
-    /// read; there the merge keeps and reports such objects.
+    /// Refuses a merge of selected properties if it would overwrite an existing object that has values in other
+    /// properties, or one of the vectors that the source is `lacking`.
+    ///
+    /// `source` lists the keys that the job writes. It is `None` if they are not known in advance, and then any
+    /// possible loss is refused. Inactive tenants are not read; there the merge keeps and reports such objects.
     pub async fn check_erases_nothing(
         &self,
         session: &Session,
@@ -145,7 +157,7 @@ impl TargetPlan {
 }
 
 impl Target<'_> {
-    /// The properties that the comparisons of the job leave out.
+    /// The properties of the target collection that the job does not write, and that its comparisons therefore ignore.
     pub fn unwritten(&self, made: &Made) -> Result<BTreeSet<String>> {
         self.rules.unwritten(&self.definition, &made.definition)
     }

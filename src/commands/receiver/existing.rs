@@ -1,5 +1,8 @@
-//! The collection that already has the name of the target: whether a job may write to it, and whether it is the one of an
-//! unfinished job.
+//! Decides what a restore or a copy may do when a collection with the target's name exists already.
+//!
+//! A new job writes to such a collection only as a merge, and not while another unfinished job has created it and still
+//! fills it. A resumed job must first make sure that it is the collection that it has been writing to, and not a new
+//! one with the same name. The evidence for that comes from `commands::live::identity`.
 
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::handle::Handle;
@@ -22,19 +25,21 @@ use crate::model::{Definition, Tenant};
 use crate::weaviate::Collection;
 
 impl TargetPlan {
-    /// The handle of the collection that was `found`.
+    /// A handle for reading the existing target collection on its server. `found` is the schema that it has there.
     pub fn handle(&self, session: &Session, found: &Definition) -> Handle {
         Handle::new(session, &self.client, &self.name, found)
     }
 
-    /// Refuses a collection whose definition does not allow the merge.
+    /// Refuses the merge if the schema `found` of the existing collection is not compatible with the schema that the
+    /// job wants.
     pub fn check_schema(&self, session: &Session, found: &Definition) -> Result<()> {
         let definitions = (&self.fitted.definition, found);
         check_merge(session, self.rules, &self.name, definitions).map(drop)
     }
 
-    /// Refuses a target that cannot be written, before anything is written. `own` is the unfinished job that this run
-    /// continues or starts over.
+    /// Refuses the job before anything is written if the target's name belongs to an alias, to an existing collection
+    /// without a merge, or to a collection that cannot be merged into. `own` is the unfinished job that this command
+    /// continues or starts over, which does not count as another writer.
     pub async fn check_writable(&self, session: &Session, own: Option<&JobId>) -> Result<()> {
         let (name, words) = (&self.name, self.rules.words);
         match &self.there {
@@ -72,8 +77,9 @@ impl TargetPlan {
         }
     }
 
-    /// Refuses to merge into a collection that another job has created and still fills. That job would take the merged
-    /// objects for its own, and end with success. A job that only merges expects other writers.
+    /// Refuses to merge into a collection that another unfinished job has created and still fills. That job would take
+    /// the merged objects for its own, and end with success. Another job that only merges expects other writers, and
+    /// causes just a warning.
     async fn check_is_not_being_filled(
         &self,
         session: &Session,
@@ -98,7 +104,8 @@ impl TargetPlan {
         Ok(())
     }
 
-    /// Another unfinished job that created the collection, for example from an archive that was moved since.
+    /// The state of an unfinished job other than `own` that created the target collection, for example from an archive
+    /// that has been moved since; `None` if there is no such job.
     async fn unfinished_creator(
         &self,
         session: &Session,
@@ -112,12 +119,14 @@ impl TargetPlan {
         Ok(None)
     }
 
+    /// True if the obligations of `job` record that it created the target collection.
     fn was_created_by(&self, session: &Session, job: &JobId) -> Result<bool> {
         let owed = session.state.obligations_of(job)?;
         Ok(Created::claim(&owed, &self.name).is_some())
     }
 
-    /// True if a merge may overwrite objects.
+    /// True if the target collection exists and may hold objects that a merge could overwrite. A collection with
+    /// tenants is assumed to hold some, without a count.
     pub async fn has_data(&self, session: &Session) -> Result<bool> {
         let Collection::Found(definition) = &self.there else {
             return Ok(false);
@@ -126,7 +135,9 @@ impl TargetPlan {
         Ok(definition.has_tenants()? || count.await? > 0)
     }
 
-    /// True if the user has confirmed the merge for the job that continues, and this is still its collection.
+    /// True if the user need not confirm the merge again, because the command continues an `earlier` job for which it
+    /// was confirmed. False if that job has written nothing and it is uncertain whether the collection is still the
+    /// same.
     pub async fn is_confirmed(&self, session: &Session, earlier: Option<&Earlier>) -> Result<bool> {
         let Some(earlier) = earlier.filter(|it| it.continues()) else {
             return Ok(false);
@@ -140,6 +151,9 @@ impl TargetPlan {
         }
     }
 
+    /// Decides whether the target collection is still the one that an unfinished job has recorded in its `marks`. If
+    /// these are not conclusive for a merge, the age of the objects decides, and outdated witnesses are removed from
+    /// the job's `folder`.
     async fn identify(&self, session: &Session, folder: &JobFolder, marks: &Marks) -> Result<Same> {
         let policy = session.context().policy;
         let (client, name) = (&self.client, &self.name);
@@ -176,9 +190,12 @@ impl TargetPlan {
         Ok(if is_same { Same::Yes(Proof::Age) } else { same })
     }
 
-    /// Decides whether the unfinished job continues with this collection.
-    /// `holds_nothing_of_others` is asked for an unidentified collection: true if the job would write every object that it
-    /// holds, so that writing them again changes nothing. That is the case if a run was killed during its first batches.
+    /// Decides whether the `earlier`, unfinished job can continue with the collection that now has the target's name,
+    /// or is replaced by a new job. Fails if the job must not write to that collection.
+    ///
+    /// `holds_nothing_of_others` is called for a collection that cannot be identified. It returns true if the job would
+    /// write every object that the collection holds, so that writing them again changes nothing. That is the case if an
+    /// attempt was killed during its first batches.
     pub async fn recognise(
         &self,
         session: &Session,
@@ -217,7 +234,7 @@ impl TargetPlan {
         };
 
         let has_committed = match &same {
-            // A share begins without witnesses.
+            // A share (one task of a partitioned job) begins without witnesses.
             Same::Unknown(Doubt::NoMarks(_)) if PLANNED.is_in(state) => false,
 
             // The job whose rejects are sent again has written to the collection.
@@ -238,7 +255,7 @@ impl TargetPlan {
             if !self.rules.merge && !session.is_moved && !holds_nothing_of_others(found).await? {
                 return Err(of_others());
             }
-            // A share that was killed while it repeated its first batch has left outdated witnesses.
+            // A share that was killed while it repeated its first batch has left witnesses that are out of date.
             marks.witnesses.clear();
             return marks.save(folder).map(|()| Fate::Continues);
         }
@@ -257,7 +274,7 @@ impl TargetPlan {
                     false => Err(obligations::cannot_undo(state, folder, &same.why_not())),
                 }
             }
-            // It is complete, and this job does not write to it any more.
+            // The job has finished this collection, and does not write to it any more.
             Continue::PlanAgain if !is_claimed && marks.left.is_some() => Ok(Fate::Continues),
             Continue::PlanAgain if !is_claimed => {
                 self.check_writable(session, Some(&state.job)).await?;
@@ -270,7 +287,7 @@ impl TargetPlan {
                 {
                     return Err(of_others());
                 }
-                // A run that was killed while it repeated its first batch has left outdated witnesses.
+                // An attempt that was killed while it repeated its first batch has left witnesses that are out of date.
                 marks.witnesses.clear();
                 marks.save(folder)?;
                 record_move(session, folder, state, client, name, &same).await?;

@@ -1,4 +1,8 @@
-//! Which objects have expired in a collection with a time to live.
+//! Works out which objects have expired in a collection that has a time to live (TTL).
+//!
+//! A copy leaves out expired objects that the source still lists, because writing them would give them new lifetimes.
+//! Restores and copies warn if the target will delete objects as soon as they are written. This module only builds the
+//! filters and the warnings; the server deletes the objects.
 
 use jiff::Timestamp;
 
@@ -8,18 +12,21 @@ use crate::error::Result;
 use crate::model::{Definition, Filter, Times};
 use crate::pipe::Selection;
 
-/// The test for the objects that had expired at some time.
+/// The time-to-live rule of a collection, evaluated at one moment: tells which objects had expired by then.
 pub(in crate::commands) struct Expiry<'a> {
     definition: &'a Definition,
+    /// The filter expression that matches expired objects, in the syntax of `--where`.
     test: String,
-    /// The property or the time from which a lifetime counts.
+    /// The schema's `deleteOn`: the date property, or the creation or update time, from which an object's lifetime
+    /// counts.
     field: String,
-    /// The latest start of a lifetime that is over, in Unix milliseconds.
+    /// An object has expired if its lifetime started at or before this time, in Unix milliseconds.
     pub limit: i64,
 }
 
 impl<'a> Expiry<'a> {
-    /// `time` is in Unix milliseconds by the server's clock. `None` without a time to live.
+    /// Evaluates the time-to-live rule of the schema at `time`, in Unix milliseconds by the server's clock. `None` if
+    /// the collection has no time to live.
     pub fn at(time: i64, definition: &'a Definition) -> Result<Option<Self>> {
         if !definition.has_ttl()? {
             return Ok(None);
@@ -39,7 +46,8 @@ impl<'a> Expiry<'a> {
         }))
     }
 
-    /// When the lifetime of an object has started; `None` if a property says that.
+    /// The time at which the lifetime of an object with these creation and update `times` started; `None` if lifetimes
+    /// count from a date property instead.
     pub fn start(&self, times: Times) -> Option<i64> {
         match self.field.as_str() {
             "_creationTimeUnix" => Some(times.created),
@@ -48,13 +56,13 @@ impl<'a> Expiry<'a> {
         }
     }
 
-    /// The selected objects that have expired.
+    /// Narrows the selection to the objects whose time to live has expired.
     pub fn expired(&self, selection: Selection) -> Result<Selection> {
         self.narrow(selection, &self.test)
     }
 
-    /// The selected objects that had not expired at this time. The server lists expired objects until it deletes them, and a
-    /// write would give them new lifetimes.
+    /// Narrows the selection to the objects whose time to live had not expired at `time`. The server lists expired
+    /// objects until it deletes them, and writing them to a target would give them new lifetimes.
     pub fn alive(selection: Selection, definition: &'a Definition, time: i64) -> Result<Selection> {
         match Expiry::at(time, definition)? {
             Some(it) => it.narrow(selection, &format!("not {}", it.test)),
@@ -62,7 +70,8 @@ impl<'a> Expiry<'a> {
         }
     }
 
-    /// Says that lifetimes start again, if they depend on the times of the objects.
+    /// The note that the time to live of every written object starts again. `None` unless the `target` schema counts
+    /// lifetimes from the creation or update time, which a write resets.
     pub fn restart(target: &Definition) -> Result<Option<&'static str>> {
         let restarts = target.has_ttl()? && !Expiry::is_by_property(target)?;
         Ok(restarts.then_some(
@@ -70,14 +79,16 @@ impl<'a> Expiry<'a> {
         ))
     }
 
-    /// True if a property decides when an object expires. The server's own times start again with a write.
+    /// True if the collection has a time to live that counts from a date property. Unlike the creation and update
+    /// times, such a property is not reset when the object is written.
     pub fn is_by_property(definition: &Definition) -> Result<bool> {
         let value = definition.value()?;
         let name = value["objectTtlConfig"]["deleteOn"].as_str();
         Ok(definition.has_ttl()? && name.is_some_and(|name| !name.starts_with('_')))
     }
 
-    /// The selected objects that have expired as soon as they are written to `target`; `None` if there can be none.
+    /// Narrows the selection to the objects that are already expired when they are written to `target` at `time`.
+    /// `None` if there can be no such objects, because the target has no time to live that counts from a date property.
     pub fn on_arrival(
         selection: Selection,
         target: &'a Definition,
@@ -86,10 +97,11 @@ impl<'a> Expiry<'a> {
         if !Expiry::is_by_property(target)? {
             return Ok(None);
         }
-        // The server refuses a rule that names no date property, and says why.
+        // The filter fails for a rule that names no date property. The server refuses such a rule itself, and says why.
         Ok(Expiry::at(time, target)?.and_then(|it| it.expired(selection).ok()))
     }
 
+    /// Adds the filter expression `test` to the selection.
     fn narrow(&self, mut selection: Selection, test: &str) -> Result<Selection> {
         selection.filters.push(Filter::new(test, self.definition)?);
         Ok(selection)
@@ -97,7 +109,8 @@ impl<'a> Expiry<'a> {
 }
 
 impl Rules {
-    /// Says that the target will delete this number of the written objects.
+    /// The warning that the target's time to live will delete `count` of the written objects, with a way to keep them.
+    /// `None` if `count` is 0.
     pub fn expired(&self, count: u64) -> Option<Caution> {
         let remedy = if self.merge {
             "switch off the time to live of the collection and pass --force-schema"

@@ -1,16 +1,18 @@
-//! The settings of a vector index whose type a patch changes.
+//! Decides which settings a vector index keeps when a schema patch changes its type, for example from HNSW to flat.
 //!
-//! The server refuses or ignores the settings of another type, even those that are switched off. So the index keeps only
-//! what both types know, above all its distance.
+//! The server refuses or ignores the settings of another index type, even those that are switched off. So the index
+//! keeps only the settings that both types know, above all its distance metric.
 
 use serde_json::{Value, json};
 
-/// The compressions that HNSW and flat indexes both have.
+/// The kinds of vector compression that both HNSW and flat indexes support.
 const SHARED_COMPRESSIONS: [&str; 2] = ["bq", "rq"];
+/// The names of all settings of a vector index that configure a kind of compression.
 const COMPRESSIONS: [&str; 4] = ["bq", "pq", "rq", "sq"];
 
-/// The settings that `old` keeps under the type that `patch` gives it. Both are a definition or a named vector of one.
-/// `None` if the type stays, or if the patch removes all settings.
+/// The `vectorIndexConfig` that a vector index keeps when `patch` gives it another type. `old` and `patch` are each a
+/// whole schema, or the entry of one named vector. `None` if the type stays the same, the index has no settings, or the
+/// patch removes them all.
 pub(super) fn kept_settings(old: &Value, patch: &Value) -> Option<Value> {
     let from = old["vectorIndexType"].as_str().unwrap_or("hnsw");
     let to = patch.get("vectorIndexType")?.as_str()?;
@@ -43,23 +45,25 @@ pub(super) fn kept_settings(old: &Value, patch: &Value) -> Option<Value> {
     if let Some(distance) = settings.get("distance") {
         kept["distance"] = distance.clone();
     }
-    // It describes the vectors: a type that cannot take them must be refused.
+    // `multivector` describes the vectors themselves. It is kept, so that a type that cannot hold them is refused.
     if is_enabled(settings, "multivector") {
         kept["multivector"] = settings["multivector"].clone();
     }
     Some(kept)
 }
 
+/// A copy of the JSON object `settings` with only the members that have these names.
 fn only(settings: &Value, names: &[&str]) -> Value {
     let member = |name: &&str| Some(((*name).to_owned(), settings.get(name)?.clone()));
     Value::Object(names.iter().filter_map(member).collect())
 }
 
+/// True if the feature `name`, such as a compression, has `"enabled": true` in the settings of a vector index.
 fn is_enabled(settings: &Value, name: &str) -> bool {
     settings[name]["enabled"] == true
 }
 
-/// True if these settings of an index switch a compression on.
+/// True if the settings of a vector index switch on a compression, also in the HNSW or flat part of a dynamic index.
 pub(super) fn is_compressed(settings: &Value) -> bool {
     let parts = [settings, &settings["hnsw"], &settings["flat"]];
     let has_one = |part: &Value| COMPRESSIONS.iter().any(|name| is_enabled(part, name));

@@ -1,4 +1,7 @@
-//! Checks that the server has the modules that a definition uses.
+//! Checks that the target server has the Weaviate modules that a schema uses, such as vectorizers and rerankers.
+//!
+//! The server refuses to create a collection whose modules are not enabled. This check finds them beforehand, and
+//! builds the schema patch that removes them, which the hint of the error offers to the user.
 
 use serde_json::{Value, json};
 
@@ -7,23 +10,25 @@ use crate::error::Result;
 use crate::model::Definition;
 use crate::weaviate::Client;
 
-/// The modules of a definition that a server lacks.
+/// The Weaviate modules that a schema uses and that are not enabled on the target server.
 pub(in crate::commands) struct LackingModules {
+    /// The error message, which names the server, the collection and the missing modules.
     pub message: String,
-    /// True if one of them computes vectors.
+    /// True if one of the missing modules is a vectorizer, which computes vectors.
     pub has_vectorizer: bool,
-    /// The merge patch that removes them from the definition.
+    /// A JSON merge patch that removes the missing modules from the schema.
     pub patch: Value,
 }
 
-/// Finds the modules for whose lack the server would refuse the definition.
+/// Finds the modules that the schema uses and the server does not have; `None` if no missing module would make the
+/// server refuse the schema.
 pub(in crate::commands) async fn lacking_modules(
     session: &Session,
     client: &Client,
     definition: &Definition,
 ) -> Result<Option<LackingModules>> {
     let (named, mut others) = (definition.vectorizers()?, other_modules(definition)?);
-    // Without a named vector or a vectorizer, the server looks at no module (1.39).
+    // If a schema has neither a named vector nor a vectorizer, Weaviate 1.39 checks none of its modules.
     if named.is_empty() && (others.is_empty() || definition.vectors()?.named.is_empty()) {
         return Ok(None);
     }
@@ -55,7 +60,8 @@ pub(in crate::commands) async fn lacking_modules(
     }))
 }
 
-/// The modules that have settings in a definition and compute no vector of it, such as generative ones and rerankers.
+/// The names of the modules that have settings in the schema but are not its vectorizers, such as generative modules
+/// and rerankers.
 pub(in crate::commands) fn other_modules(definition: &Definition) -> Result<Vec<String>> {
     let (class, vectorizers) = (definition.value()?, definition.vectors()?.vectorizers);
     let names = class["moduleConfig"]
@@ -69,12 +75,13 @@ pub(in crate::commands) fn other_modules(definition: &Definition) -> Result<Vec<
         .collect())
 }
 
-/// A merge patch that removes the settings of these modules.
+/// A JSON merge patch that removes the settings of these modules from the `moduleConfig` of a schema.
 pub(in crate::commands) fn without_settings(modules: &[String]) -> Value {
     json!({"moduleConfig": Value::from_iter(modules.iter().map(|name| (name.clone(), Value::Null)))})
 }
 
-/// A merge patch that removes these vectorizers from the definition.
+/// A JSON merge patch that replaces vectorizers in a schema with `none`. Each entry of `lacking` is the name of a
+/// vector (empty for the unnamed one) and its module.
 pub(super) fn without_modules(lacking: &[(String, String)]) -> Value {
     let mut patch = json!({});
     for (vector, module) in lacking {

@@ -1,16 +1,20 @@
-//! Applies a schema patch: a JSON merge patch (RFC 7396) whose `properties` may also be an object by name.
+//! Applies the patch of `--schema-patch` to the schema of a collection.
 //!
-//! By name, `null` drops a property, `name` renames it, and other members change its settings. The settings that name a
-//! property follow it. The same holds for `nestedProperties`.
+//! The patch is a JSON merge patch (RFC 7396) with one extension: `properties` may be an object that maps the names of
+//! properties to changes, instead of a list that replaces them all. In such a change, `null` drops the property, `name`
+//! renames it, and other members change its settings. The same holds for `nestedProperties`. Settings that mention a
+//! property, such as the inputs of a vectorizer, follow when it is renamed or dropped.
 
 use serde_json::{Map, Value};
 
 use crate::error::{Error, Kind, Result};
 use crate::model::{DataType, PropertyType, closest, stored_name};
 
+/// The member of a property's JSON schema that lists its nested properties.
 pub(super) const NESTED: &str = "nestedProperties";
 
-/// The settings of a property in Weaviate 1.39.
+/// The members that the JSON schema of a property can have in Weaviate 1.39. They are used to find typing errors in a
+/// patch.
 const SETTINGS: [&str; 12] = [
     "name",
     "dataType",
@@ -26,30 +30,34 @@ const SETTINGS: [&str; 12] = [
     "tokenization",
 ];
 
-/// The changes that a patch makes to properties by their names; none for a patch with a list.
+/// The part of a schema patch that maps the names of properties to their changes. It is empty if the patch gives
+/// `properties` as a list, or not at all.
 #[derive(Clone, Copy, Default)]
 pub(in crate::commands) struct ByName<'a>(Option<&'a Map<String, Value>>);
 
 impl<'a> ByName<'a> {
+    /// Takes the changes by property name from a schema patch, if it has any.
     pub fn of(patch: Option<&'a Value>) -> Self {
         ByName(patch.and_then(|patch| patch["properties"].as_object()))
     }
 
+    /// True if there is no schema patch, or if its `properties` is not an object with changes by name.
     pub fn is_empty(self) -> bool {
         self.0.is_none()
     }
 
-    /// The names that it changes or adds.
+    /// The names of the properties that the schema patch drops, changes or adds.
     pub fn names(self) -> impl Iterator<Item = &'a String> {
         self.0.into_iter().flat_map(Map::keys)
     }
 
+    /// The patch's entry for the property `name`. The case of the name's first letter does not matter.
     fn change_of(self, name: &str) -> Option<&'a Value> {
         let (name, mut all) = (stored_name(name), self.0?.iter());
         all.find(|it| stored_name(it.0) == name).map(|it| it.1)
     }
 
-    /// The name of a property of the source after the patch; `None` if it is dropped.
+    /// The name that a property of the source has after the schema patch; `None` if the patch drops it.
     pub fn new_name(self, name: &str) -> Option<String> {
         match self.change_of(name) {
             Some(Value::Null) => None,
@@ -60,12 +68,13 @@ impl<'a> ByName<'a> {
         }
     }
 
-    /// The changes to the members of a property.
+    /// The patch's changes to the properties that are nested in the property `name`.
     pub fn nested(self, name: &str) -> Self {
         ByName(self.change_of(name).and_then(|it| it[NESTED].as_object()))
     }
 
-    /// Gives the properties of a definition their new names, also in its settings. Nothing is dropped.
+    /// Renames the top-level properties in the JSON schema `class` as the patch says, also in the settings that mention
+    /// them. No property is dropped.
     pub fn rename_in(self, class: &mut Value) {
         let rename = |name: &mut Value| {
             if let Some(new) = name.as_str().and_then(|old| self.new_name(old)) {
@@ -87,13 +96,14 @@ impl<'a> ByName<'a> {
     }
 }
 
+/// The usage error for an invalid schema patch or schema, which also tells the user that nothing was written.
 pub(super) fn refusal(message: impl Into<String>, hint: impl Into<String>) -> Error {
     Error::new(Kind::Usage, message.into())
         .with_kept("nothing was written")
         .with_hint(hint.into())
 }
 
-/// True for a setting of a module that holds the names of properties.
+/// True if the module setting with this name holds names of properties, as `properties` and `imageFields` do.
 pub(super) fn names_properties(setting: &str) -> bool {
     matches!(
         setting,
@@ -101,7 +111,8 @@ pub(super) fn names_properties(setting: &str) -> bool {
     ) || setting.ends_with("Fields")
 }
 
-/// The settings of a definition that name properties, each with its path.
+/// The settings in the JSON schema `class` that hold names of properties, each with its path: the inputs of modules,
+/// and the date property of a time to live.
 fn settings_with_names(class: &mut Value) -> Vec<(String, &mut Value)> {
     let mut found = Vec::new();
     let mut of_modules = Vec::new();
@@ -134,7 +145,8 @@ fn settings_with_names(class: &mut Value) -> Vec<(String, &mut Value)> {
     found
 }
 
-/// Applies the patch to a definition.
+/// Applies a schema patch to the JSON schema `class`, and updates the settings that mention renamed or dropped
+/// properties. Refuses a patch that drops a property which a setting still needs.
 pub(super) fn apply(class: &mut Value, patch: &Value) -> Result<()> {
     let by_name = ByName::of(Some(patch));
     let Some(changes) = by_name.0 else {
@@ -171,18 +183,20 @@ pub(super) fn apply(class: &mut Value, patch: &Value) -> Result<()> {
     Ok(())
 }
 
-/// True if a change declares a property that the source may lack.
+/// True if the patch's `change` for the property `name` can add it as a new property: it has a `dataType` and is no
+/// rename.
 pub(super) fn is_addition(name: &str, change: &Value) -> bool {
     !change["dataType"].is_null() && (change["name"].is_null() || change["name"] == name)
 }
 
-/// The place of a property in a list.
+/// The index of the property `name` in a JSON list of properties. The case of the name's first letter does not matter.
 pub(super) fn position(list: &Value, name: &str) -> Option<usize> {
     let is_it = |it: &Value| it["name"].as_str().map(stored_name) == Some(stored_name(name));
     list.as_array()?.iter().position(is_it)
 }
 
-/// A list of properties with these changes. `within` is the path of their parent with a dot, or empty.
+/// Returns the JSON `list` of properties with the patch's `changes` by name applied, and refuses a change to a property
+/// that is not in the list. `within` is the path of the parent property with a trailing dot, or empty at the top level.
 fn changed(list: &Value, changes: &Map<String, Value>, within: &str) -> Result<Value> {
     let old = list.as_array().map_or(&[][..], Vec::as_slice);
     let mut all: Vec<Option<Value>> = old.iter().cloned().map(Some).collect();
@@ -213,7 +227,8 @@ fn changed(list: &Value, changes: &Map<String, Value>, within: &str) -> Result<V
     Ok(all.into_iter().flatten().collect())
 }
 
-/// Refuses what the server would ignore.
+/// Refuses a malformed change to the property at `path`, such as one with a misspelt setting that the server would
+/// silently ignore.
 fn check_change(path: &str, change: &Value) -> Result<()> {
     let example = "write the settings that change, such as {\"name\": \"other\"} or {\"dataType\": [\"int\"]}, or null to drop the property";
     let settings = match change {
@@ -251,6 +266,8 @@ fn check_change(path: &str, change: &Value) -> Result<()> {
     Ok(())
 }
 
+/// Returns the JSON schema of one property with the patch's `change` applied. If the change sets a data type, the old
+/// settings that this type cannot have are removed.
 fn with_change(mut property: Value, change: &Value, path: &str) -> Result<Value> {
     let mut change = change.clone();
     if let Some(nested) = change[NESTED].as_object() {
@@ -262,7 +279,7 @@ fn with_change(mut property: Value, change: &Value, path: &str) -> Result<Value>
     if let (Some(old), Some(new)) = (type_of(&property), type_of(&change))
         && let Some(settings) = property.as_object_mut()
     {
-        // A text gets the defaults of a text, and is found by keyword searches.
+        // A property that becomes a text gets the defaults of a text, so that keyword searches find it.
         let is_text = |it: &PropertyType| it.data_type == DataType::Text;
         let becomes_text = is_text(&new) && !is_text(&old);
         settings.retain(|name, _| fits(name, &new) && !(becomes_text && name == "indexSearchable"));
@@ -271,12 +288,14 @@ fn with_change(mut property: Value, change: &Value, path: &str) -> Result<Value>
     Ok(property)
 }
 
-/// The type of a property, without its nested properties.
+/// The data type in the JSON schema of a property, without its name and nested properties; `None` if it has no
+/// `dataType`.
 pub(super) fn type_of(property: &Value) -> Option<PropertyType> {
     Some(PropertyType::new("", property["dataType"][0].as_str()?))
 }
 
-/// False for a setting that the server refuses to switch on for a property of this type.
+/// True if the server allows this setting to be switched on for a property of this data type. For example, only a text
+/// can have a `tokenization`.
 pub(super) fn fits(setting: &str, property: &PropertyType) -> bool {
     let data_type = &property.data_type;
     match setting {
@@ -291,7 +310,8 @@ pub(super) fn fits(setting: &str, property: &PropertyType) -> bool {
     }
 }
 
-/// RFC 7396: objects are merged by member, null removes a member, and any other value replaces the old one.
+/// Applies a JSON merge patch (RFC 7396) to `target`: objects are merged member by member, null removes a member, and
+/// any other value replaces the old one.
 pub(super) fn merge(target: &mut Value, patch: &Value) {
     let Value::Object(members) = patch else {
         *target = patch.clone();

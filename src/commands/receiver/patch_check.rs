@@ -1,4 +1,8 @@
-//! Refuses a changed or handwritten definition that the server would refuse or ignore, so that a dry run ends like the real one.
+//! Validates a patched or handwritten schema without asking the server.
+//!
+//! It refuses mistakes that the server would refuse or silently ignore, such as a misspelt type or a setting in the
+//! wrong place, so that a dry run ends like the real job. An unknown type or tokenization that resembles no known one
+//! is accepted, because a newer server may know it.
 
 use std::collections::BTreeSet;
 
@@ -9,6 +13,7 @@ use crate::commands::receiver::vectorizer::Vectorizer;
 use crate::error::{Kind, Result};
 use crate::model::{DataType, Definition, PropertyType, closest, is_same_setting};
 
+/// The data types of Weaviate properties that are suggested when a schema has a misspelt one.
 const TYPES: [&str; 10] = [
     "text",
     "int",
@@ -21,6 +26,7 @@ const TYPES: [&str; 10] = [
     "phoneNumber",
     "object",
 ];
+/// The known values of a text property's `tokenization`, which are suggested when a schema has a misspelt one.
 const TOKENIZATIONS: [&str; 9] = [
     "word",
     "lowercase",
@@ -32,8 +38,11 @@ const TOKENIZATIONS: [&str; 9] = [
     "kagome_ja",
     "kagome_kr",
 ];
+/// The distance metrics that a vector index can have. A schema with any other is refused.
 const DISTANCES: [&str; 5] = ["cosine", "dot", "l2-squared", "manhattan", "hamming"];
+/// The known values of `vectorIndexType`, which are suggested when a schema has a misspelt one.
 const INDEX_TYPES: [&str; 5] = ["hnsw", "flat", "dynamic", "hfresh", "none"];
+/// The settings of a property that switch its inverted indexes on or off, and that must therefore be booleans.
 const INDEXES: [&str; 4] = [
     "indexFilterable",
     "indexSearchable",
@@ -41,7 +50,8 @@ const INDEXES: [&str; 4] = [
     "indexInverted",
 ];
 
-/// Checks what a patch has made of the definition of the `source`.
+/// Validates the schema `patched`, which `patch` has made from the `source` schema. Refuses invalid properties, vectors
+/// and indexes, and parts of the patch that would have no effect.
 pub(super) fn check(source: &Value, patch: &Value, patched: &Definition) -> Result<()> {
     patched.check_type_lists()?;
     let class = patched.value()?;
@@ -80,7 +90,8 @@ pub(super) fn check(source: &Value, patch: &Value, patched: &Definition) -> Resu
     check_modules(source, patch, patched)
 }
 
-/// Refuses a schema from a file that the server would not create, with the exit code that its refusal would have.
+/// Refuses a schema from a file that the server would not create, with the same exit code as if the server had refused
+/// it.
 pub(in crate::commands) fn check_handwritten(definition: &Definition) -> Result<()> {
     let class = definition.value()?;
     let named = class["vectorConfig"].as_object().into_iter().flatten();
@@ -97,7 +108,8 @@ pub(in crate::commands) fn check_handwritten(definition: &Definition) -> Result<
         })
 }
 
-/// Checks a definition that a person or another program has written.
+/// Refuses a schema in which a vector index has an unknown distance metric. This is needed for schemas that a person or
+/// another program has written.
 pub(in crate::commands) fn check_distances(definition: &Definition) -> Result<()> {
     let class = definition.value()?;
     let named = class["vectorConfig"].as_object().into_iter().flatten();
@@ -105,7 +117,8 @@ pub(in crate::commands) fn check_distances(definition: &Definition) -> Result<()
     vectors.try_for_each(|it| check_distance(it, "schema"))
 }
 
-/// With an unknown distance, the server records the collection and then cannot open it (1.39).
+/// Refuses an unknown distance metric in the index of one vector. Weaviate 1.39 would record such a collection and then
+/// fail to open it. `place` is "patch" or "schema", for the message.
 fn check_distance(vector: &Value, place: &str) -> Result<()> {
     let settings = &vector["vectorIndexConfig"];
     for index in [settings, &settings["hnsw"], &settings["flat"]] {
@@ -123,9 +136,11 @@ fn check_distance(vector: &Value, place: &str) -> Result<()> {
     Ok(())
 }
 
+/// Refuses an unknown distance metric or a misspelt index type in the settings of one vector. `place` is "patch" or
+/// "schema", for the message.
 fn check_index(vector: &Value, place: &str) -> Result<()> {
     check_distance(vector, place)?;
-    // Any name that is not similar may be a type of a newer server.
+    // A name that resembles no known index type is accepted, because a newer server may have that type.
     if let Some(name) = vector["vectorIndexType"]
         .as_str()
         .filter(|it| !it.is_empty() && !INDEX_TYPES.contains(it))
@@ -137,7 +152,8 @@ fn check_index(vector: &Value, place: &str) -> Result<()> {
     Ok(())
 }
 
-/// Refuses the name of a property or a vector where a setting of the collection belongs.
+/// Refuses a patch that has the name of a property or a vector at its top level, where the settings of the collection
+/// belong, or that misspells `properties`.
 fn check_members(source: &Value, patch: &Value) -> Result<()> {
     let members = patch.as_object().into_iter().flatten();
     for (name, change) in members.filter(|it| {
@@ -163,7 +179,8 @@ fn check_members(source: &Value, patch: &Value) -> Result<()> {
     Ok(())
 }
 
-/// A named vector has the settings of its module with it, and ignores those of the collection.
+/// Refuses a patch that changes a vectorizer's settings in the collection's `moduleConfig` although no vector reads
+/// them there. A named vector has its own settings for its module, and ignores those of the collection.
 fn check_modules(source: &Value, patch: &Value, patched: &Definition) -> Result<()> {
     let (all, class) = (Vectorizer::all(patched)?, patched.value()?);
     for (module, settings) in patch["moduleConfig"].as_object().into_iter().flatten() {
@@ -201,7 +218,9 @@ fn check_modules(source: &Value, patch: &Value, patched: &Definition) -> Result<
     Ok(())
 }
 
-/// `place` is "patch" or "schema". Only a patch can drop a property with null.
+/// Refuses invalid or duplicate names, missing types and invalid settings in a JSON list of properties, including
+/// nested ones. `within` is the path of the parent property with a trailing dot, or empty. `place` is "patch" or
+/// "schema" and chooses the wording, because only a patch can drop a property with null.
 fn check_properties(list: &Value, within: &str, place: &str) -> Result<()> {
     let is_patch = place == "patch";
     let mut names = BTreeSet::new();
@@ -214,7 +233,8 @@ fn check_properties(list: &Value, within: &str, place: &str) -> Result<()> {
                 "use letters, digits and `_`, and no digit first; `id`, `_id` and `_additional` are reserved",
             ));
         }
-        // The server tells nested properties apart by their case (1.39).
+        // In Weaviate 1.39, names that differ only in case are distinct for nested properties, but not at the top
+        // level.
         let folded = if within.is_empty() {
             name.to_lowercase()
         } else {
@@ -250,6 +270,7 @@ fn check_properties(list: &Value, within: &str, place: &str) -> Result<()> {
     Ok(())
 }
 
+/// A copy of the JSON schema of a property without its member `name`.
 pub(super) fn without_name(property: &Value) -> Value {
     let settings = property.as_object().into_iter().flatten();
     settings
@@ -258,6 +279,8 @@ pub(super) fn without_name(property: &Value) -> Value {
         .collect()
 }
 
+/// Refuses a property with a misspelt data type or tokenization, an index switch that is not a boolean, a setting that
+/// its type `kind` cannot have, or the type `object` without nested properties.
 fn check_settings(path: &str, property: &Value, kind: &PropertyType, place: &str) -> Result<()> {
     if let DataType::Other(name) = &kind.data_type {
         let meant = match name.as_str() {

@@ -1,7 +1,8 @@
-//! Shares one schema patch among the collections of a command.
+//! Divides one `--schema-patch` among the several collections of a command.
 //!
-//! A property that the patch drops, renames or changes must be in one of the collections, and the others do not get that
-//! part of the patch. An entry with a `dataType` fits every collection, because it adds the property where that is missing.
+//! A property that the patch drops, renames or changes must exist in at least one of the collections, and the
+//! collections that lack it do not get that part of the patch. An entry with a `dataType` applies to every collection,
+//! because it adds the property where that is missing.
 
 use serde_json::{Map, Value};
 
@@ -12,8 +13,9 @@ use crate::error::Result;
 use crate::model::{Definition, closest};
 
 impl Reshape {
-    /// Removes from the patch of each collection what concerns only the others. Each comes with the schema that its patch
-    /// changes. Refuses a property that fits none.
+    /// Reduces the common schema patch of several collections, so that each keeps only the property changes that apply
+    /// to it. `group` pairs the changes for each collection with the schema that they are applied to. Refuses a patch
+    /// that names a property which none of the collections has.
     pub(crate) fn share_patch(group: Vec<(&mut Reshape, Definition)>) -> Result<()> {
         let Some(changes) = group.first().and_then(|it| it.0.changes_by_name()) else {
             return Ok(());
@@ -43,11 +45,12 @@ impl Reshape {
         Ok(())
     }
 
+    /// A copy of the patch's `properties`, if that is an object that maps the names of properties to their changes.
     fn changes_by_name(&self) -> Option<Map<String, Value>> {
         self.patch.as_ref()?["properties"].as_object().cloned()
     }
 
-    /// A collection for which nothing is left has no patch.
+    /// Replaces the `properties` of the schema patch with `changes`. If the patch is empty afterwards, it is removed.
     fn replace_changes(&mut self, changes: Map<String, Value>) {
         let Some(Value::Object(patch)) = &mut self.patch else {
             return;
@@ -63,7 +66,8 @@ impl Reshape {
     }
 }
 
-/// The changes that apply to this list of properties.
+/// The property changes of a patch that apply to this `list` of properties: those for properties in the list, and those
+/// that add a property. Changes to nested properties are filtered in the same way.
 fn fitting(changes: &Map<String, Value>, list: &Value) -> Map<String, Value> {
     let fit = |(name, change): (&String, &Value)| {
         let mut change = change.clone();
@@ -81,7 +85,8 @@ fn fitting(changes: &Map<String, Value>, list: &Value) -> Map<String, Value> {
     changes.iter().filter_map(fit).collect()
 }
 
-/// The path of a change that applies to none of these lists of properties, with the most similar name.
+/// Finds the first property change of a patch that applies to none of these `lists` of properties. Returns the path of
+/// its property, and the most similar existing path as a suggestion.
 fn first_misfit(
     changes: &Map<String, Value>,
     lists: &[&Value],
@@ -106,7 +111,8 @@ mod tests {
 
     use super::*;
 
-    /// The patches of `A`, which has `at.city`, and of `B`, which has `email` and `at.zip`.
+    /// Divides `patch` between two collections and returns the patch of each: `A` has the property `at.city`, and `B`
+    /// has `email` and `at.zip`.
     fn shared(patch: Value) -> Result<[Option<Value>; 2]> {
         let at = |member: &str| json!({"name": "at", "nestedProperties": [{"name": member}]});
         let schemas = [

@@ -1,4 +1,7 @@
-//! The lines of a plan that describe the target collection.
+//! Writes the lines about the target collection in the plan that a restore or a copy shows to the user.
+//!
+//! The lines name the server, say whether the collection exists, list the changes to its schema, and say what happens
+//! to existing objects in a merge. They are made from what is known already: this module sends no requests.
 
 use crate::commands::live::lookup;
 use crate::commands::receiver::TargetPlan;
@@ -13,10 +16,11 @@ use crate::event::Plan;
 use crate::job::ConflictPolicy;
 use crate::weaviate::Collection;
 
+/// The plan's answer to "does the collection exist?" if the target's name belongs to an alias.
 const IS_ALIAS: &str = "no, but an alias has this name";
 
 impl TargetPlan {
-    /// Adds the server, and whether the collection exists.
+    /// Adds lines to the displayed plan that name the target's server and say whether the collection exists there.
     pub fn describe_place(&self, plan: &mut Plan) {
         plan.server(self.client.address(), &self.version);
         match self.there {
@@ -25,7 +29,8 @@ impl TargetPlan {
         };
     }
 
-    /// Adds the definition, its changes, and what the server or the collection to merge into lacks.
+    /// Adds lines about the target's schema to the displayed plan: a summary, the user's changes, the settings that the
+    /// server does not support, and how the collection to merge into differs.
     pub fn describe_definition(&self, plan: &mut Plan) {
         let (wanted, fitted, rules) = (&self.wanted, &self.fitted, self.rules);
         lookup::describe_definition(plan, &wanted.definition);
@@ -58,7 +63,8 @@ impl TargetPlan {
         }
     }
 
-    /// The possible conflicts, as far as they are known without a comparison.
+    /// The plan's text about conflicts with an existing collection or its objects, as far as they are known without
+    /// comparing any objects.
     pub fn conflicts(&self) -> &'static str {
         match self.there {
             Collection::Alias(_) => IS_ALIAS,
@@ -74,7 +80,8 @@ impl TargetPlan {
     }
 }
 
-/// The objects of a merge, compared with those in the collection.
+/// How many of the objects that a merge would write are different from, equal to, or missing in the existing
+/// collection.
 pub(in crate::commands) struct ConflictCounts {
     pub different: u64,
     pub equal: u64,
@@ -82,7 +89,7 @@ pub(in crate::commands) struct ConflictCounts {
 }
 
 impl ConflictCounts {
-    /// Refuses them like the job, if it has `--on-conflict fail`.
+    /// Fails with the same error as the real job if existing objects differ and the job has `--on-conflict fail`.
     pub fn check(&self, target: &TargetPlan) -> Result<()> {
         let (name, rules) = (&target.name, target.rules);
         if self.different > 0 && rules.on_conflict == ConflictPolicy::Fail {
@@ -91,6 +98,8 @@ impl ConflictCounts {
         Ok(())
     }
 
+    /// The numbers of different, equal and new objects as a line of the plan, which also says what the conflict
+    /// `policy` does with the different ones.
     pub fn words(&self, policy: ConflictPolicy) -> String {
         format!(
             "different: {}{}; equal: {}; new: {}",

@@ -1,7 +1,8 @@
-//! Adds properties that are missing in the collection to merge into, before any data is written.
+//! Compares the schema of an existing collection with the one that a merge wants, and adds the missing properties.
 //!
-//! Otherwise the server would add them itself and guess their types from the first value: number instead of int, or
-//! date for a text that looks like one.
+//! Differences that change the meaning of objects refuse the merge, unless `--force-schema` is given. Missing
+//! properties are added before any object is written. Otherwise the server would add them itself and guess their types
+//! from the first value: number instead of int, or date for a text that looks like one.
 
 use serde_json::Value;
 
@@ -15,18 +16,22 @@ use crate::weaviate::{
     Collection, SettingDifference, creatable, definition_holds, without_references,
 };
 
-/// The names of the properties, recorded before the first one is added.
+/// The note in the job's state that lists the properties that a merge adds to its target, one name on each line. It is
+/// recorded before the first property is added.
 const ADDING: Note<String> = Note::named("adding properties");
 
-/// The properties that one definition has and another one lacks.
+/// The properties that a wanted schema has and an existing collection lacks, ready to be added to that collection.
 #[derive(Debug)]
 pub(in crate::commands) struct Additions {
+    /// The JSON body of the request that creates each missing property.
     bodies: Vec<Value>,
+    /// The name and data type of each missing property.
     types: Vec<PropertyType>,
 }
 
 impl Additions {
-    /// The properties of `wanted` that `found` lacks. The case of a name's first letter does not matter.
+    /// Finds the properties of the `wanted` schema that the schema `found` lacks. The case of a name's first letter
+    /// does not matter.
     pub fn of(wanted: &Definition, found: &Definition) -> Result<Self> {
         let there = found.properties()?;
         let is_there = |name: &str| there.iter().any(|it| is_same_name(&it.name, name));
@@ -46,18 +51,18 @@ impl Additions {
         self.types.is_empty()
     }
 
-    /// Their names and types, as text.
+    /// The names and types of the missing properties, as a comma-separated list for a message.
     pub fn words(&self) -> String {
         let each = self.types.iter().map(words_of);
         each.collect::<Vec<_>>().join(", ")
     }
 
-    /// The request bodies that create them, in order.
+    /// The JSON bodies of the requests that create the missing properties, in the order of the schema.
     pub fn bodies(&self) -> &[Value] {
         &self.bodies
     }
 
-    /// The definition `found` with these properties.
+    /// The schema that `found` becomes once the missing properties are added to it.
     pub fn in_addition_to(&self, found: &Definition) -> Result<Definition> {
         let mut value = found.value()?;
         let there = value["properties"].as_array().into_iter().flatten();
@@ -71,15 +76,18 @@ impl Additions {
     }
 }
 
+/// The name of a property followed by its data type in parentheses, for a message.
 fn words_of(property: &PropertyType) -> String {
     format!("`{}` ({})", property.name, property.type_name())
 }
 
+/// True if both names mean the same property to the server, which ignores the case of the first letter.
 fn is_same_name(one: &str, two: &str) -> bool {
     stored_name(one) == stored_name(two)
 }
 
-/// True if a value of one type is valid for the other.
+/// True if both properties have the same data type, including their nested properties, so that a value of one is valid
+/// for the other.
 fn is_same_type(one: &PropertyType, two: &PropertyType) -> bool {
     (&one.data_type, one.is_list) == (&two.data_type, two.is_list)
         && one.nested.len() == two.nested.len()
@@ -89,7 +97,9 @@ fn is_same_type(one: &PropertyType, two: &PropertyType) -> bool {
         })
 }
 
-/// Refuses a collection that the archive cannot be merged into. `--force-schema` allows adding missing properties.
+/// Refuses a merge if the existing collection's schema (`found`) is not compatible with the `wanted` one, and otherwise
+/// returns the properties that must be added. Missing properties and differing settings are accepted only with
+/// `--force-schema`; settings that only affect operation, such as replication, may always differ.
 pub(in crate::commands) fn check_merge(
     session: &Session,
     rules: Rules,
@@ -119,14 +129,16 @@ pub(in crate::commands) fn check_merge(
     Ok(additions)
 }
 
-/// The settings in which a collection to merge into differs without being an obstacle, as text; `None` if there are none.
+/// Describes the settings in which the collection to merge into differs from the `wanted` schema without preventing the
+/// merge, such as replication or the tuning of an index. The collection keeps these. `None` if there are none.
 pub(super) fn kept_settings(wanted: &Definition, found: &Definition) -> Result<Option<String>> {
     let mut differences = definition_holds(wanted, found)?;
     differences.retain(SettingDifference::is_operational);
     Ok((!differences.is_empty()).then(|| outermost(&differences)))
 }
 
-/// Refuses a collection whose definition differs from the archive, unless `--force-schema` is given.
+/// Refuses the collection `name` if its schema has `differences` from the source's schema. With `--force-schema` it
+/// only warns of them.
 pub(super) fn check_definition(
     session: &Session,
     rules: Rules,
@@ -161,7 +173,8 @@ true if differences.iter().all(|it| it.added_property().is_some()) => "pass --on
     }))
 }
 
-/// Some of the differences. An outer one, such as the type of an index, explains many inner ones.
+/// Lists at most five differences between two schemas for a message, and counts the rest. If there are more, the least
+/// deeply nested ones are shown, because one such as the type of an index explains many inner ones.
 fn outermost(differences: &[SettingDifference]) -> String {
     const SHOWN: usize = 5;
     let mut sorted = differences.to_vec();
@@ -176,12 +189,14 @@ fn outermost(differences: &[SettingDifference]) -> String {
     )
 }
 
+/// All the differences between two schemas, joined with semicolons for a message.
 fn listed(differences: &[SettingDifference]) -> String {
     let differences: Vec<String> = differences.iter().map(ToString::to_string).collect();
     differences.join("; ")
 }
 
-/// Objects with a tenant need a collection with tenants, and objects without one need a collection without.
+/// Refuses a merge if only one of the two schemas has multi-tenancy. Objects with a tenant need a collection with
+/// tenants, and objects without one need a collection without.
 fn check_tenancy(
     words: Wording,
     name: &CollectionName,
@@ -200,7 +215,8 @@ fn check_tenancy(
 }
 
 impl Target<'_> {
-    /// Adds the properties that the collection lacks, and returns its new definition. Safe to repeat.
+    /// Checks that the job can merge into the existing collection with the schema `found`, adds the properties that it
+    /// lacks, and returns its new schema. Safe to repeat.
     pub(super) async fn add_missing(&self, found: Definition) -> Result<Definition> {
         self.check_noted(&found)?;
         let definitions = (&self.definition, &found);
@@ -228,7 +244,7 @@ impl Target<'_> {
         self.folder
             .update_state(|state| ADDING.set(state, &noted))?;
         for body in &additions.bodies {
-            // If it exists by now, its type is checked below.
+            // If another client has added the property meanwhile, its type is checked below.
             self.client.add_property(&self.name, body).await?;
         }
         let Collection::Found(made) = self.client.collection(&self.name).await? else {
@@ -250,10 +266,11 @@ impl Target<'_> {
         Ok(made)
     }
 
-    /// Adds properties while the job runs, and returns the new definition. Safe to repeat.
+    /// Adds properties to the target collection while the job is running, updates the schema in the collection's
+    /// recorded identity, and returns the new schema. Safe to repeat.
     pub async fn extend(&self, additions: &Additions) -> Result<Definition> {
         self.guard.check().await?;
-        // After a crash, the collection may have any part of them.
+        // After a crash the collection may have any subset of the new properties, so its schema cannot identify it.
         self.guard.change(|marks| marks.definition = None)?;
         for body in &additions.bodies {
             self.client.add_property(&self.name, body).await?;
@@ -264,7 +281,7 @@ impl Target<'_> {
         Ok(made)
     }
 
-    /// The definition that the server has now.
+    /// Reads the present schema of the target collection from the server. Fails if the collection no longer exists.
     pub async fn current_definition(&self) -> Result<Definition> {
         match self.client.collection(&self.name).await? {
             Collection::Found(found) => Ok(found),
@@ -275,7 +292,8 @@ impl Target<'_> {
         }
     }
 
-    /// Checks that properties that this job adds are either missing or have the wanted type.
+    /// Fails if a property that this job has recorded as being added exists in the schema `found` with another type
+    /// than the wanted one, which means that another program has created it.
     fn check_noted(&self, found: &Definition) -> Result<()> {
         let noted = ADDING.of(&self.folder.state()?)?;
         let wanted = self.definition.properties()?;
@@ -297,6 +315,8 @@ impl Target<'_> {
         Ok(())
     }
 
+    /// The error for a target collection that another program changed while the job added its missing properties.
+    /// `what` says what has happened to the collection.
     fn interfered(&self, what: &str) -> Error {
         let words = format!(
             "collection `{}` {what} while its missing properties were added: another program changes it",

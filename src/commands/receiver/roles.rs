@@ -1,4 +1,8 @@
-//! The roles that `--switch-alias` would lock out. The server authorizes the collection behind an alias, not the alias.
+//! Warns of roles that would lose access when `--switch-alias` moves an alias to another collection.
+//!
+//! Weaviate checks permissions against the collection behind an alias, not against the alias. So an application whose
+//! role names only the old collection gets 403 after the switch. This module only reads roles and never grants a
+//! permission.
 
 use crate::commands::receiver::Caution;
 use crate::commands::session::Session;
@@ -6,7 +10,8 @@ use crate::error::{Kind, Result};
 use crate::model::CollectionName;
 use crate::weaviate::Client;
 
-/// What the user must know before an alias moves from `old` to `new`. Grants nothing.
+/// A warning that names the roles with permissions on collection `old` that they lack on `new`, whose users are locked
+/// out once an alias moves there. If the roles cannot be read, the warning says so. `None` if no role loses access.
 pub(in crate::commands) async fn locked_out_roles(
     session: &Session,
     client: &Client,

@@ -1,4 +1,8 @@
-//! Turns the unnamed vector of a collection into a named one, which inherits its index and its vectorizer.
+//! Handles a schema change that turns the unnamed vector of a collection into a named one.
+//!
+//! The settings of the unnamed vector are at the top level of a schema, and those of a named vector in `vectorConfig`.
+//! This module finds the named vector that takes over, and moves the settings of the index and the vectorizer there, so
+//! that the user need not repeat them in the patch.
 
 use serde_json::{Value, json};
 
@@ -7,12 +11,14 @@ use crate::commands::receiver::patch::merge;
 use crate::error::Result;
 use crate::model::set_member;
 
+/// The top-level members of a schema that configure its unnamed vector.
 const SETTINGS: [&str; 3] = ["vectorizer", "vectorIndexType", "vectorIndexConfig"];
 
-/// The name that clients give the unnamed vector. The server refuses a vector with this name beside it.
+/// The vector name `default`, which clients use for the unnamed vector. The server refuses a named vector with this
+/// name beside an unnamed one.
 pub(super) const DEFAULT: &str = "default";
 
-/// True if a definition has an unnamed vector.
+/// True if the JSON schema `class` has an unnamed vector: it has a top-level index type, or no named vectors.
 pub(super) fn has_unnamed(class: &Value) -> bool {
     !class["vectorIndexType"].is_null()
         || class["vectorConfig"]
@@ -20,7 +26,8 @@ pub(super) fn has_unnamed(class: &Value) -> bool {
             .is_none_or(|it| it.is_empty())
 }
 
-/// The named vector of `target` that gets the unnamed vectors of `source`: a new `default`, or its only vector.
+/// The name of the new named vector in the `target` schema that takes over from the unnamed vector of `source`: either
+/// `default`, or the target's only vector. `None` if there is no such vector.
 pub(super) fn heir<'a>(source: &Value, target: &'a Value) -> Option<&'a str> {
     let named = target["vectorConfig"]
         .as_object()
@@ -31,12 +38,13 @@ pub(super) fn heir<'a>(source: &Value, target: &'a Value) -> Option<&'a str> {
     named.keys().find(is_heir).map(String::as_str)
 }
 
-/// Moves the settings of the unnamed vector of `source` to its heir in `target`, unless the patch has given it others.
+/// Moves the index and vectorizer settings of the unnamed vector of `source` to the named vector that replaces it in
+/// `target`, if there is one. Settings that the patch has given the named vector take precedence.
 pub(super) fn move_settings(source: &Value, target: &mut Value) -> Result<()> {
     let Some(name) = heir(source, target).map(str::to_owned) else {
         return Ok(());
     };
-    // The patch may have changed these settings, or removed them.
+    // A setting comes from `target`, where the patch may have changed it, or from `source` if the patch has removed it.
     let old = |setting: &str| {
         if target[setting].is_null() {
             source

@@ -1,4 +1,8 @@
-//! The module that computes a vector: its settings, the properties that it reads, and what a new module inherits.
+//! Reads the vectorizers of a schema: the Weaviate modules that compute vectors from the properties of objects.
+//!
+//! This module knows which properties a vectorizer sends to its service, and which changes of its settings give
+//! different vectors. When a schema change replaces or adds a vectorizer, the new one inherits what the old ones
+//! skipped, so that no property is sent to a service unless the source did so too or the user asks for it.
 
 use std::collections::BTreeSet;
 
@@ -8,22 +12,27 @@ use crate::commands::receiver::patch::{names_properties, refusal};
 use crate::error::Result;
 use crate::model::{DataType, Definition, PropertyType, is_same_setting, set_member};
 
-/// True for a module that computes a vector from the references of an object at every write. It calls no service.
+/// True for a `ref2vec` module, which computes a vector from the references of an object at every write. Such a module
+/// calls no external service.
 pub(in crate::commands) fn reads_references(module: &str) -> bool {
     module.starts_with("ref2vec")
 }
 
-/// A module that computes a vector from the properties of an object.
+/// The module that computes one vector of a collection from the properties of each object, with its settings from the
+/// schema.
 pub(super) struct Vectorizer {
-    /// Empty for the unnamed vector.
+    /// The name of the vector that the module computes; empty for the unnamed vector.
     pub vector: String,
+    /// The name of the Weaviate module, such as `text2vec-openai`.
     pub module: String,
+    /// The module's settings for this vector, as JSON.
     pub settings: Value,
-    /// All properties of the collection.
+    /// The JSON schemas of all properties of the collection, which hold the module's settings for each property.
     properties: Vec<Value>,
 }
 
 impl Vectorizer {
+    /// All vectorizers of a schema, except the `ref2vec` modules, which read references instead of properties.
     pub fn all(definition: &Definition) -> Result<Vec<Self>> {
         let (mut all, class) = (definition.vectorizers()?, definition.value()?);
         all.retain(|(_, module)| !reads_references(module));
@@ -39,24 +48,29 @@ impl Vectorizer {
         Ok(all.into_iter().map(one).collect())
     }
 
+    /// The vectorizer that computes the vector with this name in a schema; `None` if it has none, or a `ref2vec`
+    /// module.
     pub fn of(definition: &Definition, vector: &str) -> Result<Option<Self>> {
         Ok(Vectorizer::all(definition)?
             .into_iter()
             .find(|it| it.vector == vector))
     }
 
+    /// The JSON schema of the collection's property with this name.
     fn property(&self, name: &str) -> Option<&Value> {
         self.properties.iter().find(|it| it["name"] == name)
     }
 
-    /// A setting of this module for one property.
+    /// The value of a setting, such as `skip`, that one property has for this vectorizer's module; null if it is not
+    /// set.
     fn setting_of(&self, property: &str, setting: &str) -> &Value {
         self.property(property).map_or(&Value::Null, |it| {
             &it["moduleConfig"][&self.module][setting]
         })
     }
 
-    /// The properties that its settings list. They are read whatever their own settings say.
+    /// The properties that the vectorizer's settings list explicitly as its inputs. The module reads them even if their
+    /// own settings say `skip`.
     fn listed(&self) -> BTreeSet<&str> {
         let settings = self.settings.as_object().into_iter().flatten();
         let lists = settings
@@ -65,7 +79,8 @@ impl Vectorizer {
         lists.flatten().filter_map(Value::as_str).collect()
     }
 
-    /// The properties whose values are sent to the service of the module (1.39).
+    /// The names of the properties whose values the vectorizer sends to its service, as of Weaviate 1.39: those that
+    /// its settings list, or else all texts that are not skipped.
     pub fn inputs(&self) -> BTreeSet<String> {
         let listed = self.listed();
         let is_read = |property: &&Value| {
@@ -79,7 +94,8 @@ impl Vectorizer {
             .collect()
     }
 
-    /// True if the settings keep this property from the service, whatever its type.
+    /// True if the schema keeps this property from the vectorizer's service, whatever its type: the vectorizer lists
+    /// other inputs, or it lists none and the property has `skip`.
     pub fn skips(&self, property: &str) -> bool {
         let listed = self.listed();
         if listed.is_empty() {
@@ -88,14 +104,16 @@ impl Vectorizer {
         self.property(property).is_some() && !listed.contains(property)
     }
 
-    /// True if both have the same module. One module has two names.
+    /// True if both vectorizers use the same module. A module with `-palm` in its name is the same as the one with
+    /// `-google`.
     pub fn has_module_of(&self, other: &Vectorizer) -> bool {
         let [one, two] = [self, other].map(|it| it.module.replace("-palm", "-google"));
         one == two
     }
 
-    /// The first difference in the settings that gives other vectors. With `has_defaults`, a server has completed the
-    /// `new` ones.
+    /// Describes the first difference in module or settings that makes the `new` vectorizer compute other vectors than
+    /// this one; `None` if there is none. `has_defaults` is true if a server has filled in the defaults of `new`; a
+    /// setting that this vectorizer lacks is then no difference.
     pub fn change_to(&self, new: &Vectorizer, has_defaults: bool) -> Option<String> {
         if !self.has_module_of(new) {
             return Some(format!("from `{}` to `{}`", self.module, new.module));
@@ -111,7 +129,9 @@ impl Vectorizer {
         })
     }
 
-    /// How the text of an object changes if `new` reads these `inputs`. A property that the source lacks has no values.
+    /// Describes how the text that is vectorized changes if the `new` vectorizer reads these `inputs` instead of this
+    /// vectorizer's; `None` if the text stays the same. Inputs that the source's schema lacks are ignored, because they
+    /// have no values.
     pub fn change_of_inputs(
         &self,
         new: &Vectorizer,
@@ -135,7 +155,7 @@ impl Vectorizer {
     }
 }
 
-/// The names of properties, for a sentence.
+/// The names of properties as a comma-separated list for a message, or "no property" if there are none.
 pub(super) fn listed(names: &BTreeSet<String>) -> String {
     if names.is_empty() {
         return "no property".to_owned();
@@ -143,7 +163,8 @@ pub(super) fn listed(names: &BTreeSet<String>) -> String {
     Vec::from_iter(names.iter().map(|name| format!("`{name}`"))).join(", ")
 }
 
-/// Where a definition has the settings of the module of a vector.
+/// The JSON path in a schema at which the settings of `module` for `vector` are. The empty name stands for the unnamed
+/// vector.
 fn path_of<'a>(vector: &'a str, module: &'a str) -> Vec<&'a str> {
     match vector {
         "" => vec!["moduleConfig", module],
@@ -151,7 +172,8 @@ fn path_of<'a>(vector: &'a str, module: &'a str) -> Vec<&'a str> {
     }
 }
 
-/// True for the settings that choose a model or its input, unlike an address or an account (modules of 1.39).
+/// True if the vectorizer setting with this name chooses the model or its input, and so changes the vectors, unlike an
+/// address or an account. The list covers the modules of Weaviate 1.39.
 fn shapes_vectors(setting: &str) -> bool {
     const OTHERS: [&str; 7] = [
         "deploymentId",
@@ -168,8 +190,9 @@ fn shapes_vectors(setting: &str) -> bool {
         || OTHERS.contains(&setting)
 }
 
-/// Lets each new or changed vectorizer of `target` read no more than those of the `source` did, unless its definition
-/// says so explicitly. Removes the settings of the modules that are gone, which the server would refuse.
+/// Returns the `target` schema in which each new or changed vectorizer reads no more properties than the vectorizers of
+/// `source` did, unless the schema explicitly says so. The settings of modules that are no longer used are removed,
+/// because the server would refuse them.
 pub(in crate::commands) fn inherit(source: &Definition, target: &Definition) -> Result<Definition> {
     let (old, mut class) = (Vectorizer::all(source)?, target.value()?);
     // A patch that names a new module for a named vector leaves the old one beside it.
@@ -233,7 +256,9 @@ pub(in crate::commands) fn inherit(source: &Definition, target: &Definition) -> 
     Definition::parse(class.to_string())
 }
 
-/// `earlier` is the vectorizer that `new` replaces, one of `all` in the source.
+/// Changes the JSON schema `class` so that the vectorizer `new` inherits which properties are skipped and which names
+/// are vectorized. `earlier` is the vectorizer that it replaces, if any, and `all` are the vectorizers of the source.
+/// Fails if a vector needs its own list of inputs and no property is left for it.
 fn inherit_one(
     class: &mut Value,
     new: &Vectorizer,
@@ -258,7 +283,8 @@ fn inherit_one(
     let path = path_of(&new.vector, &new.module);
     let has_list = !new.listed().is_empty()
         || path.iter().fold(&*class, |it, name| &it[*name])["properties"].is_array();
-    // The settings of a property hold for all vectors of a module, so a further one gets a list of its own.
+    // A property's settings hold for all vectors of a module, so a further vector of that module gets its own list of
+    // inputs instead.
     let takes_list = earlier.is_none() && all.iter().any(|it| it.module == new.module);
     let (mut read, mut withholds) = (new.inputs(), false);
     let properties = class.get_mut("properties").and_then(Value::as_array_mut);
@@ -286,7 +312,8 @@ fn inherit_one(
             None => !all.is_empty() && all.iter().all(skips),
         };
         let has_name = earlier.is_some_and(|old| is_on(old, "vectorizePropertyName"));
-        // The server has added `"skip": false` for the old modules, so that is no wish of the user.
+        // The server has added `"skip": false` for the old modules, so there it does not mean that the user asks for
+        // the property.
         let is_default = all
             .iter()
             .any(|it| it.module == new.module && *it.setting_of(&name, "skip") == false);
@@ -320,7 +347,8 @@ fn inherit_one(
     set_member(class, &[path, vec!["properties"]].concat(), json!(read))
 }
 
-/// Removes the settings of a module from a collection or a property.
+/// Removes the settings of a module from the `moduleConfig` of `owner`, the JSON schema of a collection or a property.
+/// A `moduleConfig` that becomes empty is removed too.
 fn remove_module(owner: &mut Value, module: &str) {
     let Some(owner) = owner.as_object_mut() else {
         return;

@@ -1,6 +1,9 @@
-//! Vectors of the target that the source cannot give it: those of another model, and those that the source lacks.
+//! Finds the vectors of the target that the source cannot supply: those that it lacks, and those that another model has
+//! computed.
 //!
-//! A job leaves them out of its selection, so that they are neither written nor compared.
+//! A job leaves the vectors that it does not take from the source out of its selection, so that they are neither
+//! written nor compared. This module also words what the plan says about them: which old vectors are kept although
+//! their model changes, and which ones the server will compute, from which properties.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +12,8 @@ use crate::commands::receiver::{Caution, Rules, TargetPlan, incompatible};
 use crate::error::{Error, Result};
 use crate::model::Definition;
 
-/// All names under which an object may bring this vector of the target. The only vector, and `default`, may come
-/// with or without a name.
+/// All names under which an object of the source may carry this vector of the `target` schema. A collection's only
+/// vector, and the vector `default`, may come with or without a name; the empty name stands for none.
 pub(in crate::commands) fn spellings(target: &Definition, vector: &str) -> Result<Vec<String>> {
     let other = match vector {
         "default" if !vector_names(target)?.contains(&String::new()) => Some(""),
@@ -25,21 +28,22 @@ pub(in crate::commands) fn spellings(target: &Definition, vector: &str) -> Resul
         .collect())
 }
 
-/// The vectors of a definition; the unnamed one has an empty name.
+/// The names of all vectors of a schema. The unnamed vector is listed with an empty name.
 pub(in crate::commands) fn vector_names(definition: &Definition) -> Result<Vec<String>> {
     let vectors = definition.vectors()?;
     let unnamed = (vectors.has_legacy || vectors.named.is_empty()).then(String::new);
     Ok(unnamed.into_iter().chain(vectors.named).collect())
 }
 
-/// The name that this vector of the target has in the source, if the source defines it.
+/// The name that this vector of the `target` schema has in the `source` schema; `None` if the source does not define
+/// it.
 fn name_in(source: &Definition, target: &Definition, vector: &str) -> Result<Option<String>> {
     let names = vector_names(source)?;
     let mut spellings = spellings(target, vector)?.into_iter();
     Ok(spellings.find(|name| names.contains(name)))
 }
 
-/// The vectors of the target that the source does not define.
+/// The names of the vectors of the `target` schema that the `source` schema does not define.
 pub(in crate::commands) fn undefined_vectors(
     source: &Definition,
     target: &Definition,
@@ -53,6 +57,7 @@ pub(in crate::commands) fn undefined_vectors(
     Ok(undefined)
 }
 
+/// Names the values of a vector in a message: "vectors" for the unnamed vector, and otherwise "vectors" with the name.
 pub(super) fn words(vector: &str) -> String {
     match vector {
         "" => "vectors".to_owned(),
@@ -61,7 +66,8 @@ pub(super) fn words(vector: &str) -> String {
 }
 
 impl Rules {
-    /// Says that vectors are lost with the references from which the `target` computes them.
+    /// The warning that `--skip-references` also loses the vectors that a `ref2vec` module of the `target` schema
+    /// computes from the references. `None` without that flag or such a module.
     pub fn lost_centroids(&self, target: &Definition) -> Result<Option<Caution>> {
         let mut all = target.vectorizers()?.into_iter();
         let found = all.find(|(_, module)| self.skip_references && reads_references(module));
@@ -75,20 +81,25 @@ impl Rules {
     }
 }
 
-/// A vector that the target computes in another way than the source did.
+/// A vector whose values in the source may not fit the target's vectorizer, because the model or its input text has
+/// changed, or because the source's model is unknown.
 pub(in crate::commands) struct NewModel {
-    /// Its name in the target.
+    /// The name of the vector in the target's schema; empty for the unnamed vector.
     pub vector: String,
+    /// The name of the same vector in the source's schema.
     in_source: String,
-    /// Why the vectors are outdated; `None` if the source has no vectorizer, so that nobody knows its model.
+    /// Why the source's vectors are outdated, for a message; `None` if the source has no vectorizer, so that its model
+    /// is unknown.
     change: Option<String>,
 }
 
 impl NewModel {
+    /// The label of the plan's lines about vectors whose model changes.
     pub const TOPIC: &'static str = "new model";
 
-    /// Compares the vectorizers of the source with those of the collection to merge into, or else the `wanted` ones. The
-    /// properties of the `source` have their new names. If it `is_edited`, no vector is known to fit its text.
+    /// Finds the vectors that the target computes differently from the source. The target's schema is `there` for a
+    /// merge into an existing collection, and otherwise `wanted`. The properties of `source` must have their new names
+    /// already. `is_edited` is true for an edited archive, in which no vector is known to fit its object's text.
     pub fn all(
         source: &Definition,
         wanted: &Definition,
@@ -126,14 +137,16 @@ impl NewModel {
         Ok(all)
     }
 
-    /// The names, at both ends, of the vectors that are known to come from another model.
+    /// The names, in both the source and the target, of the vectors that are known to be outdated. Vectors whose model
+    /// in the source is unknown are not included.
     pub fn outdated(all: &[NewModel]) -> BTreeSet<String> {
         let known = all.iter().filter(|it| it.change.is_some());
         let names = known.flat_map(|it| [it.vector.clone(), it.in_source.clone()]);
         names.collect()
     }
 
-    /// Says that `--revectorize` keeps a vector although its settings change, as with a mistyped `model`.
+    /// The warning that `--revectorize` keeps a vector although a setting of its vectorizer changes, because that
+    /// setting does not choose a model, as with a mistyped `model`. `changed` are the vectors whose model does change.
     fn not_chosen(
         source: &Definition,
         wanted: &Definition,
@@ -154,7 +167,9 @@ impl NewModel {
         Ok(None)
     }
 
-    /// Says that the old vectors are kept. With `flags`, the server would replace those of a known model.
+    /// The warning that the job keeps the source's values of this vector, although they may not fit the target's
+    /// vectorizer. `flags` are the flags that the warning recommends for new vectors if the old ones are known to be
+    /// outdated.
     pub fn kept(&self, flags: &str) -> Caution {
         let vectors = words(&self.vector);
         let text = match &self.change {
@@ -170,11 +185,14 @@ impl NewModel {
     }
 }
 
+/// The reason, in a warning, why the vectors of an edited archive may be outdated.
 const EDITED: &str = "the archive was edited, so an object with a new text has the vector of its old one, and the server keeps that vector once it has stored the new text";
 
+/// The end of a warning, which tells the user how to have all vectors computed again.
 const AGAIN: &str = "add --skip-vectors to compute all vectors again";
 
-/// The properties that a vectorizer of `target` gets from a job that writes those of `wanted`.
+/// The properties that a vectorizer of the `target` schema will read from the objects of a job that writes the
+/// properties of the `wanted` schema.
 fn inputs_of(
     vectorizer: &Vectorizer,
     wanted: &Definition,
@@ -193,17 +211,19 @@ fn inputs_of(
     Ok(inputs)
 }
 
-/// The vectors that the server of the target computes.
+/// The schemas from which the plan works out which vectors the target's server will compute, and from which properties.
 pub(in crate::commands) struct Computing<'a> {
-    /// Its properties have their new names.
+    /// The schema of the source, in which the properties already have the names that the patch gives them.
     pub source: &'a Definition,
+    /// The schema that the job wants the target to have.
     pub wanted: &'a Definition,
-    /// The collection to merge into.
+    /// The schema of the existing collection that the job merges into; `None` if the job creates the collection.
     pub there: Option<&'a Definition>,
 }
 
 impl TargetPlan {
-    /// For a source whose properties have their new names.
+    /// Collects the schemas that decide which vectors the target's server will compute. The properties of the `source`
+    /// schema must already have the names that the patch gives them.
     pub fn computing<'a>(&'a self, source: &'a Definition) -> Computing<'a> {
         Computing {
             source,
@@ -214,12 +234,17 @@ impl TargetPlan {
 }
 
 impl Computing<'_> {
+    /// The schema whose vectorizers compute the vectors: that of the collection to merge into, or else the wanted one.
     fn target(&self) -> &Definition {
         self.there.unwrap_or(self.wanted)
     }
 
-    /// Says which vectors each module `computes`, and from what. `objects` says for how many objects, by the names that
-    /// the vector may have; `None` for none. Refuses to send a skipped property to another module.
+    /// Describes which vectors each module of the target computes, for how many objects and from which properties;
+    /// `None` if no vector is computed. Fails if a property that the source's vectorizers skip would be sent to another
+    /// module.
+    ///
+    /// `computes` is the verb of the sentence. `objects` gets the names that a vector may have, and returns a phrase
+    /// for the objects that need it, or `None` if there are none.
     pub fn words(
         &self,
         computes: &str,
@@ -247,13 +272,15 @@ impl Computing<'_> {
         Ok((!each.is_empty()).then(|| each.join("; ") + exception))
     }
 
-    /// A new collection inherits what is skipped. One that exists has settings of its own.
+    /// Refuses a merge in which the vectorizer `new` of the existing collection would send a property to its service
+    /// that all vectorizers of the source skip. A new collection needs no such check, because it inherits what is
+    /// skipped.
     fn check_skipped(&self, new: &Vectorizer, inputs: &BTreeSet<String>) -> Result<()> {
         let old = Vectorizer::all(self.source)?;
         if self.there.is_none() || old.is_empty() || old.iter().any(|it| it.has_module_of(new)) {
             return Ok(());
         }
-        // The patch may ask for it.
+        // A property is allowed if the wanted schema gives it to the same module: the user's patch asks for that.
         let own = Vectorizer::of(self.wanted, &new.vector)?.filter(|it| it.has_module_of(new));
         let inputs = inputs - &own.map(|it| it.inputs()).unwrap_or_default();
         let Some(name) = inputs
@@ -274,7 +301,9 @@ impl Computing<'_> {
         ))
     }
 
-    /// What `--revectorize` does, or why it does less than the user may expect. `objects` is as in [`Computing::words`].
+    /// The lines of the plan for `--revectorize`: which vectors the server computes, or why it computes fewer than the
+    /// user may expect. `keeps_vectors` is false with `--skip-vectors`. `objects` gets the names that a vector may
+    /// have, and returns a phrase for the objects that need it, or `None` if there are none.
     pub fn confirmed(
         &self,
         models: &[NewModel],
