@@ -86,7 +86,8 @@ impl<'a> ReadCounts<'a> {
     /// Prepares for a read of all tenants: forgets what earlier reads have shown about the replicas, and counts the
     /// objects if a count can help to judge the read.
     pub async fn begin(&mut self) -> Result<()> {
-        let (client, name) = (self.client, self.name);
+        let client = self.client;
+        let name = self.name;
         client.clear_evidence(name);
         self.before = None;
         let is_of_use = client.counts_majority() || !client.lists_each_node();
@@ -120,7 +121,8 @@ impl<'a> ReadCounts<'a> {
     /// Decides whether the read that has just ended is proven complete, is unproven, or has met a stale replica. It
     /// uses what the pages have shown about the replicas, and the object counts.
     async fn judge(&mut self) -> Result<Finding> {
-        let (client, name) = (self.client, self.name);
+        let client = self.client;
+        let name = self.name;
         if !client.checks_replicas(name) {
             return Ok(Finding::Settled(
                 client.replication(name).map(|_| Assurance::OneReplica),
@@ -201,7 +203,8 @@ impl<'a> ReadCounts<'a> {
             });
         };
         let place = tenant.name().map(|name| format!(" in tenant `{name}`"));
-        let (listed, count) = (grouped(listed(tenant)), grouped(*count));
+        let listed = grouped(listed(tenant));
+        let count = grouped(*count);
         let why = format!(
             "{listed} objects are listed{}, and {count} are counted",
             place.unwrap_or_default()
@@ -287,7 +290,8 @@ impl<'a> ReplicaCheck<'a> {
     /// Judges the read that has just ended. Returns `Break` with how certain it is that the read saw every object, or
     /// `Continue` if the caller must read again, after any wait for a stale replica.
     pub async fn end(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
-        let (client, name) = (self.counts.client, self.counts.name);
+        let client = self.counts.client;
+        let name = self.counts.name;
         match self.counts.judge().await? {
             Finding::Settled(mut assurance) => {
                 let evidence = client.evidence(name);
@@ -325,7 +329,8 @@ impl<'a> ReplicaCheck<'a> {
     /// round of background repairs has passed since the start of the command, and makes new connections. One round
     /// repairs all collections, so they share the wait.
     pub async fn await_repairs(&self) -> Result<()> {
-        let (client, name) = (self.counts.client, self.counts.name);
+        let client = self.counts.client;
+        let name = self.counts.name;
         if !client.checks_replicas(name) || client.lists_each_node() {
             return Ok(());
         }
@@ -337,7 +342,8 @@ impl<'a> ReplicaCheck<'a> {
     /// Waits for the part of `time` that has not `passed` yet, if the server repairs the replicas of the collection in
     /// the background. The retry policy limits `time`. Returns true if there was a wait.
     async fn wait_for_rest(&self, time: Duration, passed: Duration) -> Result<bool> {
-        let (client, name) = (self.counts.client, self.counts.name);
+        let client = self.counts.client;
+        let name = self.counts.name;
         let time = time.min(self.counts.policy.patience.unwrap_or(Duration::MAX));
         let left = time.saturating_sub(passed);
         let replication = client.replication(name);
@@ -406,7 +412,8 @@ pub(crate) fn warn_of_unproven(session: &Session, client: &Client, name: &Collec
         ""
     };
     session.warn(&format!(
-        "it is not proven that every object of `{name}` was read: the replica that answered may lack some; for a proof, {LIST_EACH_NODE}{other}"
+        "it is not proven that every object of `{name}` was read: the replica that answered \
+         may lack some; for a proof, {LIST_EACH_NODE}{other}"
     ));
 }
 
@@ -478,7 +485,8 @@ pub(crate) async fn list_until_settled(
     }
     let doing = "compare the replicas";
     session.reporter.event(&Event::Stage { doing });
-    let (policy, waiting) = (session.context().policy, session.context().policy.apart());
+    let policy = session.context().policy;
+    let waiting = session.context().policy.apart();
     let mut check = ReplicaCheck::new(session, &waiting, client, name, tenants);
     loop {
         check.begin().await?;

@@ -117,7 +117,8 @@ impl Handle {
         fields: Fields,
         tenants: impl IntoIterator<Item = Tenant>,
     ) -> CollectionSource {
-        let (client, name) = (self.client.clone(), self.name.clone());
+        let client = self.client.clone();
+        let name = self.name.clone();
         CollectionSource::new(client, name, Vec::from_iter(tenants), self.plan(fields))
             .defined_by(&self.definition)
     }
@@ -144,7 +145,8 @@ impl Handle {
     /// Reads objects by their keys like [`Handle::read_by_keys`], but lists an object that makes its request fail as
     /// unreadable in the page. Such objects are found by halving the failed requests.
     pub async fn readable(&self, source: &CollectionSource, keys: &[Key]) -> Result<Page> {
-        let (mut unreadable, mut parts) = (Vec::new(), vec![keys]);
+        let mut unreadable = Vec::new();
+        let mut parts = vec![keys];
         while let Some(part) = parts.pop() {
             let read = async || match source.these(part).await {
                 Err(error)

@@ -39,7 +39,8 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
         in_time(left, "the list of nodes", client.node_states()),
         in_time(left, "the list of shards", read_only::shards(&client)),
     );
-    let (is_ready, nodes) = (is_ready?, nodes?);
+    let is_ready = is_ready?;
+    let nodes = nodes?;
     let mut plan = Plan::new("health");
     plan.field("server", client.address())
         .field("version", version)
@@ -63,7 +64,8 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
             let count = counted(all.values().map(|it| it.len() as u64).sum(), "shard");
             let names = some_of(&Vec::from_iter(all.keys().map(String::as_str)));
             Some(format!(
-                "{count} of {names}; the server's disk may be full, and `elysiactl status` has the remedy"
+                "{count} of {names}; the server's disk may be full, and `elysiactl status` has \
+                 the remedy"
             ))
         }
         Err(error) if is_about_mode(error) => Some(error.to_string()),

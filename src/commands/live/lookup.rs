@@ -136,7 +136,8 @@ fn without_grpc(client: &Client, meta: &Meta) -> Result<()> {
     client.avoid_grpc();
     match client.transport() {
         Transport::Grpc => {
-            let (address, version) = (client.address(), &meta.version);
+            let address = client.address();
+            let version = &meta.version;
             let what = format!("{address} runs Weaviate {version}, which is read only over REST");
             Err(Error::new(Kind::Incompatible, what)
                 .with_hint("run the command without --transport"))
@@ -152,7 +153,8 @@ pub(crate) fn check_writable(client: &Client, version: &str) -> Result<()> {
         return Ok(());
     }
     let what = format!(
-        "{} runs Weaviate {version}, which is only read; the oldest version that can be changed is {}",
+        "{} runs Weaviate {version}, which is only read; the oldest version that can be \
+         changed is {}",
         client.address(),
         Capability::CurrentApi.first_release()
     );
@@ -204,7 +206,8 @@ pub(crate) async fn confirm_grpc_among(
 pub(crate) fn warn_of_slow_counts(session: &Session, client: &Client) {
     if client.has_news_of_listing() {
         session.warn(&format!(
-            "{} offers neither GraphQL nor gRPC for counting; objects are counted by listing them, which is slower",
+            "{} offers neither GraphQL nor gRPC for counting; objects are counted by listing \
+             them, which is slower",
             client.address()
         ));
     }

@@ -61,7 +61,8 @@ pub(crate) async fn check(
     if lacking.is_empty() {
         return Ok(());
     }
-    let (address, lacking) = (client.address(), lacking.join(", "));
+    let address = client.address();
+    let lacking = lacking.join(", ");
     let message = format!("the key for {address} lacks these permissions on `{name}`: {lacking}");
     if session.is_dry_run {
         session.warn(&message);

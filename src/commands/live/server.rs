@@ -63,7 +63,8 @@ retried! {
     "find the alias": alias_target(alias: &CollectionName) -> Option<CollectionName>;
     "check the shards": shard_states(name: &CollectionName) -> Vec<ShardState>;
     "list shards": is_indexing(name: &CollectionName) -> bool;
-    "ask for the state of the indexes": shard_indexes(name: &CollectionName) -> Option<Vec<ShardIndexes>>;
+    "ask for the state of the indexes":
+        shard_indexes(name: &CollectionName) -> Option<Vec<ShardIndexes>>;
     "check the replicas": obstacle_to_proof(name: &CollectionName) -> Option<String>;
     "ask for the version": meta() -> Meta;
     "read the server's time": server_time() -> Option<i64>;
@@ -87,7 +88,8 @@ retried! {
     "list objects": first_keys(name: &CollectionName, tenant: &Tenant, limit: u32) -> Vec<Key>;
     "delete an object": delete_everywhere(name: &CollectionName, key: &Key) -> ();
     "check the permissions of the key": may_hide_collections() -> bool;
-    "check the permissions of the key": lacking_actions(name: &str, actions: &[&'static str]) -> Vec<&'static str>;
+    "check the permissions of the key":
+        lacking_actions(name: &str, actions: &[&'static str]) -> Vec<&'static str>;
     "read roles and users": access_rules() -> AccessRules;
     "read roles and users": has_database_users() -> bool;
     "list roles": role_rules() -> AccessRules;

@@ -49,7 +49,8 @@ pub(crate) async fn age(
     if of_active == Age::OlderThanJob || !may_activate {
         return Ok(of_active);
     }
-    let (mut inactive, patterns) = (with(TenantStatus::Cold), &state.spec.identity.tenants);
+    let mut inactive = with(TenantStatus::Cold);
+    let patterns = &state.spec.identity.tenants;
     if !patterns.is_empty() {
         let names = tenants.iter().map(|it| it.name.as_str());
         let selected = matching(patterns, names, name.as_str())?;

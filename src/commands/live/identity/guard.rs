@@ -185,7 +185,9 @@ impl Guard {
     pub async fn look_closely(&self) -> Result<Same> {
         // Another lane may have rewritten the witnesses without having recorded their new times yet.
         let _no_writes = self.writes.write().await;
-        let (client, name, marks) = (&self.client, &self.name, &self.marks());
+        let client = &self.client;
+        let name = &self.name;
+        let marks = &self.marks();
         let same = match self.presence.as_ref().filter(|it| it.may_activate) {
             Some(it) => ask_activating(&it.live.policy, client, name, marks, &self.folder).await?,
             None => look(client, name, marks).await?,
@@ -239,13 +241,16 @@ impl Guard {
             Same::Unknown(Doubt::NoMarks(_)) => self.believe(true),
             Same::Unknown(Doubt::Inactive(_)) => self.believe(false),
             Same::Unknown(why) => Err(self.stopped(Kind::Mismatch, &why.to_string()).with_hint(
-                "start over with --restart; only if you know that it was not deleted and created again, continue with --resume --moved",
+                "start over with --restart; only if you know that it was not deleted and \
+                 created again, continue with --resume --moved",
             )),
             Same::No(why) => {
                 let kind = self.client.role().refused();
                 let hint = match self.is_filled_by_job()? {
                     true => {
-                        "if somebody deleted it, the server may have re-created it for this job's writes; if it holds nothing else, delete it and start over with --restart"
+                        "if somebody deleted it, the server may have re-created it for this \
+                         job's writes; if it holds nothing else, delete it and start over with \
+                         --restart"
                     }
                     false => "find out who changed it, then start over with --restart",
                 };
@@ -388,7 +393,8 @@ impl Guard {
 /// Chooses the first, the middle and the last object of a page as witnesses, except those whose creation time is
 /// unknown.
 fn witnesses_in(page: &Page) -> Result<Vec<Witness>> {
-    let (objects, count) = (page.times()?, page.keys.len());
+    let objects = page.times()?;
+    let count = page.keys.len();
     let places = BTreeSet::from([0, count / 2, count.saturating_sub(1)]);
     let witnesses = places.into_iter().filter_map(|at| objects.get(at));
     let witnesses = witnesses.map(|(key, times)| Witness {

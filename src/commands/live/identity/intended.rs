@@ -21,7 +21,8 @@ pub(crate) async fn holds_only_intended(
     folder: &JobFolder,
     member: Member,
 ) -> Result<bool> {
-    let (opened, mut intended) = (folder.open_store()?, BTreeSet::new());
+    let opened = folder.open_store()?;
+    let mut intended = BTreeSet::new();
     for lane in opened.job.lanes.iter().filter(|lane| lane.member == member) {
         let batch = opened.ids.pending(lane.id)?;
         intended.extend(batch.into_iter().flat_map(|batch| batch.keys));

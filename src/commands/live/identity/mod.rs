@@ -78,11 +78,13 @@ impl fmt::Display for Doubt {
             Doubt::NoMarks(name) => write!(f, "collection `{name}` cannot be identified"),
             Doubt::Inactive(name) => write!(
                 f,
-                "collection `{name}` cannot be identified: the tenants that the job remembers are inactive or deleted"
+                "collection `{name}` cannot be identified: the tenants that the job remembers \
+                 are inactive or deleted"
             ),
             Doubt::NotFound(name, asked) => write!(
                 f,
-                "collection `{name}` cannot be identified: every object that the job remembers was changed or deleted ({asked} checked)"
+                "collection `{name}` cannot be identified: every object that the job remembers \
+                 was changed or deleted ({asked} checked)"
             ),
         }
     }
@@ -163,8 +165,8 @@ pub(crate) async fn look_at(
     marks: &Marks,
 ) -> Result<Same> {
     let now = Incarnation::of(client, name, found).await?;
-    let are_told = !now.shards.is_empty() && !marks.shards.is_empty();
-    if are_told && now.shards != marks.shards {
+    let can_compare_shards = !now.shards.is_empty() && !marks.shards.is_empty();
+    if can_compare_shards && now.shards != marks.shards {
         return Ok(Same::No(format!(
             "collection `{name}` was deleted and re-created"
         )));
@@ -178,7 +180,7 @@ pub(crate) async fn look_at(
             "the schema of collection `{name}` was changed: {first}"
         )));
     }
-    if are_told {
+    if can_compare_shards {
         return Ok(Same::Yes(Proof::Shards));
     }
     match (
@@ -229,7 +231,8 @@ async fn check_witnesses(
     };
     // Over REST the state of each tenant takes a request, so the tenants are checked one by one until a witness
     // matches.
-    let (at_once, mut asked) = (if client.has_grpc() { usize::MAX } else { 1 }, 0);
+    let at_once = if client.has_grpc() { usize::MAX } else { 1 };
+    let mut asked = 0;
     for some in tenants.chunks(at_once) {
         let mut active = some.to_vec();
         if has_tenants {
@@ -312,18 +315,24 @@ pub(crate) fn may_continue(
     match same {
         Same::Yes(_) => Ok(Continue::AsItIs),
         Same::No(why) => {
-            Err(refused(state, why)
-                .with_hint(format!("pass --restart to start over with the current collection; if there is none, run `elysiactl jobs cancel {}`", state.job)))
+            let hint = format!(
+                "pass --restart to start over with the current collection; if there is none, \
+                 run `elysiactl jobs cancel {}`",
+                state.job
+            );
+            Err(refused(state, why).with_hint(hint))
         }
         Same::Unknown(_) if !has_committed => Ok(Continue::PlanAgain),
         Same::Unknown(why) if is_vouched_for(session, state, client, same) => {
             session.warn(&format!("{why}; continuing because of --moved"));
             Ok(Continue::AsItIs)
         }
-        Same::Unknown(why) if session.is_moved => Err(refused(state, &why.to_string())
-            .with_hint("pass --restart to start over")),
+        Same::Unknown(why) if session.is_moved => {
+            Err(refused(state, &why.to_string()).with_hint("pass --restart to start over"))
+        }
         Same::Unknown(why) => Err(refused(state, &why.to_string()).with_hint(
-            "if you know that it is the same collection, pass --moved; otherwise start over with --restart",
+            "if you know that it is the same collection, pass --moved; otherwise start over \
+             with --restart",
         )),
     }
 }

@@ -51,7 +51,8 @@ fn elsewhere(state: &State, began: &str, here: &str) -> Error {
     )
     .with_hint(match state.spec.identity.kind {
         JobKind::Copy => format!(
-            "name the server at {began}; pass --moved only if the same server now has the address {here}"
+            "name the server at {began}; pass --moved only if the same server now has the \
+             address {here}"
         ),
         _ => format!(
             "pass --url {began}; pass --moved only if the same server now has the address {here}"

@@ -18,8 +18,9 @@ const DEGRADED: Note<String> = Note::named("degraded");
 pub(crate) fn tell(session: &Session, client: &Client) {
     for (name, why) in client.news_of_slow_comparisons() {
         session.warn(&format!(
-            "{why}, comparing the replicas of `{name}` takes a request for each object, about 20 times as long as a plain read; \
-             to avoid that, pass the address of each node with --node-url (--target-node-url for the target of a copy)"
+            "{why}, comparing the replicas of `{name}` takes a request for each object, about \
+             20 times as long as a plain read; to avoid that, pass the address of each node \
+             with --node-url (--target-node-url for the target of a copy)"
         ));
     }
     if let Some(news) = client.news_of_replicas() {

@@ -42,7 +42,8 @@ pub(crate) async fn spread_witnesses(live: &Handle, tenants: &[Tenant]) -> Resul
         (MAX_FIRST_WITNESSES / tenants.len().max(1)).max(1) as u32,
         usize::MAX,
     );
-    let (mut order, mut found) = (Vec::from_iter(0..tenants.len()), Vec::new());
+    let mut order = Vec::from_iter(0..tenants.len());
+    let mut found = Vec::new();
     order.sort_by_key(|at| at % tenants.len().div_ceil(MAX_FIRST_WITNESSES));
     for at in order {
         let source = live.source(Fields::ListedKeys, [tenants[at].clone()]);

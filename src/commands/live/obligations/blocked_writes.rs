@@ -127,7 +127,8 @@ impl WriteBlock<'_> {
             .collect();
         Ok((!new.is_empty()).then(|| {
             format!(
-                "added to `{}` while it was blocked, and without an index: property {}; writes with it fail until you restart every node of the server",
+                "added to `{}` while it was blocked, and without an index: property {}; writes \
+                 with it fail until you restart every node of the server",
                 self.name,
                 new.join(", ")
             )
@@ -142,7 +143,11 @@ impl WriteBlock<'_> {
             .shard_states(name)
             .await?;
         if shards.iter().any(|it| it.status == ShardStatus::ReadOnly) && !self.is_recorded()? {
-            self.session.warn(&format!("`{name}` already has read-only shards, and this job will not allow writes to them; another job may have blocked them"));
+            let warning = format!(
+                "`{name}` already has read-only shards, and this job will not allow writes to \
+                 them; another job may have blocked them"
+            );
+            self.session.warn(&warning);
         }
         Ok(())
     }
@@ -192,9 +197,11 @@ impl WriteBlock<'_> {
     /// settings in `flags`. Before the first such record for a collection, tells the user how to undo the block.
     fn record(&self, shards: Vec<String>, flags: Vec<(String, bool)>) -> Result<()> {
         if !self.is_recorded()? {
-            let (name, job) = (self.name, self.folder.id());
+            let name = self.name;
+            let job = self.folder.id();
             self.session.reporter.event(&Event::Note(&format!(
-                "writes to `{name}` are blocked now; if this process is killed, `elysiactl jobs cancel {job}` allows them again"
+                "writes to `{name}` are blocked now; if this process is killed, `elysiactl \
+                 jobs cancel {job}` allows them again"
             )));
         }
         self.folder.save_obligation(&Obligation::BlockedWrites {
@@ -210,7 +217,12 @@ impl WriteBlock<'_> {
     /// allows writes again.
     pub fn stay(&self) -> Result<()> {
         if !self.is_recorded()? {
-            self.session.warn(&format!("`{}` refused writes before this job; whoever blocked them may allow them again at any time", self.name));
+            let warning = format!(
+                "`{}` refused writes before this job; whoever blocked them may allow them \
+                 again at any time",
+                self.name
+            );
+            self.session.warn(&warning);
         }
         mark(self.folder, true)
     }

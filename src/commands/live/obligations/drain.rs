@@ -53,7 +53,8 @@ pub(crate) async fn wait(session: &Session, folder: &JobFolder, source: &Client)
     }
     if time >= Duration::from_secs(1) {
         session.reporter.event(&Event::Note(&format!(
-            "the source stays blocked for another {} s, so that writes that were already on their way to it are refused (--drain)",
+            "the source stays blocked for another {} s, so that writes that were already on \
+             their way to it are refused (--drain)",
             time.as_secs()
         )));
     }
@@ -106,7 +107,9 @@ async fn find_lost_block(
         };
         if let Some(shard) = states.iter().find(is_lost) {
             return Ok(Some(format!(
-                "shard `{}` of `{name}` was not blocked at the end of --drain, for example because the server was restarted, or because a full disk kept the job from recording that end",
+                "shard `{}` of `{name}` was not blocked at the end of --drain, for example \
+                 because the server was restarted, or because a full disk kept the job from \
+                 recording that end",
                 shard.name
             )));
         }

@@ -115,7 +115,8 @@ async fn release(
     client: &Client,
     changes: &[Obligation],
 ) -> Result<()> {
-    let (policy, mut released) = (session.first_contact(), Vec::new());
+    let policy = session.first_contact();
+    let mut released = Vec::new();
     for owed in changes {
         let Obligation::BlockedWrites {
             url,
@@ -299,7 +300,8 @@ pub(crate) async fn put_back_except(
     release(session, folder, client, &owed_at(folder, client)?).await?;
     blocked_writes::must_end(folder)?;
     let changed = changed_collections(&owed_at(folder, client)?)?;
-    let (at_end, mut outcome) = (state_at(state, client)?, Ok(()));
+    let at_end = state_at(state, client)?;
+    let mut outcome = Ok(());
     for name in changed.iter().filter(|name| !except.contains(name)) {
         let marks = match is_source_of_copy(state, client) {
             true => Marks::of_source(folder, name)?,
@@ -395,7 +397,8 @@ pub(crate) fn cannot_undo(state: &State, folder: &JobFolder, why: &str) -> Error
     )
     .with_kept(format!("the changes are listed in `{}`", path.display()))
     .with_hint(format!(
-        "pass --moved if you know that it is the same collection; if it no longer exists, run `elysiactl jobs cancel {} --moved`",
+        "pass --moved if you know that it is the same collection; if it no longer exists, run \
+         `elysiactl jobs cancel {} --moved`",
         state.job
     ))
 }

@@ -89,11 +89,11 @@ pub(super) fn choose(
     }
     choice.selected = Some(wanted).filter(|_| !reads.tenants.is_empty());
     if reads.inactive == Inactive::Refuse && reads.with_data && !choice.skipped.is_empty() {
-        return Err(Error::new(
-            Kind::SourceRefused,
-            format!("{} of `{collection}` cannot be read", counted(choice.skipped.len() as u64, "inactive tenant")),
-        )
-        .with_hint("pass --activate-tenants to activate them while they are read, --skip-inactive to leave them out, or select others with --tenant"));
+        let inactive = counted(choice.skipped.len() as u64, "inactive tenant");
+        let message = format!("{inactive} of `{collection}` cannot be read");
+        let hint = "pass --activate-tenants to activate them while they are read, \
+            --skip-inactive to leave them out, or select others with --tenant";
+        return Err(Error::new(Kind::SourceRefused, message).with_hint(hint));
     }
     Ok(choice)
 }

@@ -92,7 +92,8 @@ impl SourceState {
             Some(time) if !incarnation.shards.is_empty() => Some(time),
             _ => session.at(client).server_time().await?,
         };
-        let (mut tenants, is_resumed) = (Vec::new(), at_start.is_some());
+        let mut tenants = Vec::new();
+        let is_resumed = at_start.is_some();
         if found.definition.has_tenants()? {
             lookup::check_sees_all_tenants(session, client, name, reads.tenants).await?;
             tenants = match at_start {
@@ -121,10 +122,8 @@ impl SourceState {
             active.retain(|tenant| ranges.iter().any(|range| range.touches(tenant)));
         }
 
-        let (live, chosen) = (
-            Handle::new(session, client, name, &found.definition),
-            Vec::from_iter(chosen),
-        );
+        let live = Handle::new(session, client, name, &found.definition);
+        let chosen = Vec::from_iter(chosen);
         let presence = Presence::new(
             &live,
             &chosen,
@@ -183,7 +182,6 @@ impl SourceState {
     pub async fn count_selected(
         &self,
         session: &Session,
-
         selection: &Selection,
     ) -> Result<Option<u64>> {
         if !selection.selects_objects() {
@@ -191,7 +189,8 @@ impl SourceState {
         }
         let source = self.live.source(Fields::Properties, self.active().cloned());
         let source = source.counted(self.counts.iter().cloned());
-        let (policy, source) = (session.context().policy, source.only(selection.clone()));
+        let policy = session.context().policy;
+        let source = source.only(selection.clone());
         let count = reconcile::count(&policy, &source, 0);
         let (count, _) = session.stop.cuts_short(count).await?;
         Ok(Some(count))
