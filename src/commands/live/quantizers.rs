@@ -28,7 +28,8 @@ static ADDING: Mutex<()> = Mutex::new(());
 /// compression is not trained.
 pub(crate) fn how_to_train(name: &CollectionName) -> String {
     format!(
-        "once it has typical data, send its unchanged schema with `PUT /v1/schema/{name}`, which trains every active tenant for good"
+        "once it has typical data, send its unchanged schema with `PUT /v1/schema/{name}`, which \
+         trains every active tenant for good"
     )
 }
 
@@ -38,7 +39,8 @@ pub(crate) async fn look(
     live: &Handle,
     tenants: &BTreeSet<Tenant>,
 ) -> Result<BTreeMap<Tenant, Option<bool>>> {
-    let (client, name) = (&live.client, &live.name);
+    let client = &live.client;
+    let name = &live.name;
     let Some(quantizers) = Quantizers::of(&live.definition)? else {
         return Ok(BTreeMap::new());
     };

@@ -66,13 +66,15 @@ impl IndexCheck<'_> {
             ..self.query(key, by)
         };
         let hits = self.search(node, wide).await?.unwrap_or_default();
-        let (tie, mut count) = (largest_tie(&hits), 0);
+        let tie = largest_tie(&hits);
+        let mut count = 0;
         if tie.len() >= CROWD {
             // Different vectors can have the same distance, above all with `hamming`.
             let some = tie[..2]
                 .iter()
                 .map(|it| Key::of(it.id).in_tenant(&key.tenant));
-            let (mut stored, mut values) = (self.read(BTreeSet::from_iter(some)), Vec::new());
+            let mut stored = self.read(BTreeSet::from_iter(some));
+            let mut values = Vec::new();
             while let Some(objects) = stored.next().await? {
                 values.extend(
                     objects

@@ -78,7 +78,8 @@ impl IndexCheck<'_> {
         self.let_settle().await?;
         let expires = self.live.definition.has_ttl()?;
         for page in pages(keys) {
-            let (mut stored, before) = (self.read(self.not_shown(page).await?), found.misses.len());
+            let mut stored = self.read(self.not_shown(page).await?);
+            let before = found.misses.len();
             while let Some(objects) = stored.next().await? {
                 let mut misses = BTreeSet::new();
                 for node in self.live.client.searchers(&self.live.name) {
@@ -144,7 +145,8 @@ impl IndexCheck<'_> {
         objects: &[Points],
         expires: bool,
     ) -> Result<Vec<Miss>> {
-        let (mut lacked, no_value) = (Vec::new(), Embedding::default());
+        let mut lacked = Vec::new();
+        let no_value = Embedding::default();
         let mut not_by_id: BTreeSet<Key> = objects.iter().map(|it| it.key.clone()).collect();
         for vector in &self.indexes.vectors {
             let index = Index::Vector(vector.name.clone());
@@ -230,7 +232,8 @@ impl IndexCheck<'_> {
     /// does not lead to.
     async fn cut_off(&self, mut keys: BTreeSet<Key>, graphs: &[Index]) -> Result<BTreeSet<Miss>> {
         keys.retain(|_| !graphs.is_empty());
-        let (mut stored, mut misses) = (self.read(keys), BTreeSet::new());
+        let mut stored = self.read(keys);
+        let mut misses = BTreeSet::new();
         while let Some(objects) = stored.next().await? {
             for node in self.live.client.searchers(&self.live.name) {
                 for index in graphs {

@@ -25,7 +25,8 @@ pub(crate) fn mender_of(
     folder: &Arc<JobFolder>,
     definition: &Definition,
 ) -> Result<Arc<Mender>> {
-    let (folder, name) = (folder.clone(), definition.name()?);
+    let folder = folder.clone();
+    let name = definition.name()?;
     let doubts = Doubts::parse(&folder.doubts(name.as_str())?)?;
     let save = Box::new(move |bytes: &[u8]| folder.save_doubts(name.as_str(), bytes));
     Mender::new(client.clone(), definition, doubts, save).map(Arc::new)
@@ -128,7 +129,8 @@ pub(crate) fn warn_of_holes(
         .filter(|_| !state.is_done && !names.is_empty())
     {
         session.reporter.event(&Event::Note(&format!(
-            "searches may miss objects that the job was writing; `elysiactl col check {names} --url {url}` finds them"
+            "searches may miss objects that the job was writing; \
+             `elysiactl col check {names} --url {url}` finds them"
         )));
     }
     Ok(())

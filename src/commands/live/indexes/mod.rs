@@ -65,7 +65,8 @@ pub(crate) const UNREACHED: &str = "indexed, but not reached by a search";
 /// of objects with the same vector.
 pub(crate) fn blame_duplicates(count: usize) -> String {
     format!(
-        "{} have the same vector, and such duplicates cut other objects off in an HNSW index, whoever writes them; remove the duplicates, or use a flat index",
+        "{} have the same vector, and such duplicates cut other objects off in an HNSW index, \
+         whoever writes them; remove the duplicates, or use a flat index",
         counted(count as u64, "object")
     )
 }
@@ -224,7 +225,8 @@ impl<'a> IndexCheck<'a> {
     pub fn gaps(&self) -> Gaps {
         let mut gaps = self.gaps.lock().clone();
         if self.checked() > 0 && self.has_unseen_replicas() {
-            let note = "the indexes of the replicas were not checked one by one; `elysiactl col check` does that with a --node-url for each node";
+            let note = "the indexes of the replicas were not checked one by one; \
+                `elysiactl col check` does that with a --node-url for each node";
             gaps.notes.insert(note.to_owned());
         }
         gaps
@@ -313,7 +315,8 @@ impl<'a> IndexCheck<'a> {
     /// Waits until the server has indexed its queued vectors, searches for the objects with these sorted `keys` again,
     /// and returns the misses, sorted.
     pub async fn look_again(&self, keys: &[Key]) -> Result<Vec<Miss>> {
-        let (mut found, tenants) = (Findings::default(), keys.iter().map(|it| it.tenant.clone()));
+        let mut found = Findings::default();
+        let tenants = keys.iter().map(|it| it.tenant.clone());
         self.wait_for_queue(&tenants.collect()).await?;
         Box::pin(self.examine(keys, true, &mut found)).await?;
         found.misses.sort();
@@ -325,7 +328,8 @@ impl<'a> IndexCheck<'a> {
     /// Another program's batch is stored before it is indexed. So a miss counts only once the object is older than
     /// `grace`, or has been watched for that long.
     pub async fn confirm(&self, mut misses: Vec<Miss>, grace: Duration) -> Result<Vec<Miss>> {
-        let (began, mut confirmed) = (Instant::now(), Vec::new());
+        let began = Instant::now();
+        let mut confirmed = Vec::new();
         while !misses.is_empty() {
             let mut old = i64::MAX;
             let is_last = began.elapsed() >= grace;
@@ -377,7 +381,8 @@ impl<'a> IndexCheck<'a> {
     /// Has the server index these objects again, without checking whether searches then find them. Returns the number
     /// of objects for which that was possible.
     pub async fn index_again(&self, mender: &Mender, keys: &[Key]) -> Result<usize> {
-        let (mut done, doing) = (0, format!("index objects of `{}` again", self.live.name));
+        let mut done = 0;
+        let doing = format!("index objects of `{}` again", self.live.name);
         if !keys.is_empty() {
             self.note_writes();
             self.say(&doing);

@@ -77,7 +77,8 @@ impl IndexCheck<'_> {
     async fn is_indexing(&self) -> Result<bool> {
         match self.live.server().is_indexing(&self.live.name).await {
             Err(error) if error.reaction() == Reaction::Forbidden => {
-                let note = "not checked whether the server still builds the index: the key lacks the permission read_nodes";
+                let note = "not checked whether the server still builds the index: the key lacks \
+                    the permission read_nodes";
                 self.note(note.to_owned());
                 Ok(false)
             }
@@ -101,9 +102,13 @@ impl IndexCheck<'_> {
         if self.indexes.is_empty() || tenants.is_empty() {
             return Ok(false);
         }
-        let (began, name, mut backlog) = (Instant::now(), &self.live.name, Backlog::default());
+        let began = Instant::now();
+        let name = &self.live.name;
+        let mut backlog = Backlog::default();
         let worked = self.live.client.age();
-        let (mut before, mut moved, mut said) = (None, began, None::<Instant>);
+        let mut before = None;
+        let mut moved = began;
+        let mut said = None::<Instant>;
         loop {
             let retries = self.live.policy.progress.retries();
             let shards = self.shards(tenants).await?;
@@ -132,7 +137,8 @@ impl IndexCheck<'_> {
                 && (left.is_some() || began.elapsed() > worked * BLIND_PATIENCE)
             {
                 let message = format!(
-                    "the server does not finish the index of `{name}`: it still has {vectors} in its queue"
+                    "the server does not finish the index of `{name}`: it still has {vectors} in \
+                     its queue"
                 );
                 return Err(Error::new(Kind::Exhausted, message).with_hint(
                     "look at the server's log and memory, or pass a longer --retry-for",
@@ -181,7 +187,9 @@ impl IndexCheck<'_> {
         let is_refused = for_each(tenants, flush).await?.contains(&false);
         if is_refused {
             self.note(format!(
-                "the indexes were not flushed, which needs writable shards and the permission delete_data; if the server crashes before the next write, run `elysiactl col check {}`",
+                "the indexes were not flushed, which needs writable shards and the permission \
+                 delete_data; if the server crashes before the next write, run \
+                 `elysiactl col check {}`",
                 self.live.name
             ));
         }

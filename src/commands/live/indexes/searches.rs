@@ -53,7 +53,8 @@ impl IndexCheck<'_> {
     ) -> Result<Vec<Key>> {
         let mut is_first = true;
         while let Some(key) = keys.first() {
-            let (among, limit) = (&spellings(&keys, !is_first), keys.len() as u32);
+            let among = &spellings(&keys, !is_first);
+            let limit = keys.len() as u32;
             let query = Query {
                 among,
                 limit,
@@ -62,10 +63,8 @@ impl IndexCheck<'_> {
             let Some(hits) = self.search(node, query).await? else {
                 return Ok(Vec::new());
             };
-            let (found, before) = (
-                HashSet::<ObjectId>::from_iter(hits.iter().map(|it| it.id)),
-                keys.len(),
-            );
+            let found = HashSet::<ObjectId>::from_iter(hits.iter().map(|it| it.id));
+            let before = keys.len();
             keys.retain(|key| !found.contains(&key.id));
             if !std::mem::take(&mut is_first) && keys.len() == before {
                 break;
@@ -130,7 +129,8 @@ impl IndexCheck<'_> {
             || self.is_filled_by_duplicates(by, own, &others);
         if is_hidden {
             self.note(format!(
-                "some objects could not be checked, because near-duplicates fill the results of searches by {}",
+                "some objects could not be checked, because near-duplicates fill the results of \
+                 searches by {}",
                 by.0
             ));
         }
@@ -141,7 +141,8 @@ impl IndexCheck<'_> {
     /// if this node refuses or keeps failing to search the index, and records that as a gap of the check.
     pub(super) async fn search(&self, node: &Client, query: Query<'_>) -> Result<Option<Vec<Hit>>> {
         let place = (node.address().to_owned(), query.index.clone());
-        let (mut tries, mut failures) = (self.live.policy.tries("search"), 0);
+        let mut tries = self.live.policy.tries("search");
+        let mut failures = 0;
         loop {
             self.session.stop.check()?;
             if self.given_up.lock().contains(&place) {

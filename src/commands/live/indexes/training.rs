@@ -91,7 +91,8 @@ impl Trainer {
         only: Option<&BTreeSet<Tenant>>,
         filled: Filled<'_>,
     ) -> Result<Trained> {
-        let (name, mut outcome) = (&self.live.name, Trained::default());
+        let name = &self.live.name;
+        let mut outcome = Trained::default();
         let _unchanged = self.inactive.freeze().await;
         self.end_pause().await?;
         let is_wanted = |it: &Tenant| source.is_trained(it) != Some(false);
@@ -112,16 +113,16 @@ impl Trainer {
         let open = untrained.iter().filter(|it| is_wanted(it));
         let open = open.filter(|it| only.is_none_or(|only| only.contains(*it)));
         let has_queue = shards.iter().flatten().any(|it| it.has_queue);
-        let (limit, mut due) = (self.quantizers.limit(), BTreeSet::new());
+        let limit = self.quantizers.limit();
+        let mut due = BTreeSet::new();
         for (tenant, objects) in self.count(open.cloned().collect()).await? {
-            let (state, is_whole) = (
-                source.is_trained(&tenant),
-                filled.is_whole(&tenant, objects),
-            );
+            let state = source.is_trained(&tenant);
+            let is_whole = filled.is_whole(&tenant, objects);
             if !is_due(state, objects, limit, is_whole) {
                 if objects > 0 && !has_queue && matches!(filled, Filled::Wholly) {
                     outcome.notes.insert(self.untrained(&format!(
-                        "where it has fewer than {} objects (`trainingLimit`) and the state of the source is unknown",
+                        "where it has fewer than {} objects (`trainingLimit`) and the state of \
+                         the source is unknown",
                         grouped(limit)
                     )));
                 }
@@ -129,7 +130,8 @@ impl Trainer {
             } else if has_queue {
                 outcome.notes.extend((objects < limit).then(|| {
                     format!(
-                        "the server has ASYNC_INDEXING, so it trains the {} compression only at {} objects (`trainingLimit`)",
+                        "the server has ASYNC_INDEXING, so it trains the {} compression only at \
+                         {} objects (`trainingLimit`)",
                         self.quantizers.names(),
                         grouped(limit)
                     )
@@ -170,7 +172,9 @@ impl Trainer {
         mut spared: Vec<Tenant>,
         filled: Filled<'_>,
     ) -> Result<Option<String>> {
-        let (client, name, policy) = (&self.live.client, &self.live.name, &self.live.policy);
+        let client = &self.live.client;
+        let name = &self.live.name;
+        let policy = &self.live.policy;
         let doing = &format!("train the compression of `{name}`");
         self.session.reporter.event(&Event::Stage { doing });
         // An interrupted attempt may have requested the training already.
@@ -224,7 +228,8 @@ impl Trainer {
     /// Requests the training by sending the unchanged schema, several times if necessary, and waits for it. Returns a
     /// note for the user unless all `due` tenants are seen to be trained.
     async fn request(&self, due: &BTreeSet<Tenant>) -> Result<Option<String>> {
-        let (name, began) = (&self.live.name, Instant::now());
+        let name = &self.live.name;
+        let began = Instant::now();
         for _ in 0..REQUESTS {
             // The schema is read again, because the written objects may have added properties.
             let Collection::Found(now) = self.live.server().collection(name).await? else {
@@ -236,7 +241,9 @@ impl Trainer {
                 Some(trained) if trained.is_superset(due) => return Ok(None),
                 Some(_) => {}
                 None => {
-                    let note = "the training of the compression was requested but not checked: the key lacks the permission read_nodes, or another vector is quantized too";
+                    let note = "the training of the compression was requested but not checked: \
+                        the key lacks the permission read_nodes, or another vector is quantized \
+                        too";
                     return Ok(Some(note.to_owned()));
                 }
             }
@@ -252,7 +259,9 @@ impl Trainer {
     /// Waits until no shard of the collection is read-only, as a shard is while it trains its vector compression.
     /// Returns the trained tenants, if the server shows them.
     async fn wait(&self) -> Result<Option<BTreeSet<Tenant>>> {
-        let (client, name, began) = (&self.live.client, &self.live.name, Instant::now());
+        let client = &self.live.client;
+        let name = &self.live.name;
+        let began = Instant::now();
         loop {
             let shards = self.live.server().shard_indexes(name).await?;
             let is_busy = match &shards {
@@ -264,7 +273,8 @@ impl Trainer {
             }
             if (self.live.policy.patience).is_some_and(|patience| began.elapsed() > patience) {
                 let message = format!(
-                    "`{name}` is still read-only, probably because the server trains its compression"
+                    "`{name}` is still read-only, probably because the server trains its \
+                     compression"
                 );
                 return Err(Error::new(Kind::Exhausted, message)
                     .with_hint("look at the server's log, or pass a longer --retry-for"));

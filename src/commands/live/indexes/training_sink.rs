@@ -83,7 +83,8 @@ impl EarlyTraining {
     /// Adds the objects of a written batch to the numbers of their tenants, and notes the tenants that become due for
     /// training.
     fn add(&self, written: Vec<(Tenant, u64)>) {
-        let (mut fill, limit) = (self.fill.lock(), self.trainer.quantizers.limit());
+        let mut fill = self.fill.lock();
+        let limit = self.trainer.quantizers.limit();
         for (tenant, more) in written {
             let objects = fill.objects.entry(tenant.clone()).or_default();
             *objects += more;
@@ -122,7 +123,8 @@ impl EarlyTraining {
 
     /// Trains the tenants that are due, and updates the numbers of objects from the trainer's counts.
     async fn train(&self) -> Result<()> {
-        let (session, source) = (&self.trainer.session, (self.source)()?);
+        let session = &self.trainer.session;
+        let source = (self.source)()?;
         session.stop.check()?;
         let only = {
             let fill = self.fill.lock();

@@ -222,7 +222,8 @@ impl<S: OfCollection> ActivatingSource<S> {
 
     /// Adds `count` to the number of objects that were read in a tenant, and to the total.
     fn add(&self, tenant: &Tenant, count: u64) {
-        let (tenant, mut numbers) = (self.source.stored_tenant(tenant), self.numbers.lock());
+        let tenant = self.source.stored_tenant(tenant);
+        let mut numbers = self.numbers.lock();
         *numbers.read.entry(tenant.clone()).or_default() += count;
         numbers.total += count;
     }
@@ -468,7 +469,8 @@ impl<S: OfCollection> ActivatingSource<S> {
             source.lanes(),
             LISTING,
         );
-        let (mut selected, mut others) = (0, 0);
+        let mut selected = 0;
+        let mut others = 0;
         while let Some(page) = pages.next().await? {
             selected += (page.keys.len() + page.unreadable.len()) as u64;
             others += page.unselected.len() as u64;

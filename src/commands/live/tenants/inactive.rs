@@ -395,7 +395,9 @@ impl InactiveTenants {
     /// Activates or deactivates managed tenants. A borrowed tenant is recorded before its activation, and stays active
     /// if an application has written to it.
     async fn set(&self, tenants: &BTreeSet<Tenant>, status: TenantStatus) -> Result<()> {
-        let (folder, client, name) = (&self.folder, &self.client, &self.name);
+        let folder = &self.folder;
+        let client = &self.client;
+        let name = &self.name;
         let (created, existing): (Vec<String>, Vec<String>) = tenants
             .iter()
             .map(Tenant::to_string)
@@ -421,7 +423,9 @@ pub(crate) fn divide<'t>(
     tenants: impl Iterator<Item = &'t Tenant>,
     is_inactive: impl Fn(&Tenant) -> bool,
 ) -> Vec<Vec<Tenant>> {
-    let (mut windows, mut window, mut inactive) = (Vec::new(), Vec::new(), 0);
+    let mut windows = Vec::new();
+    let mut window = Vec::new();
+    let mut inactive = 0;
     for tenant in tenants.collect::<BTreeSet<_>>() {
         inactive += usize::from(is_inactive(tenant));
         if inactive > WINDOW {

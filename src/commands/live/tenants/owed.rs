@@ -200,7 +200,8 @@ fn note_activations(
     time: i64,
     counts: &[u64],
 ) -> Result<()> {
-    let (mut earlier, mut all) = (activations(folder)?, Activations::new());
+    let mut earlier = activations(folder)?;
+    let mut all = Activations::new();
     for owed in folder.obligations()? {
         if let Obligation::WokenTenants {
             collection,

@@ -219,7 +219,8 @@ impl Presence {
     /// Asks the server which tracked tenants were deactivated or deleted, and remembers that. Returns the tenants that
     /// the server lists as active, except those that already count as absent.
     pub async fn refresh(&self) -> Result<Vec<Tenant>> {
-        let (Handle { client, name, .. }, mut unlisted) = (&self.live, self.tenants());
+        let Handle { client, name, .. } = &self.live;
+        let mut unlisted = self.tenants();
         if unlisted.is_empty() {
             return Ok(Vec::new());
         }

@@ -66,7 +66,8 @@ pub(crate) async fn give_back(
 ) -> Result<()> {
     let policy = session.first_contact();
     for (name, entry) in borrowed::all(folder)? {
-        let (name, state) = (CollectionName::parse(&name)?, folder.state()?);
+        let name = CollectionName::parse(&name)?;
+        let state = folder.state()?;
         let mut marks = Marks::default();
         if state.spec.identity.targets().any(|it| it == name.as_str()) {
             marks = Marks::read(folder, &state, &name)?;
@@ -86,7 +87,11 @@ pub(crate) async fn give_back(
         borrowed::change(folder, &name, |entry| in_use = std::mem::take(entry).in_use)?;
         if !in_use.is_empty() {
             let names = some_of(&Vec::from_iter(in_use.iter().map(String::as_str)));
-            session.warn(&format!("these tenants of `{name}` stay active, because another program has written to them since the job activated them: {names}"));
+            let warning = format!(
+                "these tenants of `{name}` stay active, because another program has written to \
+                 them since the job activated them: {names}"
+            );
+            session.warn(&warning);
         }
     }
     Ok(())
