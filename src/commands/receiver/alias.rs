@@ -1,6 +1,9 @@
-//! Protects a target that applications reach through an alias while its job is unfinished.
+//! Protects a target collection that applications reach through an alias while its restore or copy is unfinished.
 //!
-//! A job overwrites the objects of a collection that it has created without looking at them, and a restart deletes it.
+//! A job overwrites the objects of a collection that it has created without reading them first, and a restart deletes
+//! that collection. Both would lose what applications have written through an alias. So each job records which aliases
+//! it expects, and this module refuses a resume, a restart or `--remove-target` that could lose such writes. Moving an
+//! alias is the task of the `switch` module.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +21,12 @@ use crate::model::CollectionName;
 use crate::retry::Policy;
 use crate::weaviate::Client;
 
-/// The aliases that led to the name of a target before the job, and those that the job has pointed there, separated by spaces.
+/// The key in the job's state for the aliases that the job expects to lead to a target: those that led to its name
+/// before the job, and those that the job has pointed there. The names are separated by spaces.
 pub(super) const EXPECTED: Note<String> = Note::named("expected aliases");
 
-/// Earlier releases recorded only that a copy has begun to give its targets the aliases of their sources.
+/// A flag in the job's state that says that a copy has begun to give its targets the aliases of their sources. Earlier
+/// releases recorded only this flag, and not the names of the aliases.
 const COPIES_ALIASES: Flag = Flag::named("copies aliases");
 
 /// What a command is about to do with an unfinished job.
@@ -32,24 +37,26 @@ pub(super) enum Action {
     RemoveTarget,
 }
 
-/// An alias that leads to a target, and the job of that target.
+/// The facts about an alias that leads to a target, and about the unfinished job that writes that target. These facts
+/// decide whether the job may be resumed or restarted, or its target deleted.
 #[derive(Clone, Copy, Debug)]
 struct Situation {
-    /// It is the alias of `--switch-alias`.
+    /// True if the alias is the one that `--switch-alias` names.
     is_switch: bool,
-    /// Somebody else has pointed it there since the job began.
+    /// True if somebody other than the job has pointed the alias at the target since the job began.
     is_foreign: bool,
-    /// The job has created the target and has not handed it over.
+    /// True if the job has created the target collection and has not yet handed it over to the user.
     is_created: bool,
     is_merge: bool,
     is_sync: bool,
-    /// The job makes the target equal to its source.
+    /// True if the job makes the target equal to its source, as a copy with `--catch-up` or `--sync` does.
     follows: bool,
-    /// The user has passed `--moved`.
+    /// True if the user has passed `--moved`, and so vouches that the target is still the job's collection.
     is_vouched_for: bool,
 }
 
 impl Situation {
+    /// True if the action must be refused, because it could lose what applications have written through the alias.
     fn forbids(self, action: Action) -> bool {
         let is_own = self.is_created && !self.is_merge;
         match (action, self.is_switch) {
@@ -64,7 +71,8 @@ impl Situation {
 }
 
 impl Target<'_> {
-    /// Records that the job itself is about to point this alias at the target.
+    /// Adds an alias to those that the job expects to lead to the target. The job calls this before it points the alias
+    /// there, so that a resume does not take the alias for the work of somebody else.
     pub(super) fn claim_alias(&self, alias: &str) -> Result<()> {
         let note = EXPECTED.of_member(self.member);
         let all = note.of(&self.folder.state()?)?.unwrap_or_default() + " " + alias;
@@ -74,7 +82,8 @@ impl Target<'_> {
     }
 }
 
-/// The collection of each alias that the key may read.
+/// Maps each alias that the API key may read to the collection that the alias leads to. The map is empty if the server
+/// forbids or refuses the listing.
 pub(in crate::commands) async fn visible_aliases(
     policy: &Policy,
     client: &Client,
@@ -85,7 +94,8 @@ pub(in crate::commands) async fn visible_aliases(
     }
 }
 
-/// Refuses the action if it would undo or delete what applications may have written through an alias.
+/// Refuses to resume or restart a job, or to remove its targets, if that would undo or delete what applications may
+/// have written through an alias.
 pub(super) async fn check_unused(
     session: &Session,
     client: &Client,
@@ -140,7 +150,8 @@ pub(super) async fn check_unused(
     refusal.map_or(Ok(()), Err)
 }
 
-/// A job switches its alias only after its passes.
+/// True if the job has not finished writing the objects and references of the collection `name`. A job switches its
+/// alias only after these passes, so such a job cannot have switched it yet.
 fn has_passes_left(folder: &JobFolder, name: &CollectionName) -> Result<bool> {
     let job = folder.open_store()?.job;
     let marks = Marks::read(folder, &folder.state()?, name)?;
@@ -149,7 +160,7 @@ fn has_passes_left(folder: &JobFolder, name: &CollectionName) -> Result<bool> {
         .map_or(Ok(Vec::new()), |it| it.references())?;
     Ok(match job.phase {
         Phase::Planned | Phase::Preparing => true,
-        // The phase stays until the first of the last stages has ended.
+        // The phase is still `Moving` after the last pass, until the first stage after the passes has ended.
         Phase::Moving(pass) => {
             job.open_lanes().next().is_some() || pass == Pass::Objects && !references.is_empty()
         }
@@ -157,6 +168,8 @@ fn has_passes_left(folder: &JobFolder, name: &CollectionName) -> Result<bool> {
     })
 }
 
+/// Builds the hint for an action that was refused because an alias leads to the target. The hint names the harm that
+/// the action would do, and the commands with which the user can go on.
 fn way_on(state: &State, action: Action, switch: Option<&Switch>, is_foreign: bool) -> String {
     let (job, noun) = (&state.job, state.spec.identity.noun());
     let harm = match action {
@@ -176,7 +189,8 @@ fn way_on(state: &State, action: Action, switch: Option<&Switch>, is_foreign: bo
     )
 }
 
-/// The error for a job that would overwrite or delete a target that is in use.
+/// Builds the error for a job that would overwrite or delete a target collection which applications already reach
+/// through an alias.
 pub(in crate::commands) fn alias_in_use(alias: &str, target: &CollectionName) -> Error {
     Error::new(
         Kind::Mismatch,

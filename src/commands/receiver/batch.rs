@@ -1,4 +1,8 @@
-//! Writes a batch outside of the lanes of a job, where the journal has no intent for it.
+//! Writes a page of objects to a target directly, outside the lanes of the engine.
+//!
+//! Stages use this module for objects that they write after the passes, for example to repair or to catch up. The
+//! journal has no intent for such a batch, so the objects are recorded as doubts until the write has ended. Failed
+//! requests are retried, and the objects that the server refuses are returned to the caller.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,15 +16,18 @@ use crate::pipe::{Masked, Page, PropertiesOf, Reject, Sink};
 use crate::retry::Policy;
 use crate::weaviate::{CollectionSink, Effect, ReferenceSink};
 
-/// The objects of a batch that are not complete in the target.
+/// The objects of a batch that were not written completely to the target, each with the reason.
 pub(in crate::commands) struct Unwritten {
+    /// The objects that were refused, and so were not written at all.
     pub refused: Vec<Reject>,
-    /// They were written without some of their references.
+    /// The objects that were written, but without some of their references.
     pub unlinked: Vec<Reject>,
 }
 
 impl Target<'_> {
-    /// Writes objects and their references to every replica, with retries. They are in doubt until that is done.
+    /// Writes a page of objects and then their references to every replica of the target, with retries. Returns the
+    /// objects that were refused or lack references. Until objects and references are written, the job records the
+    /// objects as doubts, which may be missing from the indexes.
     pub async fn write(
         &self,
         policy: &Policy,
@@ -55,7 +62,7 @@ impl Target<'_> {
     }
 }
 
-/// Applies one page, with retries. Returns the rejected objects.
+/// Writes one page of objects to a sink as a single batch, with retries. Returns the rejected objects.
 pub(in crate::commands) async fn apply_page<K: Sink>(
     policy: &Policy,
     sink: &K,
@@ -70,6 +77,7 @@ fn batch_of<K: Sink>(sink: &K, page: &Page) -> Result<K::Batch> {
     Ok(batch)
 }
 
+/// Writes a prepared batch to a sink, and retries as the retry policy allows. Returns the rejected objects.
 async fn apply<K: Sink>(policy: &Policy, sink: &K, mut batch: K::Batch) -> Result<Vec<Reject>> {
     let mut tries = policy.tries("store a batch");
     let applied = loop {

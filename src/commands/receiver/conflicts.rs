@@ -1,7 +1,10 @@
-//! Objects that the target already has: equal ones are not written again, and the user's policy decides about the others.
+//! Handles the objects that already exist in the target of a merge. Those that equal the source's are not written
+//! again, and `--on-conflict` decides about the others.
 //!
-//! Before a batch is written, the existing objects with its keys are read. Times do not count. A batch that is repeated
-//! after a crash finds its own objects: they are equal, or lack the references that a later pass writes.
+//! Before a batch is written, the target's objects with the same keys are read and compared; creation and update times
+//! do not count. A batch that is repeated after a crash finds its own objects: they are equal, or lack only the
+//! references that a later pass writes. This file has the sink and its counts; `lookup` reads the existing objects, and
+//! `decision` and `policy` decide about them.
 
 mod ages;
 mod between_passes;
@@ -27,30 +30,36 @@ use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Reject, Sink};
 use crate::weaviate::CollectionSink;
 use decision::{Decisions, Resolver};
 
-/// The line of a plan about the window that remains.
+/// The label and the text of the line in a merge's plan about concurrent writes: what other programs change is kept,
+/// except during the request that writes the same object.
 pub(in crate::commands) const OTHER_WRITERS: (&str, &str) = (
     "other writers",
     "what they change during the job is kept, except during the one request that writes the same object",
 );
 
-/// The file with the objects that a merge has seen in its target. A power failure or another machine may lack some.
+/// The path of the job's file that lists the objects which a merge has seen in its target. After a power failure, or on
+/// another machine, the file may lack some of them.
 pub(in crate::commands) fn seen_path(folder: &JobFolder, member: Member) -> Result<PathBuf> {
     Ok(folder.versions_path(member)?.with_extension("seen"))
 }
 
-/// The file with the update times that the comparison of `--replace` has read. Another machine and earlier releases lack it.
+/// The path of the job's file with the update times that the comparison of `--replace` has read from the target. The
+/// file is missing on another machine, and in jobs of earlier releases.
 pub(in crate::commands) fn compared_path(folder: &JobFolder, member: Member) -> Result<PathBuf> {
     Ok(folder.versions_path(member)?.with_extension("compared"))
 }
 
-/// The target of a job. Without a resolver, which a new collection does not need, it is an ordinary sink.
+/// A sink that writes objects to a target collection, and in a merge first decides about those that already exist
+/// there. Without a resolver, which a new collection does not need, it writes every object.
 pub(in crate::commands) struct ConflictSink {
     sink: CollectionSink,
     resolver: Option<Arc<Resolver>>,
+    /// If set, the file to which the keys of the accepted objects are added.
     stored: Option<Versions>,
     on_left: Option<Box<OnLeft>>,
 }
 
+/// A callback that gets the keys of a batch's existing objects which were not written.
 type OnLeft = dyn Fn(&[Key]) -> Result<()> + Send + Sync;
 
 impl ConflictSink {
@@ -63,19 +72,21 @@ impl ConflictSink {
         }
     }
 
-    /// Adds the keys of the accepted objects to this file.
+    /// Makes the sink add the keys of all objects that were not rejected to the file `stored`.
     pub fn listing_in(self, stored: Versions) -> Self {
         let stored = Some(stored);
         ConflictSink { stored, ..self }
     }
 
-    /// Calls `on_left` with the existing objects of each batch that were not written, before the batch is committed.
+    /// Makes the sink call `on_unwritten` with the keys of each batch's existing objects that were not written. The
+    /// call comes before the batch is committed.
     pub fn telling(self, on_left: impl Fn(&[Key]) -> Result<()> + Send + Sync + 'static) -> Self {
         let on_left: Option<Box<OnLeft>> = Some(Box::new(on_left));
         ConflictSink { on_left, ..self }
     }
 
-    /// The batch of the objects that the first look lets through.
+    /// Builds the batch that is sent to the server: the new objects, and the existing ones that the first lookup has
+    /// decided to overwrite. The other objects are counted in `batch.unsent`.
     fn to_send(
         &self,
         batch: &mut ConflictBatch,
@@ -103,19 +114,22 @@ impl ConflictSink {
     }
 }
 
-/// A batch whose existing objects are looked up before it is written.
+/// A batch of a [`ConflictSink`]. In a merge, it holds its pages back until the target's objects with the same keys
+/// have been looked up.
 pub(in crate::commands) struct ConflictBatch {
     lane: Lane,
     keys: Vec<Key>,
     pages: Vec<Page>,
-    /// The objects to write; with a resolver, `None` until the conflicts are known.
+    /// The objects to send to the server. In a merge, this is `None` until the conflicts are decided.
     batch: Option<<CollectionSink as Sink>::Batch>,
     decisions: Option<Arc<Decisions>>,
-    /// The objects that `batch` lacks, for each tenant. A page may hold a key twice.
+    /// For each tenant, the number of objects that were left out of `batch`. A key that a page holds twice counts
+    /// twice.
     unsent: Vec<TenantTally>,
 }
 
-/// Adds the final decision about an object that counts as accepted so far.
+/// Adds the final decision about one object to the result of its batch, which has so far counted the object as
+/// accepted. Updates the receipt's counts, and the lists of rejected and unwritten objects.
 fn add_decision(applied: &mut Applied, key: Key, decision: Decision) {
     let receipt = &mut applied.receipt;
     match decision {
@@ -135,7 +149,8 @@ fn add_decision(applied: &mut Applied, key: Key, decision: Decision) {
     }
 }
 
-/// Refuses existing objects that differ, for `--on-conflict fail`. `first` is one of them, if it is known.
+/// Builds the error with which `--on-conflict fail` stops a job because `count` existing objects differ from the
+/// source. `first` is one of these objects, if one is known.
 pub(in crate::commands) fn refuse_conflicts(
     name: &CollectionName,
     words: Wording,
@@ -150,7 +165,8 @@ pub(in crate::commands) fn refuse_conflicts(
     )
 }
 
-/// What happens to existing objects, for a plan without a comparison.
+/// A sentence that says what the conflict policy does with existing objects, for a plan that has not compared source
+/// and target.
 pub(in crate::commands) fn conflicts_by(policy: ConflictPolicy) -> &'static str {
     match policy {
         ConflictPolicy::Overwrite => "existing objects with the same id are overwritten",
@@ -160,7 +176,8 @@ pub(in crate::commands) fn conflicts_by(policy: ConflictPolicy) -> &'static str 
     }
 }
 
-/// What happens to those that differ, for a plan with their number.
+/// The words that follow the number of differing objects in a plan, and say what the conflict policy does with them,
+/// such as " (kept)".
 pub(in crate::commands) fn fate_of_conflicts(policy: ConflictPolicy) -> &'static str {
     match policy {
         ConflictPolicy::Overwrite => " (overwritten)",
@@ -170,17 +187,18 @@ pub(in crate::commands) fn fate_of_conflicts(policy: ConflictPolicy) -> &'static
     }
 }
 
-/// The existing objects that a job found in one of its collections.
+/// How many objects a job has found equal, overwritten, kept and added in one target collection.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::commands) struct FoundConflicts {
     pub equal: u64,
     overwritten: u64,
-    /// They differ and were not changed.
+    /// The number of existing objects that differ from the source and were not changed.
     pub kept: u64,
     added: u64,
 }
 
 impl FoundConflicts {
+    /// Sums the counts of one target collection from the receipts in the job's journal.
     pub fn of(job: &Job, member: Member) -> Self {
         let is_its = |receipt: &&Receipt| {
             let lane = job.lane(receipt.lane);
@@ -205,7 +223,8 @@ impl FoundConflicts {
         found
     }
 
-    /// Their numbers; `None` if there were none.
+    /// A sentence for the report with the numbers of equal, overwritten, kept and added objects; `None` if the job has
+    /// found no existing object.
     pub fn sentence(&self) -> Option<String> {
         let existing = self.equal + self.overwritten + self.kept;
         (existing > 0).then(|| {
@@ -291,6 +310,7 @@ impl Sink for ConflictSink {
     }
 }
 
+/// Adds `objects` to the count of a tenant, and starts a tally for the tenant if there is none.
 fn count(tallies: &mut Vec<TenantTally>, tenant: &Tenant, objects: u64) {
     match tallies.iter_mut().find(|tally| tally.tenant == *tenant) {
         Some(tally) => tally.count += objects,
@@ -303,7 +323,7 @@ fn count(tallies: &mut Vec<TenantTally>, tenant: &Tenant, objects: u64) {
     }
 }
 
-/// Hides objects that are not written.
+/// A mask that hides the objects with the given keys from a page, so that they are not written.
 struct Without(Arc<HashSet<Key>>);
 
 impl Mask for Without {

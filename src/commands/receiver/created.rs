@@ -1,4 +1,9 @@
-//! Finds the collection that an earlier run created, and removes it only if its identity is proven.
+//! Finds the collections that an earlier attempt of a job has created, and deletes them for `--restart` or
+//! `--remove-target`.
+//!
+//! A name does not identify a collection, because somebody may have deleted and re-created it. So a collection is
+//! deleted only if it is proven to be the job's, or the user vouches for it. The proof comes from `live::identity`;
+//! this module adds the cases in which the job has committed no object yet.
 
 use std::sync::Arc;
 
@@ -14,30 +19,34 @@ use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, Collection, TenantStatus};
 
+/// The reason for not deleting a collection that holds objects, and that nothing identifies as the job's.
 const MAY_HOLD_OTHERS: &str = "it may hold objects that do not belong to the job";
 
-/// A collection that a job created or was about to create, according to its obligations.
+/// A collection that a job has created or was about to create, according to the obligations in the job's folder.
 pub(in crate::commands) struct Created {
     pub name: CollectionName,
+    /// What the job has recorded in order to recognise the collection.
     pub marks: Marks,
 }
 
-/// The current collection with the name of the one that a job created.
+/// Whether the collection that now has the name of a job's target is the one that the job created.
 pub(in crate::commands) enum Ownership {
+    /// No collection has the name.
     Missing,
-    /// It is proven to be the job's collection, or the user vouches for it.
+    /// The collection, which has this schema, is proven to be the job's, or the user vouches for it with `--moved`.
     Ours(Definition),
-    /// It is empty and nothing identifies it yet: it can be used, but nobody can prove who created it.
+    /// The collection is empty, and nothing identifies it yet. The job can use it, but nobody can prove who created it.
     Bare,
-    /// Nothing identifies it yet, and it holds only objects of the batches that the job was writing. A restart may delete
-    /// it, because it writes these objects again.
+    /// Nothing identifies the collection yet, and it holds only objects of the batches that the job was writing. A
+    /// restart may delete the collection, because it writes these objects again.
     FirstBatches(Definition),
-    /// It cannot be identified as the job's collection, for this reason.
+    /// The collection cannot be identified as the job's; the text says why.
     NotIdentified(String),
 }
 
 impl Created {
-    /// The obligation for the creation of this collection, if the job created it or was about to.
+    /// Finds among a job's obligations the record that the job has created the collection `name`, or was about to.
+    /// `None` if there is no such record.
     pub fn claim<'o>(owed: &'o [Obligation], name: &CollectionName) -> Option<&'o Obligation> {
         let is_it = |owed: &&Obligation| {
             let is_created = matches!(owed, Obligation::CreatedCollection { .. });
@@ -50,7 +59,7 @@ impl Created {
         owed.iter().rfind(is_it)
     }
 
-    /// The collections that a job created or was about to create.
+    /// Lists the collections that a job has created or was about to create, each once.
     pub fn all(folder: &JobFolder, state: &State) -> Result<Vec<Created>> {
         let mut all: Vec<Created> = Vec::new();
         for owed in folder.obligations()? {
@@ -66,6 +75,7 @@ impl Created {
         Ok(all)
     }
 
+    /// Asks the server whether the collection with this name still exists and is the one that the job created.
     pub async fn find(
         &self,
         session: &Session,
@@ -100,6 +110,8 @@ impl Created {
         }
     }
 
+    /// True if the collection holds only objects of the batches that the job was writing when it stopped. False also if
+    /// inactive tenants or a damaged journal prevent the check.
     async fn holds_first_batches(
         &self,
         session: &Session,
@@ -127,6 +139,8 @@ impl Created {
         }
     }
 
+    /// Builds the error for a collection that cannot be identified as the one that the job created, for the reason
+    /// `why`.
     pub fn not_identified(&self, state: &State, why: &str) -> Error {
         refused(
             state,
@@ -139,7 +153,8 @@ impl Created {
     }
 }
 
-/// Identifies a target of the job. After its count, the job may itself have deactivated the tenants of all witnesses.
+/// Asks whether the collection `name` is still the job's target. If the job has recorded its final counts, it may
+/// itself have deactivated the tenants of all witnesses; the check may then activate tenants, except in a dry run.
 pub(super) async fn identify_own(
     session: &Session,
     client: &Client,
@@ -154,7 +169,8 @@ pub(super) async fn identify_own(
     ask(&policy, client, name, marks).await
 }
 
-/// What to do if the collection that a job has created may have been replaced.
+/// Builds the hint for a job whose created collection may have been replaced by another one: cancel the job, then use
+/// another name or delete the collection by hand.
 pub(super) fn cancel_hint(state: &State) -> String {
     let (job, server) = (&state.job, state.address.as_deref().unwrap_or("the target"));
     format!(
@@ -162,8 +178,11 @@ pub(super) fn cancel_hint(state: &State) -> String {
     )
 }
 
-/// Removes the collections only if the job is proven to have created each of them. In a restart, those stay that are empty
-/// and cannot be proven to be its own; the result says whether there are any.
+/// Deletes the collections that a job has created. Fails before it deletes any if one of them cannot be identified as
+/// the job's.
+///
+/// A restart instead keeps an empty collection that cannot be proven to be the job's. Returns true if such a collection
+/// was kept.
 pub(super) async fn remove_all(
     session: &Session,
     client: &Arc<Client>,
@@ -196,7 +215,8 @@ pub(super) async fn remove_all(
     Ok(has_bare)
 }
 
-/// False if the collection has inactive tenants, whose objects cannot be counted.
+/// True if all tenants of the collection are active, or it has no multi-tenancy. Only then can all its objects be
+/// counted.
 pub(in crate::commands) async fn has_only_active_tenants(
     client: &Client,
     name: &CollectionName,

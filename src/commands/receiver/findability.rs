@@ -1,4 +1,7 @@
-//! What a job has found out about the indexes of its target, and what that means for its result.
+//! The result of checking that searches find the objects which a restore or a copy has written.
+//!
+//! The `searchable` module searches and repairs. This module keeps the findings for each target in the job's state, so
+//! that they survive a resume, and turns them into the verdict and the notes of the report.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,32 +14,40 @@ use crate::job::Verdict;
 use crate::journal::Note;
 use crate::model::Key;
 
-/// In the job's state: a [`Findability`] as JSON, unless there is nothing to say.
+/// The key in the job's state for the result of a target's search check, a [`Findability`] as JSON. It is not set until
+/// the check has found something to report.
 const FINDABILITY: Note<String> = Note::named("searches");
-/// The number of unfindable objects that are named.
+/// The maximum number of unfindable or missing objects that the report names as examples.
 const NAMED: usize = 3;
 
+/// What a job has found when it searched its target for the written objects: how many were missed, repaired or lost,
+/// and what could not be checked.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Findability {
     pub unfindable: Unfindable,
-    /// Objects that no search found, and that are found now.
+    /// The number of objects that searches missed at first, and find after they were indexed again.
     pub mended: u64,
-    /// Objects that the server had acknowledged and did not have.
+    /// The number of objects that the server had acknowledged but did not have, and that the job has written again.
     pub lost: u64,
     pub absent: Absent,
-    /// Objects that a graph does not lead to however often they are inserted. That is its recall.
+    /// The number of objects that a graph index does not lead to, however often they are inserted. That is the limited
+    /// recall of such an index, and does not lower the verdict.
     pub cut_off: u64,
-    /// The size of the largest group of equal vectors in a graph that has such objects.
+    /// The size of the largest group of equal vectors in a graph index that has unreachable objects; 0 if there is
+    /// none.
     pub duplicates: usize,
-    /// Objects that were in doubt and could only be written again as they are.
+    /// The number of objects whose write had an unknown outcome, and that could only be written again unchanged,
+    /// because they have no vector to nudge. Filters may miss such objects.
     pub unmended: u64,
-    /// The vectors for which the job has not waited; 0 if their number is unknown.
+    /// The number of vectors that the server had not indexed yet when the job stopped waiting because of
+    /// `--no-wait-for-index`. `Some(0)` if their number is unknown, and `None` if no queue was left.
     pub queued: Option<u64>,
+    /// What the search check could not cover, and the searches that were refused or have failed.
     pub gaps: Gaps,
 }
 
-/// The stored objects that some search does not find.
+/// The number of objects that are stored in the target but that some search does not find, with a few examples.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Unfindable {
     count: u64,
@@ -44,6 +55,8 @@ pub(super) struct Unfindable {
 }
 
 impl Unfindable {
+    /// Counts the objects that searches have missed, and keeps the first few as examples, each with the index that
+    /// missed it.
     pub fn add(&mut self, misses: &[Miss]) {
         self.count += keys_of(misses).len() as u64;
         let named = misses.iter().take(NAMED.saturating_sub(self.first.len()));
@@ -52,7 +65,8 @@ impl Unfindable {
     }
 }
 
-/// The objects that are missing although the job has written or found them, and that it has not written again.
+/// The number of objects that are missing from the target although the job has written or found them, and that the job
+/// has not written again, with a few examples.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(in crate::commands) struct Absent {
     pub count: u64,
@@ -68,10 +82,12 @@ impl Absent {
 }
 
 impl Target<'_> {
+    /// The objects that the search check has found missing from the target, and that the job has not written again.
     pub fn absent(&self) -> Result<Absent> {
         Ok(self.findability()?.absent)
     }
 
+    /// Reads the result of the target's search check from the job's state. The result is empty if nothing is recorded.
     pub(super) fn findability(&self) -> Result<Findability> {
         let text = FINDABILITY
             .of_member(self.member)
@@ -85,6 +101,7 @@ impl Target<'_> {
         })
     }
 
+    /// Saves the result of the target's search check in the job's state, if it has changed.
     pub(super) fn record_findability(&self, found: &Findability) -> Result<()> {
         if *found != self.findability()? {
             let (note, text) = (
@@ -96,13 +113,15 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// False if applications would miss objects in their searches.
+    /// False if, by the recorded search check, applications would miss objects of the target in their searches, or
+    /// vectors still wait to be indexed.
     pub fn is_searchable(&self) -> Result<bool> {
         let is_queued = self.findability()?.queued.is_some();
         Ok(!is_queued && self.judge_searches(&mut Vec::new())? == Verdict::Complete)
     }
 
-    /// What the report says about the written objects, although it is no loss.
+    /// The report's remarks on expected effects that do not lower the verdict: that the lifetimes of expiring objects
+    /// start again, and that `--skip-references` has left references out.
     pub fn remarks(&self) -> Result<Vec<String>> {
         let references = "cross-references were left out because of --skip-references";
         let references = self.rules.skip_references.then_some(references);
@@ -112,7 +131,8 @@ impl Target<'_> {
         Ok(all.map(str::to_owned).collect())
     }
 
-    /// Adds the findings to `notes` and returns the verdict.
+    /// Returns the target's verdict as far as the search check decides it: different if stored objects cannot be found,
+    /// and incomplete if searches fail. Adds a sentence for each finding to `notes`.
     pub fn judge_searches(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let (found, mut verdict) = (self.findability()?, Verdict::Complete);
         let check = format!(

@@ -1,4 +1,8 @@
-//! Takes the targets of one job through its stages and passes. One that fails stops only those that refer to it.
+//! Takes the target collections of one restore or copy through the job's stages and passes.
+//!
+//! A job may write several collections, which are called its members. If one member fails, only those that refer to it
+//! are stopped with it. [`Receiver`] does the work that is the same for a restore and a copy, and cleans up after a
+//! failure. Whatever needs the source is left to each member's [`Supplier`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,25 +22,28 @@ use crate::model::{CollectionName, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::TenantState;
 
-/// One collection of a restore or a copy: a target, and what its source knows.
+/// One collection of a restore or a copy: its target, and the work of the stages that needs its source. Restore and
+/// copy each implement this trait.
 pub(in crate::commands) trait Supplier: Send + Sync + Sized {
+    /// The results of the stages that the journal keeps for this collection.
     type Facts: TargetFacts;
 
     fn target(&self) -> &Target<'_>;
 
-    /// False if the passes of the job bring it no objects.
+    /// False if the passes of the job write no objects to this collection.
     fn has_objects(&self) -> bool;
 
-    /// The tenants to create, with their final states.
+    /// The tenants to create in the target, each with the state that it should have when the job ends.
     fn tenants(&self, facts: &Self::Facts) -> Result<Vec<TenantState>>;
 
-    /// The tenants that get objects.
+    /// The tenants of the target that the job writes objects to.
     fn filled(&self, facts: &Self::Facts) -> Result<BTreeSet<Tenant>>;
 
-    /// The command that merges the same source into the target again, for one tenant or for all.
+    /// The command line that merges the same source into the target again, for one tenant or for all. Hints show it to
+    /// the user.
     fn merge_command(&self, tenant: &Tenant) -> String;
 
-    /// Does the part of a stage that needs the source.
+    /// Does the part of a stage that needs the source, for this collection. `group` has all collections of the job.
     fn run<'s>(
         &'s self,
         stage: Stage,
@@ -45,13 +52,14 @@ pub(in crate::commands) trait Supplier: Send + Sync + Sized {
         group: &'s [Self],
     ) -> Running<'s, ()>;
 
-    /// True if references must be written after all objects.
+    /// True if this collection needs a second pass, which writes its references after all objects exist.
     fn has_references(&self) -> bool {
         self.has_objects() && self.target().has_references()
     }
 }
 
-/// The names of a group for progress and summary. Whoever shows them puts them in backticks.
+/// Joins the names of a job's collections for the progress display and the summary; of four or more, only the first and
+/// the last are shown. The caller adds the opening and the closing backtick.
 pub(in crate::commands) fn subject_of(names: &[&str]) -> String {
     match names {
         [first, _, _, .., last] => format!("{first}`, … `{last}"),
@@ -59,21 +67,21 @@ pub(in crate::commands) fn subject_of(names: &[&str]) -> String {
     }
 }
 
-/// A collection of a group that is finished, with its verdict and notes.
+/// A target collection that the job has finished, with its verdict and the notes for the summary.
 pub(in crate::commands) struct Finished {
     pub name: CollectionName,
     pub verdict: Verdict,
     pub notes: Vec<String>,
 }
 
-/// The collections that one job writes.
+/// Runs the stages and passes that restore and copy share, for all collections that one job writes.
 pub(in crate::commands) struct Receiver<'a, M> {
     pub session: &'a Session,
     pub folder: Arc<JobFolder>,
     pub members: Vec<M>,
-    /// The collections that are handed over to the user.
+    /// The target collections that are finished and handed over to the user.
     pub finished: Mutex<Vec<Finished>>,
-    /// True once this attempt has looked for inactive tenants.
+    /// True once this attempt has looked up which tenants of its targets are inactive.
     knows_tenants: AtomicBool,
 }
 
@@ -92,7 +100,8 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         self.members.iter().map(M::target)
     }
 
-    /// The stages before the passes and those after them. `own` says which of its own stages the verb needs.
+    /// Lists the stages that the job runs before its passes, and those that it runs after them. `own` has the stages
+    /// that are special to the restore or the copy, each with whether the job needs it.
     pub fn stages(&self, own: &[(Stage, bool)]) -> (Vec<Stage>, Vec<Stage>) {
         let fails = |it: Rules| it.merge && it.on_conflict == ConflictPolicy::Fail;
         let checks = self.targets().any(|it| fails(it.rules));
@@ -103,13 +112,14 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         all.into_iter().partition(|it| *it <= Stage::FindIds)
     }
 
+    /// The passes that the job needs: one for the objects, and a second one if any collection has references.
     pub fn passes(&self) -> Vec<Pass> {
         let has_references = self.members.iter().any(M::has_references);
         let second = has_references.then_some(Pass::References);
         [Pass::Objects].into_iter().chain(second).collect()
     }
 
-    /// The collections that refer to `member`, directly or through others.
+    /// The collections of the job that refer to the collection `member`, directly or through others.
     pub fn dependents(&self, member: Member) -> Vec<Member> {
         let mut found = Vec::from_iter(self.targets().filter(|it| it.member == member));
         let mut at = 0;
@@ -124,14 +134,16 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         found.iter().skip(1).map(|it| it.member).collect()
     }
 
-    /// The members that this attempt still writes to.
+    /// The collections that this attempt still writes to, each with its facts: those that have not failed and are not
+    /// yet handed over to the user.
     pub fn open<'s>(&'s self, job: &Job, facts: &'s [M::Facts]) -> Vec<(&'s M, &'s M::Facts)> {
         let mut all = Vec::from_iter(self.members.iter().zip(facts));
         all.retain(|(it, facts)| !facts.shared().is_released && !it.target().has_failed(job));
         all
     }
 
-    /// Learns which tenants the job must borrow, in its targets and in the collections that they refer to.
+    /// Looks up the inactive tenants that the job must activate for a while, in its targets and in the collections that
+    /// the targets refer to.
     async fn find_inactive_tenants(&self, job: &Job, facts: &[M::Facts]) -> Result<()> {
         let mut known = BTreeSet::from_iter(self.targets().map(|it| &it.name));
         for (member, facts) in self.members.iter().zip(facts) {
@@ -150,7 +162,8 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         Ok(())
     }
 
-    /// Returns the members that take part in the pass.
+    /// Prepares a pass by looking up inactive tenants and the server's uptime. Returns the collections that take part
+    /// in the pass, each with its facts.
     pub async fn begin_pass<'s>(
         &'s self,
         pass: Pass,
@@ -170,7 +183,8 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         Ok(open)
     }
 
-    /// Returns the members that take part in the stage.
+    /// Prepares a stage, for which inactive tenants may have to be looked up. Returns the collections that have not
+    /// failed and still need the stage, each with its facts.
     pub async fn begin_stage<'s>(
         &'s self,
         stage: Stage,
@@ -185,7 +199,8 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         Ok(due)
     }
 
-    /// Runs a stage in which the collections do not depend on each other.
+    /// Runs a stage for each collection in `due`, one after the other; the stage must not make them depend on each
+    /// other. From the stage `Verify` on, borrowed tenants are deactivated afterwards.
     pub async fn run_each(
         &self,
         stage: Stage,
@@ -202,6 +217,8 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         Ok(())
     }
 
+    /// Runs a stage for one collection: first the work that restore and copy share, then the part that needs the
+    /// source.
     async fn run_one(
         &self,
         stage: Stage,
@@ -242,7 +259,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         member.run(stage, job, facts, group).await
     }
 
-    /// Deactivates the tenants that the job has borrowed.
+    /// Deactivates the existing tenants that were inactive, and that the job has activated for a while.
     pub async fn give_back(&self) -> Result<()> {
         let Some(client) = self.members.first().map(|it| &it.target().client) else {
             return Ok(());
@@ -250,7 +267,8 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         Box::pin(undo::give_back(self.session, client, &self.folder)).await
     }
 
-    /// The result of the job, from those of its [finished](Receiver::finished) collections.
+    /// Combines the verdicts and notes of the [finished](Receiver::finished) collections into the result of the job.
+    /// The worst verdict counts.
     pub fn summary(&self, tally: Tally) -> Summary {
         let (mut verdict, mut notes) = (Verdict::Complete, Vec::new());
         for one in &*self.finished.lock() {
@@ -267,8 +285,9 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         }
     }
 
-    /// Tidies up after a failed attempt. After a refusal, it deletes the created collections that are still empty. A further
-    /// failure is only a warning, because the key may be allowed to create a collection and not to delete it.
+    /// Cleans up after a failed attempt: deactivates the borrowed tenants and, if the job was refused before any
+    /// collection was finished, deletes the created collections that are still empty. A failure here is only a warning,
+    /// because the API key may be allowed to create a collection and not to delete it.
     pub async fn tidy_up(&self, error: &Error) {
         if error.kind() != Kind::Locked
             && let Err(failed) = self.give_back().await
@@ -287,7 +306,8 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         }
     }
 
-    /// Ends a failed attempt. The error then says which collections are complete. A job that has changed nothing is deleted.
+    /// Cleans up after a failed attempt, and returns the error to report. If some collections are finished, the error
+    /// says which are complete and how to resume the others. A job that has changed nothing is deleted.
     pub async fn give_up(self, error: Error) -> Error {
         self.tidy_up(&error).await;
         let finished = std::mem::take(&mut *self.finished.lock());
@@ -324,8 +344,9 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     }
 }
 
-/// Creates the targets, or checks those to merge into. Each comes with the tenants that get objects. Collections that refer
-/// to each other are created in two steps. The results have the order of the targets.
+/// Creates the target collections of a job, or checks the existing ones that it merges into. `all` pairs each target
+/// with the tenants that get objects. Collections that refer to each other are created in two steps. The results have
+/// the order of the targets.
 pub(in crate::commands) async fn create_all(
     mut all: Vec<(&Target<'_>, BTreeSet<Tenant>)>,
 ) -> Result<Vec<Made>> {
@@ -333,7 +354,8 @@ pub(in crate::commands) async fn create_all(
         let made = target.make_without_references().await;
         made.map_err(|error| error.of_member(target.member))?;
     }
-    // Those without references come first: the others exist by now, and their last properties may refer to these.
+    // Targets without references come first: the others exist by now, and the properties that they still lack may refer
+    // to these.
     all.sort_by_key(|(target, _)| target.has_references());
     let mut results = BTreeMap::new();
     for (target, filled) in all {

@@ -1,4 +1,8 @@
-//! What the writes of a job tell the search check about the indexes of a target.
+//! Tracks what a job must know to check the indexes of its target: which objects it has written since the last check,
+//! and whether the server may have restarted.
+//!
+//! A crash of the server can leave objects stored but missing from the indexes. This module decides whether that may
+//! have happened, and so whether the job must search for its objects. The searches and repairs are in `searchable`.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
@@ -14,21 +18,27 @@ use crate::model::{Definition, Key, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Mender, Uptime};
 
-/// What a run knows about the indexes of one target.
+/// What one attempt of a job knows about the indexes of one target collection, and about its own writes since it last
+/// checked them.
 pub(in crate::commands) struct Indexing {
+    /// Records the writes whose outcome is unknown, and has their objects indexed again.
     pub mender: Arc<Mender>,
-    /// What showed the start of the server before the first write under a rate limit.
+    /// The server's uptime before the first write, by which a later restart is detected. Read only under a rate limit.
     uptime: OnceLock<Option<Uptime>>,
-    /// `None` before the stage has run.
+    /// What the job has written since the stage `MakeSearchable` last ran; `None` until that stage has run in this
+    /// attempt.
     pub(super) recent: Mutex<Option<Recent>>,
-    /// False once the job is known to have no record of how far the check has come.
+    /// False once the job's folder is known to hold no saved progress of the search check, so that a write need not
+    /// discard any.
     pub(super) may_have_searched: Mutex<bool>,
 }
 
-/// What was written since the stage has run.
+/// The tenants and keys of the objects that a job has written since the stage `MakeSearchable` last ran. The next run
+/// of that stage checks only these.
 #[derive(Clone, Default)]
 pub(super) struct Recent {
     pub tenants: BTreeSet<Tenant>,
+    /// The file with the keys of the written objects; `None` if nothing was written.
     pub keys: Option<Arc<Versions>>,
 }
 
@@ -48,28 +58,31 @@ impl Indexing {
 }
 
 impl Target<'_> {
-    /// True if the job has created the collection and has not handed it over.
+    /// True if the job has created the target collection and has not yet handed it over to the user.
     pub(super) fn is_created(&self) -> Result<bool> {
         Ok(Created::claim(&self.folder.obligations()?, &self.name).is_some())
     }
 
-    /// A file of this collection for a set of keys. A power failure or another machine may lack some.
+    /// Opens a file in the job's folder that holds a set of this target's object keys; `name` is the file's extension.
+    /// After a power failure, or on another machine, the file may lack some keys.
     pub fn keys(&self, name: &str) -> Result<Versions> {
         Versions::open(&self.folder.versions_path(self.member)?.with_extension(name))
     }
 
-    /// The same file, emptied.
+    /// Opens the job's file of object keys with the extension `name` for this target, and empties it.
     pub fn key_file(&self, name: &str) -> Result<Versions> {
         let keys = self.keys(name)?;
         keys.clear().map(|()| keys)
     }
 
-    /// The objects that the stage has found missing and has not written again.
+    /// Opens the job's file with the keys of the objects that the search check has found missing from the target, and
+    /// that were not written again.
     pub fn absent_keys(&self) -> Result<Versions> {
         self.keys("absent")
     }
 
-    /// Tells the stage of objects that are written after its first time.
+    /// Records that these objects are about to be written outside the passes, and discards the saved progress of the
+    /// search check. If the stage `MakeSearchable` has already run, its next run checks these objects.
     pub fn note_written(&self, keys: &[Key]) -> Result<()> {
         self.forget_searched()?;
         self.inactive.intend(keys)?;
@@ -87,24 +100,28 @@ impl Target<'_> {
         file.set(keys, Version::Uncertain)
     }
 
-    /// True once the stage has run in this attempt.
+    /// True once the stage `MakeSearchable` has run for this target in this attempt of the job.
     pub fn is_searched(&self) -> bool {
         self.indexing.recent.lock().is_some()
     }
 
-    /// True if what earlier attempts have written is to be checked, and this one has not done that yet.
+    /// True if this attempt has yet to check that searches find the objects which were written before it. That is
+    /// necessary after a resume, after the job has replaced an unfinished one, and with `--verify`.
     pub fn doubts_earlier_writes(&self) -> Result<bool> {
         let state = self.folder.state()?;
         let is_later = RESUMED.is_in(&state) || REPLACES.is_in(&state);
         Ok((is_later || stage::WANTED.is_in(&state)) && !self.is_searched())
     }
 
-    /// True if the job pauses for so long that the server may restart without a failed request.
+    /// True if the job has a rate limit. It may then pause for so long that the server can restart without a request
+    /// failing.
     fn is_rate_limited(&self) -> bool {
         let tuning = &self.session.tuning;
         tuning.objects_per_second.is_some() || tuning.bytes_per_second.is_some()
     }
 
+    /// Remembers the server's uptime once, if the job has a rate limit, so that a restart during a pause can be
+    /// detected later.
     pub(super) async fn note_uptime(&self) -> Result<()> {
         if self.is_rate_limited() && self.indexing.uptime.get().is_none() {
             let uptime = self.client.uptime().await?;
@@ -113,7 +130,8 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// True if the job has been out of touch with the server, between two attempts or within this one.
+    /// True if the job has been out of touch with the server: between two attempts, unless the indexes were checked
+    /// since, or through a retried request or a node's outage in this attempt.
     fn was_interrupted(&self) -> Result<bool> {
         let state = self.folder.state()?;
         Ok(
@@ -123,7 +141,8 @@ impl Target<'_> {
         )
     }
 
-    /// False if the server has run all the time, and so has lost nothing.
+    /// True if the server may have restarted during the job, and so may have lost writes. False if it is known to have
+    /// run all the time.
     pub(super) async fn may_have_restarted(&self) -> Result<bool> {
         Ok(self.was_interrupted()?
             || match self.indexing.uptime.get() {
@@ -132,7 +151,9 @@ impl Target<'_> {
             })
     }
 
-    /// False if nothing can have left a hole. A merge may meet the holes of others, and another replica may restart unnoticed.
+    /// True if the job must search for its written objects, because some may be missing from the indexes or `--verify`
+    /// asks for it. Besides interruptions and rate limits, the causes are a merge, which may meet gaps that others have
+    /// left, and further replicas, which may restart unnoticed.
     pub(super) fn needs_check(&self) -> Result<bool> {
         Ok(self.was_interrupted()?
             || self.is_rate_limited()

@@ -1,4 +1,9 @@
-//! What a finished job left in its target, and whether that is still there.
+//! Decides whether a repeated restore or copy can skip its work, because an earlier job has finished it and the target
+//! is unchanged.
+//!
+//! When a job ends, it records the schema, the tenants and the object counts of each target. A repeated command
+//! compares that record with the server. If the targets no longer exist, a new job runs; if they have changed or cannot
+//! be identified, the command is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +21,8 @@ use crate::model::Tenant;
 use crate::weaviate::Collection;
 
 impl Target<'_> {
-    /// Counts the objects of each active tenant after all were written, and records the numbers.
+    /// Counts the objects in each active tenant of the target after all were written. Returns the counts, and records
+    /// them so that a repeated command can tell whether the target has changed.
     pub async fn count_what_is_left(&self) -> Result<Vec<(Tenant, u64)>> {
         let counts = self.counts(&self.definition).await?;
         self.guard.change(|marks| {
@@ -26,9 +32,10 @@ impl Target<'_> {
         Ok(counts)
     }
 
-    /// Records what identifies the collection if the same job is requested again.
+    /// Records the target's schema and tenants as they are at the end of the job, so that the same command, if it is
+    /// run again, can recognise the collection.
     pub async fn remember_what_is_left(&self) -> Result<()> {
-        // After its count, a job changes only tenants and their settings.
+        // After the final count, a job changes only tenants and their settings.
         if let Marks {
             definition: Some(known),
             left: Some(_),
@@ -55,8 +62,9 @@ impl Target<'_> {
 }
 
 impl TargetPlan {
-    /// Why the target is not proven to be the collection that a finished job left, with the same definition, tenants, states
-    /// and counts; `None` if it is. With `may_grow`, applications may have added to it and changed the states of tenants.
+    /// Compares the target with what a finished job has recorded about it. Returns `None` if it is proven to be the
+    /// same collection, with the same schema, tenants, tenant states and counts; otherwise the reason why not. With
+    /// `may_grow`, applications may have added to the collection and changed the states of tenants.
     pub async fn changes_since(
         &self,
         session: &Session,
@@ -92,7 +100,8 @@ impl TargetPlan {
         Ok(difference(&left, &Left { tenants, counts }, may_grow))
     }
 
-    /// The refusal to repeat a finished job, because something has changed since.
+    /// Builds the error that refuses to repeat a finished job, because its target or its server is no longer the same.
+    /// `why` says what has changed.
     pub fn changed(&self, state: &State, why: &str) -> Error {
         let (job, name, words) = (&state.job, &self.name, self.rules.words);
         let message = format!(
@@ -110,6 +119,8 @@ impl TargetPlan {
     }
 }
 
+/// Describes how the tenants or object counts of a collection differ `now` from those recorded `then`; `None` if they
+/// do not. With `may_grow`, only lost tenants and lower counts are differences.
 fn difference(then: &Left, now: &Left, may_grow: bool) -> Option<String> {
     let names = BTreeSet::from_iter(now.tenants.iter().map(|it| &it.name));
     let has_all = then.tenants.iter().all(|it| names.contains(&it.name));
@@ -126,8 +137,8 @@ fn difference(then: &Left, now: &Left, may_grow: bool) -> Option<String> {
     Some(why)
 }
 
-/// True if the targets are as this finished job has left them, and false if they no longer exist, which means a new job.
-/// Anything else is refused.
+/// True if the targets are still as the finished job with this `state` has written them, so that a repeated command has
+/// nothing to do. False if none of the targets exists any more, so that a new job must run. Any other case is an error.
 pub(in crate::commands) async fn is_done_already(
     session: &Session,
     group: &[&TargetPlan],
@@ -150,7 +161,7 @@ pub(in crate::commands) async fn is_done_already(
         }
         let switch = Switch::of(state, target.member)?;
         let why = match switch.filter(|_| state.exit_code == Some(0)) {
-            // Behind the alias, changes are those of applications.
+            // Once the alias leads to the target, its changes are those of applications, and are expected.
             Some(_) if target.is_aliased() => None,
             Some(it) => Some(format!("alias `{}` no longer leads to it", it.alias)),
             None => target.changes_since(session, state, false).await?,
@@ -165,7 +176,8 @@ pub(in crate::commands) async fn is_done_already(
     Ok(true)
 }
 
-/// Tells the user that a finished job has already `done` this, with the result `outcome`.
+/// Tells the user that a finished job has already done the requested work, which `done` describes. Returns that job's
+/// `outcome` unchanged.
 pub(in crate::commands) fn repeated_outcome(
     session: &Session,
     state: &State,

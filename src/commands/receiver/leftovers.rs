@@ -1,5 +1,8 @@
-//! What a cancelled restore or copy leaves in its collections: objects that may be stored and not indexed, and objects without
-//! their references.
+//! Completes the interrupted writes of a restore or a copy that is cancelled while its target collections are kept.
+//!
+//! Such a job may leave objects that are stored but not indexed, and objects without their references. This module adds
+//! the references that the job has recorded, has the objects of unfinished batches indexed again, and warns if other
+//! references may be missing. It changes only collections that are proven to be the job's.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,10 +23,11 @@ use crate::journal::{JobFolder, Opened};
 use crate::model::CollectionName;
 use crate::weaviate::{Collection, Doubts, Role};
 
-/// The server tells its time in whole seconds.
+/// The resolution of the server's clock in milliseconds: the server reports its time in whole seconds.
 const CLOCK_STEP: i64 = 1_000;
 
-/// Completes the interrupted writes of a job whose targets stay. Afterwards the job may have nudges to put back.
+/// Completes the interrupted writes of a cancelled job whose targets are kept: adds the recorded references, and has
+/// the objects of unfinished batches indexed again. This may leave nudges, which the caller must undo.
 pub(in crate::commands) async fn tidy(
     session: &Session,
     server: &Server,
@@ -33,15 +37,16 @@ pub(in crate::commands) async fn tidy(
         return Ok(());
     }
     Box::pin(add_owed_references(session, server, folder)).await?;
-    // A job can be cancelled although its journal is damaged or its server is gone. The last note then applies.
+    // A job can be cancelled although its journal is damaged or its server is gone. The caller's final warning about
+    // objects that searches may miss then applies.
     match Box::pin(index_again(session, server, folder)).await {
         Err(error) if error.kind() == Kind::Interrupted => Err(error),
         _ => Ok(()),
     }
 }
 
-/// Has the objects of interrupted batches indexed again, and warns of missing references. Touches only active tenants of
-/// collections that are proven to be the job's.
+/// Has the objects of a cancelled job's interrupted batches indexed again, and warns if references may be missing.
+/// Touches only active tenants of collections that are proven to be the job's.
 async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>) -> Result<()> {
     let (state, client) = (folder.state()?, server.client(Role::Target)?);
     if state.address.as_deref() != Some(client.address()) {
@@ -82,7 +87,7 @@ async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>
         let keys = Vec::from_iter(keys.into_iter().filter(|it| active.contains(&it.tenant)));
         let mender = mender_of(&client, folder, &definition)?;
         let check = IndexCheck::new(session, client.clone(), definition)?;
-        // In a merge, the batch may have left objects of others as they are.
+        // In a merge, the batch may include existing objects that the job has not written.
         let since = match state.spec.identity.merge {
             true => notes::began(&state)? - CLOCK_STEP,
             false => i64::MIN,
@@ -105,7 +110,8 @@ async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>
     Ok(())
 }
 
-/// True if the first pass of these lanes may have written objects, and the second one is not finished.
+/// True if objects of these lanes may lack their references: the first pass may have written objects, and the pass that
+/// adds references is not finished.
 fn may_lack_references(job: &Job, lanes: &[&Lane]) -> bool {
     let first = || lanes.iter().filter(|it| it.pass == Pass::Objects);
     let mut receipts = job

@@ -1,5 +1,8 @@
-//! How a job that writes collections begins, starts over and is cancelled. It deletes only what it is proven to have
-//! created, or what the user vouches for.
+//! Starts, restarts and cancels a restore or a copy, as far as its target collections are concerned.
+//!
+//! Before a job runs, this module undoes the temporary changes of an interrupted attempt, refuses targets that
+//! applications use, and opens the targets. For `--restart` and `--remove-target` it deletes only collections that the
+//! job is proven to have created, or that the user vouches for. `commands::driver` decides when each step runs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +33,8 @@ use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, Collection, Role};
 
-/// Undoes what an interrupted attempt has left half done, so that the plan sees the targets as applications do.
+/// Undoes the nudges and deactivates the borrowed tenants that an interrupted attempt has left behind, so that the plan
+/// sees the targets as applications do.
 pub(in crate::commands) async fn put_back(
     session: &Session,
     client: &Arc<Client>,
@@ -40,7 +44,7 @@ pub(in crate::commands) async fn put_back(
     Box::pin(undo::give_back(session, client, &earlier.folder)).await
 }
 
-/// Refuses to resume or restart a job whose targets applications have begun to use.
+/// Refuses to resume or restart an earlier job if applications have begun to use its targets through an alias.
 pub(in crate::commands) async fn check_earlier(
     session: &Session,
     client: &Client,
@@ -54,7 +58,8 @@ pub(in crate::commands) async fn check_earlier(
     check_unused(session, client, job, action).await
 }
 
-/// The questions before a restart, one for each collection with data that it deletes.
+/// Builds the questions that the user must confirm before a restart: one for each collection that the restart would
+/// delete and that may hold objects. Fails if such a collection is in use, or cannot be identified as the job's.
 pub(in crate::commands) async fn restart_questions(
     session: &Session,
     client: &Arc<Client>,
@@ -85,8 +90,11 @@ pub(in crate::commands) async fn restart_questions(
     Ok(questions)
 }
 
-/// Deletes the collections of a job that restarts, and refuses targets that cannot be written. An empty collection that
-/// cannot be proven to be the job's is kept: the new job takes over the returned obligations, and uses it.
+/// Prepares the targets for a job: on a restart, deletes the collections that the earlier job has created; then refuses
+/// targets that cannot be written.
+///
+/// An empty collection that cannot be proven to be the earlier job's is kept and used. In that case the earlier job's
+/// obligations are returned, and the new job takes them over.
 pub(in crate::commands) async fn make_room(
     session: &Session,
     client: &Arc<Client>,
@@ -115,7 +123,8 @@ pub(in crate::commands) async fn make_room(
     Ok(Vec::new())
 }
 
-/// True if an unfinished job has written to collections, and none of its targets exists any more at its own address.
+/// True if an unfinished job has written to its target collections, and none of them exists any more. Always false if
+/// `client` connects to another address than the job did.
 pub(in crate::commands) async fn has_lost_targets(
     session: &Session,
     client: &Client,
@@ -142,7 +151,8 @@ pub(in crate::commands) async fn has_lost_targets(
     Ok(has_written)
 }
 
-/// What a new job records about its targets.
+/// Returns a function that fills the state of a new job with what it records about its targets: the server's address,
+/// the aliases that already lead to them, the planned alias switch, and whether a merge records its writes.
 pub(in crate::commands) async fn notes_of_new_job<'a>(
     session: &Session,
     group: Vec<&'a TargetPlan>,
@@ -170,7 +180,8 @@ pub(in crate::commands) async fn notes_of_new_job<'a>(
 }
 
 impl<'a> Target<'a> {
-    /// The targets of a job that is about to run.
+    /// Opens the targets of a job that is about to run, one for each plan. Each multi-tenant target also gets the
+    /// inactive tenants of the collections that it refers to.
     pub fn open_all(
         session: &'a Session,
         group: &[&TargetPlan],
@@ -230,19 +241,20 @@ impl<'a> Target<'a> {
         })
     }
 
-    /// True if the job may have sent it a batch.
+    /// True if the journal shows that the job has sent a batch to this target, or was about to.
     pub fn has_begun(&self, job: &Job) -> bool {
         let mut lanes = job.lanes.iter().filter(|it| it.member == self.member);
         lanes.any(|it| it.seq > 0 || it.intent.is_some())
     }
 
-    /// True if this attempt continues without it.
+    /// True if this target has failed and was set aside, so that the attempt continues without it.
     pub fn has_failed(&self, job: &Job) -> bool {
         job.set_aside.contains_key(&self.member)
     }
 }
 
-/// Refuses a cancellation at another server, and the removal of targets that applications use.
+/// Checks that a job may be cancelled, and returns the client for its target server. Refuses a server other than the
+/// job's and, with `remove_target`, targets that applications use through an alias.
 pub(in crate::commands) async fn check_cancel(
     session: &Session,
     server: &Server,
@@ -258,7 +270,8 @@ pub(in crate::commands) async fn check_cancel(
     Ok(client)
 }
 
-/// Cancels a job. Its collections are kept, unless `remove_target` is set and the job has created them.
+/// Cancels a restore or a copy: undoes its temporary changes and deletes the job. The target collections are kept,
+/// unless `remove_target` is set and the job has created them.
 pub(in crate::commands) async fn cancel(
     session: &Session,
     server: &Server,
@@ -294,7 +307,7 @@ pub(in crate::commands) async fn cancel(
         };
         let gone = Vec::from_iter(all.iter().filter(is_gone).map(|it| &it.name));
         obligations::put_back_except(session, (&folder, state), client, &gone).await?;
-        // This comes last, because only active tenants identify a collection.
+        // Tenants are deactivated last, because only active tenants identify a collection.
         undo::in_targets(session, client, &folder, state).await?;
     }
     if !remove_target {
@@ -303,7 +316,8 @@ pub(in crate::commands) async fn cancel(
     forget(folder, state, |folder| remove(session, folder, state))
 }
 
-/// Describes a collection that a cancelled job has created. The job can be cancelled although its server is away.
+/// Builds the note that a collection which a cancelled job has created is kept, with the way to add its missing
+/// objects. Errors of the server are ignored, because a job can be cancelled while its server is unreachable.
 async fn kept(client: &Client, state: &State, name: &CollectionName) -> String {
     let (done, again) = match state.spec.identity.kind {
         JobKind::Copy => ("copied", "copy the same source"),

@@ -1,8 +1,10 @@
-//! The life of the collections that a restore or a copy writes, whatever their source is.
+//! The target collections of a restore or a copy: every rule for checking, creating, filling and finishing them,
+//! whatever the source of the objects is.
 //!
-//! Before the job, a [`TargetPlan`] checks one of them, and `life` decides about earlier jobs. During the job, a [`Receiver`]
-//! takes their [`Target`]s through the stages and passes, and each verb is a [`Supplier`] of objects. This module changes
-//! only collections that are identified as the job's, and records temporary changes before it makes them.
+//! Before the job, a [`TargetPlan`] checks one target, and the `life_cycle` module decides what happens to earlier
+//! jobs. During the job, a [`Receiver`] takes each [`Target`] through the stages and passes. Reading the source is left
+//! to the restore and the copy, which each implement [`Supplier`]. This module changes only collections that are
+//! identified as the job's, and records temporary changes before it makes them.
 
 mod absent;
 mod alias;
@@ -104,18 +106,19 @@ pub(super) use training::Likeness;
 pub(super) use vectorizer::{inherit, reads_references};
 pub(super) use vectors::{Computing, NewModel, spellings, undefined_vectors, vector_names};
 
-/// How messages name the end that the data comes from.
+/// The phrases in which the messages and hints of a restore differ from those of a copy.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Wording {
-    /// The other end.
+    /// What messages call the place that the data comes from: "the archive" or "the source".
     pub origin: &'static str,
-    /// The job as a verb.
+    /// The verb with which messages name the job: "restore" or "copy".
     pub verb: &'static str,
-    /// How to use a new collection, after "pass … or"; empty if the job cannot merge.
+    /// The end of the hint "pass --merge …, or …", which says how to write to a new collection instead. Empty if the
+    /// job cannot merge.
     pub or_new: &'static str,
-    /// The same as a sentence of its own.
+    /// A complete hint that says how to write to a new collection instead of an existing one.
     pub new: &'static str,
-    /// How to add another collection to the job.
+    /// The part of a hint that says how to add another collection to the same job.
     pub together: &'static str,
 }
 
@@ -127,6 +130,7 @@ impl Wording {
         or_new: "--name <NEW> to restore into a new collection",
         new: "pass --name <NEW> to restore into a new collection",
     };
+    /// The phrases for a restore with `--switch-alias`, whose hints do not suggest a merge.
     pub const SWITCH: Wording = Wording {
         or_new: "",
         ..Wording::RESTORE
@@ -139,7 +143,8 @@ impl Wording {
         new: "name another target to copy into a new collection",
     };
 
-    /// The hint for a collection that exists.
+    /// Builds the hint for a target collection that already exists: merge into it if the job can, or write to a new
+    /// collection.
     pub fn merge_or_new(self) -> String {
         if self.or_new.is_empty() {
             return self.new.to_owned();
@@ -155,9 +160,11 @@ impl Wording {
     }
 }
 
-/// Something that a job will do and that the user may not expect. It is a line of the plan, and a warning or a note.
+/// An effect of a restore or a copy that the user may not expect. The plan shows it as a line, and it is also reported
+/// as a warning or a note.
 #[derive(Clone, Debug)]
 pub(super) struct Caution {
+    /// The label of the caution's line in the plan.
     pub topic: &'static str,
     pub text: String,
 }
@@ -171,11 +178,13 @@ impl Caution {
         Caution { topic, text }
     }
 
-    /// True if the user has asked for it.
+    /// True if the caution describes an effect that the user has asked for: converted or dropped data, or vectors that
+    /// are computed.
     fn is_wanted(&self) -> bool {
         [Caution::CONVERTED, Caution::DROPPED, Caution::COMPUTED].contains(&self.topic)
     }
 
+    /// Adds the caution as a line to the plan that the user sees.
     pub fn describe(&self, plan: &mut Plan) {
         if self.is_wanted() {
             plan.field(self.topic, &self.text);
@@ -184,6 +193,8 @@ impl Caution {
         }
     }
 
+    /// Reports the caution as a warning. An effect that the user has asked for is only a note, which a dry run leaves
+    /// out.
     pub fn tell(&self, session: &Session) {
         if !self.is_wanted() {
             session.warn(&self.text);
@@ -193,32 +204,36 @@ impl Caution {
     }
 }
 
-/// What to accept if the collection exists, or if the server creates it with differences.
+/// The options that say how a restore or a copy treats its target: what it accepts if the collection already exists, or
+/// if the server creates the collection with a different schema.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rules {
+    /// The phrases that messages use for this kind of job.
     pub words: Wording,
-    /// Write to an existing collection.
+    /// True if the job may write into a collection that already exists.
     pub merge: bool,
 
-    /// What happens to existing objects that differ.
+    /// What a merge does with an existing object that differs from the source's object with the same id.
     pub on_conflict: ConflictPolicy,
-    /// Accept a different definition, and add missing properties.
+    /// True with `--force-schema`: the job accepts a target with a different schema, and adds the properties that the
+    /// target lacks.
     pub force_schema: bool,
-    /// Ignore the properties that hold references.
+    /// True with `--skip-references`: the job leaves out the properties that hold cross-references.
     pub skip_references: bool,
-    /// Set if rejected objects of an earlier job are sent again. The collection must exist then. Objects that were
-    /// updated at or after this time, in Unix milliseconds by the server's clock, are kept.
+    /// Set if the job sends the rejected objects of an earlier job again; the target collection must then exist.
+    /// Existing objects that were updated at or after this time, in Unix milliseconds by the server's clock, are kept.
     pub retried_since: Option<i64>,
-    /// True if the source was limited to some properties.
+    /// True if the source's objects were limited to some of their properties.
     pub is_narrowed: bool,
-    /// False if all vectors are left out.
+    /// False if the job writes the objects without any of their vectors.
     pub with_vectors: bool,
     /// True if the job writes only some objects of its source.
     pub is_selection: bool,
 }
 
 impl Rules {
-    /// True if existing objects that differ may be overwritten.
+    /// True if the job is a merge that may overwrite existing objects which differ from the source, as with
+    /// `--on-conflict overwrite` or `newer`.
     pub fn replaces(&self) -> bool {
         self.merge
             && matches!(
@@ -227,7 +242,8 @@ impl Rules {
             )
     }
 
-    /// True if existing objects that differ may be kept.
+    /// True if the job is a merge that may keep existing objects which differ from the source, as with `--on-conflict
+    /// skip` or `newer`.
     pub fn keeps_existing(&self) -> bool {
         self.merge
             && matches!(
@@ -237,61 +253,66 @@ impl Rules {
     }
 }
 
-/// What is known about one target before anything is written.
+/// What a restore or a copy knows about one target collection before anything is written. The checks of the plan work
+/// on this type.
 pub(super) struct TargetPlan {
     pub client: Arc<Client>,
-    /// The version of its server.
+    /// The Weaviate version of the target's server.
     pub version: String,
-    /// Its number in the group.
+    /// The index of this target among the collections that the job writes.
     pub member: Member,
     pub name: CollectionName,
-    /// The new names of all collections of the group.
+    /// Maps the source name of each collection of the job to the name of its target.
     pub renames: Renames,
     pub rules: Rules,
-    /// The definition with the user's changes.
+    /// The schema that the target should get: that of the source, with the user's changes.
     pub wanted: Wanted,
-    /// The definition adapted to this server.
+    /// The wanted schema, adapted to the target's server.
     pub fitted: Fitted,
-    /// What has its name now.
+    /// What the server currently has under the target's name: a collection with its schema, or nothing.
     pub there: Collection,
-    /// False if the objects are checked before the definitions are compared, which gives more exact errors.
+    /// True if the plan compares the schema of an existing target with the wanted one. False if the job first checks
+    /// the objects and compares the schemas afterwards, which gives more exact errors.
     pub compares_schema: bool,
     /// The tenants that the job writes objects to.
     pub filled: BTreeSet<Tenant>,
     /// The collection that the alias of `--switch-alias` leads to now.
     pub aliased: Option<CollectionName>,
+    /// The effects of the job on this target that the user may not expect, as the checks have found them.
     pub cautions: Vec<Caution>,
 }
 
-/// The collection that a job writes.
+/// A collection that a running restore or copy writes to, with what the stages need to work on it.
 pub(super) struct Target<'a> {
     pub session: &'a Session,
     pub client: Arc<Client>,
     pub folder: Arc<JobFolder>,
+    /// Checks that the collection with the target's name is still the one that the job has been writing to.
     pub guard: Arc<Guard>,
-    /// The tenants that are active only while the job works on them.
+    /// The target's inactive tenants, which the job activates only while it works on them.
     pub inactive: Arc<InactiveTenants>,
-    /// The same for the other collections that it refers to. The server accepts a reference only while the tenant is active at
-    /// both of its ends.
+    /// The inactive tenants of each other collection that the target refers to. The job activates these too, because
+    /// the server accepts a reference only while the tenant is active in both collections.
     pub referred: Vec<Arc<InactiveTenants>>,
     pub indexing: Indexing,
-    /// The version of its server.
+    /// The Weaviate version of the target's server.
     pub version: String,
-    /// Its number in the group.
+    /// The index of this target among the collections that the job writes.
     pub member: Member,
     pub name: CollectionName,
-    /// The new names of all collections of the group.
+    /// Maps the source name of each collection of the job to the name of its target.
     pub renames: Renames,
-    /// True if an earlier attempt has worked on it.
+    /// True if the job is being resumed, so that an earlier attempt may have worked on this target.
     pub is_resumed: bool,
-    /// The wanted definition, with the target's name.
+    /// The schema that the target should have, under the target's name.
     pub definition: Definition,
     pub rules: Rules,
-    /// True if this run has created the collection.
+    /// True if this attempt of the job, and not an earlier one, has created the target collection.
     pub is_maker: AtomicBool,
 }
 
-/// The error for data or settings that do not fit the target, before the job has written anything.
+/// Builds the error for data or settings that do not fit the target. The error says that nothing was written, so it is
+/// only for checks before the first write.
 pub(super) fn incompatible(message: impl Into<String>, hint: impl Into<String>) -> Error {
     Error::new(Kind::Incompatible, message)
         .with_kept("nothing was written")

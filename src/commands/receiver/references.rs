@@ -1,8 +1,9 @@
-//! The references of a target, and the objects that lack theirs.
+//! Tells whether a target has cross-references, and warns of existing objects that a merge has kept without theirs.
 //!
-//! A job writes objects first and references later. So an object without its references was either left by a job that was
-//! not finished, or written by an application on purpose. Nothing tells the two apart, so a merge that keeps such an object is
-//! incomplete.
+//! A job writes objects first and references later. So an object without its references was either written by a job
+//! that was not finished, or by an application on purpose. Nothing tells the two apart, so a merge that keeps such an
+//! object is incomplete. This module saves the ids of these objects in the job's folder, and names the commands that
+//! add their references.
 
 use crate::commands::inventory::quoted;
 use crate::commands::listing::key_merge::KeyStream;
@@ -13,28 +14,34 @@ use crate::count::counted;
 use crate::error::Result;
 use crate::model::{CollectionName, Key, Tenant};
 
-/// The number of tenants for which a warning has a command.
+/// The maximum number of commands, one for each tenant, that the warning about missing references shows.
 const COMMANDS: usize = 3;
 
 impl Target<'_> {
-    /// An unreadable definition was refused earlier.
+    /// True if the target's schema has a property with cross-references. A schema that cannot be read gives false, but
+    /// the job has refused such a schema earlier.
     pub fn has_references(&self) -> bool {
         self.definition.references().is_ok_and(|it| !it.is_empty())
     }
 
+    /// True if a reference property of the target points to the collection `name`.
     pub fn refers_to(&self, name: &CollectionName) -> bool {
         let mut properties = self.definition.references().into_iter().flatten();
         properties.any(|property| property.targets().contains(name))
     }
 
-    /// The objects that the merge has kept although they lack references; `None` if it keeps none.
+    /// Opens the job's file with the keys of the existing objects that a merge has kept although they lack references.
+    /// `None` if the job keeps no existing objects, or the target has no references.
     pub(super) fn unlinked_keys(&self) -> Result<Option<Versions>> {
         let may_keep = self.rules.keeps_existing() && self.has_references();
         may_keep.then(|| self.keys("unlinked")).transpose()
     }
 
-    /// Counts these objects in a warning, with the commands that add their references. The same id may mean another object in
-    /// another tenant, so each tenant gets its own list.
+    /// Warns of the existing objects that a merge has kept although they lack references. The warning has their number,
+    /// and the commands that add the references.
+    ///
+    /// The ids are saved in the job's folder, in one list for each tenant, because the same id may mean another object
+    /// in another tenant. `command` builds the merge command for a tenant.
     pub(super) async fn warn_of_unlinked(
         &self,
         made: &Made,

@@ -1,4 +1,8 @@
-//! Makes what a job has written reach every replica of its target.
+//! Makes sure that every replica of a target collection has the objects that a job has written.
+//!
+//! The server may acknowledge a write before all replicas have it, for example while a node is down. This module goes
+//! through the written keys in groups, activates their tenants where necessary, and waits for nodes that are down.
+//! Comparing and repairing the replicas is left to `weaviate::replicas`.
 
 use std::collections::BTreeSet;
 
@@ -12,16 +16,17 @@ use crate::event::{Event, Notice};
 use crate::model::{Key, Tenant};
 use crate::weaviate::{Effect, Recognise};
 
-/// The number of objects between two checks of the nodes.
+/// The number of written objects whose replicas are checked together, between two checks of the nodes.
 const GROUP: usize = 1_000;
 
 impl Target<'_> {
-    /// True if writes must be checked on each replica.
+    /// True if the target collection is replicated, so that the job must check its writes on each replica.
     pub fn has_replicas(&self) -> bool {
         self.client.checks_replicas(&self.name)
     }
 
-    /// Returns once every replica has these objects, which may come in any order. Waits for a node that is down.
+    /// Makes sure that every replica of the target has all `written` objects, whose keys may come in any order. Waits
+    /// for a node that is down.
     pub async fn spread_all(&self, mut written: impl KeyStream<Error = Error>) -> Result<()> {
         let doing = &format!(
             "check that every replica has the objects of `{}`",
@@ -29,7 +34,7 @@ impl Target<'_> {
         );
         self.session.reporter.event(&Event::Stage { doing });
         lookup::incarnation(self.session, &self.client, &self.name, &self.definition).await?;
-        // The job reports tenants that others have deactivated or deleted.
+        // Tenants that others have deactivated or deleted are skipped here; the job reports them elsewhere.
         let tenants: BTreeSet<Tenant> = self.windows().await?.into_iter().flatten().collect();
         let (mut keys, mut done) = (Vec::new(), 0);
         while let Some((key, _)) = written.next().await? {
@@ -43,6 +48,8 @@ impl Target<'_> {
         self.spread_in_windows(&keys).await
     }
 
+    /// Makes sure that every replica has these written objects. Their inactive tenants are activated for the check, a
+    /// few at a time.
     async fn spread_in_windows(&self, keys: &[Key]) -> Result<()> {
         let windows = divide(keys.iter().map(|key| &key.tenant), |it| {
             self.inactive.has(it)
@@ -56,7 +63,8 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// Returns once every replica has the same version of these objects of active tenants, or none has them.
+    /// Makes sure that all replicas of the target agree about these objects: each has the same version, or none has the
+    /// object. The tenants must be active. Does nothing if the target has no replicas to check.
     pub async fn spread(&self, mut keys: Vec<Key>, effect: Effect) -> Result<()> {
         if !self.has_replicas() {
             return Ok(());

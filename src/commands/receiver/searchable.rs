@@ -1,7 +1,10 @@
-//! The last stage of a job that writes: applications find every object that it has written.
+//! The stage `MakeSearchable` of a restore or a copy, which makes sure that applications find every written object.
 //!
-//! The indexes are flushed first, so that a later crash of the server takes nothing away from what the check has seen.
-//! The stage can run several times in a job. After its first time in a run, it looks only at what was written since.
+//! The stage waits for the server's indexing queues, searches for the written objects if some may be missing from the
+//! indexes, and has the missed ones indexed or written again. The indexes are flushed first, so that a later crash of
+//! the server takes nothing away from what the check has seen. The stage can run several times in a job; after its
+//! first run in an attempt, it checks only what was written since. The searches themselves are in `live::indexes`, and
+//! the verdict in `findability`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,42 +27,49 @@ use crate::event::Event;
 use crate::model::{Key, ObjectId, Tenant};
 use crate::weaviate::{Index, Recognise};
 
-/// The number of objects that are indexed again between two checks of the collection.
+/// The number of objects that are indexed again between two checks that the target is still the job's collection.
 const GROUP: usize = 4_000;
 
-/// What the stage needs from the job.
+/// What the stage `MakeSearchable` needs from the restore or the copy that has written the objects: their keys, and a
+/// way to write them again.
 pub(in crate::commands) trait Writer: Sync {
-    /// The keys of all objects that the job has written. They are asked for only if they are checked.
+    /// The keys of all objects that the job has written to the target. The stage asks for them only if it checks or
+    /// reindexes the objects.
     fn written(&self) -> Running<'_, &Versions>;
 
-    /// False once applications may use the collection, although no alias leads to it.
+    /// True while only the job uses the target. False once applications may use the collection, even if no alias leads
+    /// to it.
     fn is_alone(&self) -> bool {
         true
     }
 
-    /// The state of the source's quantizers; `None` if the stage must not train.
+    /// How far the quantizers (vector compression) of the source are trained; `None` if the stage must not train those
+    /// of the target.
     fn training(&self) -> Result<Option<Training>> {
         Ok(None)
     }
 
-    /// True if the job's own passes copy what the target lacks. Its keys then include deleted and refused objects.
+    /// True if the job itself later copies the objects that the target lacks, so that the stage ignores missing
+    /// objects. The job's written keys then include deleted and refused objects.
     fn catches_up(&self) -> bool {
         false
     }
 
-    /// Called before these objects, which are sorted, get new update times.
+    /// Tells the job that these objects are about to be indexed again, which gives them new update times. The keys are
+    /// sorted.
     fn before_mending<'s>(&'s self, _: &'s [Key]) -> Running<'s, ()> {
         Box::pin(async { Ok(()) })
     }
 
-    /// Writes these objects, which are sorted, again from the source of the job.
+    /// Writes the objects with these sorted keys to the target again, from the job's source.
     fn write_again<'s>(&'s self, _: &'s [Key]) -> Running<'s, ()> {
         Box::pin(async { Ok(()) })
     }
 }
 
 impl Target<'_> {
-    /// Runs the stage in all tenants, or `only` in some, and records its result in the job.
+    /// Makes sure that searches find the written objects, in all tenants of the target or `only` in some, and records
+    /// the result in the job's state. A later call in the same attempt checks only the objects that were written since.
     pub fn make_searchable<'s>(
         &'s self,
         writer: &'s dyn Writer,
@@ -102,7 +112,8 @@ impl Target<'_> {
         })
     }
 
-    /// Runs the stage in tenants that the caller keeps active, and adds its result to that of the job.
+    /// Makes sure that searches find the written objects in these tenants, which the caller keeps active. Adds the
+    /// findings to those that the job has recorded.
     pub fn make_searchable_in<'s>(
         &'s self,
         writer: &'s dyn Writer,
@@ -115,6 +126,8 @@ impl Target<'_> {
         })
     }
 
+    /// Checks that the target is still the job's collection, and prepares a run of the stage `MakeSearchable` with its
+    /// current schema. If `recent` is given, that run checks only these keys.
     async fn index_stage<'s>(
         &'s self,
         writer: &'s dyn Writer,
@@ -129,7 +142,7 @@ impl Target<'_> {
         self.indexing.mender.follow(&definition)?;
         let check = IndexCheck::new(self.session, self.client.clone(), definition)?;
         if recent.is_some() {
-            // Writes may be blocked.
+            // The writes of applications may be blocked by now, so the check ignores the rate limit.
             check.live.rate.lift();
         }
         Ok(IndexStage {
@@ -146,23 +159,28 @@ impl Target<'_> {
     }
 }
 
+/// One run of the stage `MakeSearchable` for one target: it searches for the written objects, repairs the indexes and
+/// collects the findings.
 struct IndexStage<'a> {
     target: &'a Target<'a>,
     writer: &'a dyn Writer,
-    /// The keys to check in the place of all.
+    /// If set, the keys that were written since the stage last ran. Only these are checked, and not all written
+    /// objects.
     recent: Option<&'a Versions>,
     check: IndexCheck<'a>,
     result: Findability,
     searched: Searched<'a>,
-    /// The number of objects in the tenants that are checked, and in all.
+    /// The number of written objects in the tenants that are already checked.
     done: u64,
+    /// The number of objects to check in all tenants, if they were counted.
     total: Option<u64>,
-    /// The number of objects that were missing from an index and are mended.
+    /// The number of objects that were missing from an index and have been repaired.
     refilled: u64,
 }
 
 impl<'a> IndexStage<'a> {
-    /// Counts the objects to check, and finds out how far an earlier run has come.
+    /// If the job must search for its objects, counts them and loads how far an earlier attempt has come with the
+    /// search.
     async fn prepare_check(&mut self) -> Result<()> {
         if self.target.needs_check()? {
             let total = self.written().await?.count().await?;
@@ -172,6 +190,8 @@ impl<'a> IndexStage<'a> {
         Ok(())
     }
 
+    /// Makes the written objects of these active tenants searchable. Resolves the doubts and waits for the indexing
+    /// queues; then searches and repairs in rounds, until a round repairs nothing or the rounds stop converging.
     async fn run(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let (target, mender) = (self.target, &self.target.indexing.mender);
         let mut doubted = mender.doubted();
@@ -193,12 +213,12 @@ impl<'a> IndexStage<'a> {
             self.searched.forget(tenants)?;
         }
         if self.recent.is_none() {
-            // Later, writes may be blocked, and the job only repeats those of applications.
+            // In a later run of the stage, writes may be blocked, and the job only repeats those of applications.
             self.check.note_writes();
         }
         let (before, progress) = (self.result.clone(), &target.session.policy.progress);
         let (mut may_repeat, mut rounds, done) = (true, Rounds::default(), self.done);
-        // Mending can cut other objects off in a graph, so only a round that mends nothing counts.
+        // A repair can make other objects unreachable in a graph index, so only a round without repairs counts.
         for round in 0.. {
             let (retries, mended, refilled) =
                 (progress.retries(), self.result.mended, self.refilled);
@@ -234,7 +254,8 @@ impl<'a> IndexStage<'a> {
         Ok(())
     }
 
-    /// True if it has updated the definition.
+    /// Has the server train the target's quantizers (vector compression) in these tenants, if the job has created the
+    /// collection and the stage runs for the first time. Returns true if that has updated the schema.
     async fn train(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         let target = self.target;
         let trainer = target.trainer(&self.check.live.definition)?;
@@ -254,7 +275,9 @@ impl<'a> IndexStage<'a> {
         Ok(outcome.is_changed)
     }
 
-    /// Drains the queues until that has passed without an outage: a node that is down reports no queue.
+    /// Waits until the indexing queues of all replicas are empty. A node that is down reports no queue, so the wait is
+    /// repeated until it passes without an outage. If an outage may have left gaps in a replica that cannot be
+    /// searched, all written objects are indexed again.
     async fn drain_every_replica(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let (check, mender) = (&self.check, &self.target.indexing.mender);
         let Some(tenant) = tenants.first() else {
@@ -282,7 +305,8 @@ impl<'a> IndexStage<'a> {
         }
     }
 
-    /// For holes that may be anywhere in a replica that cannot be searched.
+    /// Has every object that the job has written to these tenants indexed again. This is the remedy if any of them may
+    /// be missing from the indexes of a replica that cannot be searched.
     async fn index_all_again(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let (target, policy) = (self.target, &self.check.live.policy);
         target.session.reporter.event(&Event::Note(&format!(
@@ -318,6 +342,7 @@ impl<'a> IndexStage<'a> {
         }
     }
 
+    /// The keys that this run of the stage checks: those written since its last run, or all that the job has written.
     async fn written(&self) -> Result<&'a Versions> {
         match self.recent {
             Some(recent) => Ok(recent),
@@ -325,8 +350,9 @@ impl<'a> IndexStage<'a> {
         }
     }
 
-    /// These objects are written again with their references. The tenants that they refer to stay active until others need
-    /// their room.
+    /// Prepares for indexing these objects again, which rewrites them with their references: records the writes,
+    /// activates their tenants in the referenced collections, and tells the job. Those tenants stay active until others
+    /// must be activated in their place.
     async fn before_mending(&self, keys: &[Key]) -> Result<()> {
         self.target.inactive.intend(keys)?;
         let tenants = Vec::from_iter(keys.iter().map(|it| it.tenant.clone()));
@@ -336,7 +362,7 @@ impl<'a> IndexStage<'a> {
         self.writer.before_mending(keys).await
     }
 
-    /// True if the job has created the collection, and nothing shows that applications use it.
+    /// True if the job has created the target collection, and nothing shows that applications use it.
     async fn is_unused(&self) -> Result<bool> {
         let (target, server) = (self.target, self.check.live.server());
         Ok(self.writer.is_alone()
@@ -344,7 +370,8 @@ impl<'a> IndexStage<'a> {
             && !server.is_behind_alias(&target.name).await?)
     }
 
-    /// True if it has written anything.
+    /// Searches once for every written object of these tenants that has not been found yet, and repairs those that are
+    /// missed. `is_first` is true in the first round. Returns true if any object needed a repair.
     async fn check_all(&mut self, tenants: &BTreeSet<Tenant>, is_first: bool) -> Result<bool> {
         let (target, written) = (self.target, self.written().await?);
         if !target.client.has_grpc() {
@@ -375,7 +402,8 @@ impl<'a> IndexStage<'a> {
         Ok(is_changed)
     }
 
-    /// Mends the objects that their repetition has left cut off in a graph. True if there were any.
+    /// Checks the objects that were indexed again, because that can leave an object unreachable in a graph index, and
+    /// has the unreachable ones indexed once more. Returns true if there were any.
     async fn reconnect(&mut self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         let (check, mender, mut is_changed) = (&self.check, &self.target.indexing.mender, false);
         let mut keys = mender.indexed_again(tenants);
@@ -396,6 +424,9 @@ impl<'a> IndexStage<'a> {
         Ok(is_changed)
     }
 
+    /// Repairs the objects that one search has missed or found absent, and adds the outcome to the result. Missed
+    /// objects are indexed again. If the job has created the target and no application uses it, objects that stay
+    /// missed, or that a restart of the server may have lost, are written again from the source.
     async fn mend(&mut self, found: Findings, is_first: bool) -> Result<()> {
         let (target, check, mender) = (self.target, &self.check, &self.target.indexing.mender);
         let policy = target.session.context().policy;
@@ -411,7 +442,8 @@ impl<'a> IndexStage<'a> {
             let mut around = found.around;
             around.retain(|key| missed.binary_search(key).is_err());
             around.sort();
-            // Another replica has other holes in the same batches. Any update can cut an object off, above all in a geo index.
+            // Another replica has other gaps in the same batches. Any update can make an object unreachable, above all
+            // in a geo index.
             let has_holes = misses
                 .iter()
                 .any(|it| !it.is_cut_off && !matches!(it.index, Index::Geo(_)));
@@ -429,7 +461,7 @@ impl<'a> IndexStage<'a> {
         let is_open = !(misses.is_empty() && lost.is_empty());
         let may_write = is_open && !target.rules.merge && self.is_unused().await?;
         if !(may_write && target.may_have_restarted().await?) {
-            // Another program may have deleted them.
+            // Another program may have deleted the missing objects.
             target.absent_keys()?.set(&lost, Version::Uncertain)?;
             self.result.absent.add(&std::mem::take(&mut lost));
         }
@@ -452,7 +484,8 @@ impl<'a> IndexStage<'a> {
         Ok(())
     }
 
-    /// Deletes the objects that stay missed, and writes all of `keys` from the source. Returns what is missed then.
+    /// Deletes the `stuck` objects, which searches still miss after a repair, and writes all of `keys` again from the
+    /// source. Returns what searches miss afterwards.
     async fn write_again(&self, keys: &[Key], stuck: &[Miss]) -> Result<Vec<Miss>> {
         let target = self.target;
         let stuck = keys_of(stuck);
@@ -474,6 +507,7 @@ impl<'a> IndexStage<'a> {
         self.check.look_again(keys).await
     }
 
+    /// Saves the findings of this run of the stage in the job's state, with the notes on what could not be checked.
     fn record(mut self) -> Result<()> {
         self.result.gaps.add(self.check.gaps());
         self.result.gaps.notes.append(&mut self.searched.notes);
@@ -482,20 +516,21 @@ impl<'a> IndexStage<'a> {
     }
 }
 
-/// The keys of some tenants.
+/// A stream of the written keys that belong to some tenants, without those that searches have already found.
 struct InTenants<'a> {
     keys: VersionReader<'a>,
     tenants: &'a BTreeSet<Tenant>,
-    /// In each tenant, the keys up to this one are left out.
+    /// For each tenant, the last key that searches have already found. The stream skips the keys up to and including
+    /// that one.
     found: BTreeMap<Tenant, Key>,
-    /// The number of keys so far, with those that were left out.
+    /// The number of the tenants' keys that the stream has read so far, including the skipped ones.
     seen: u64,
 }
 
 impl<'a> InTenants<'a> {
     fn of(all: &'a Versions, tenants: &'a BTreeSet<Tenant>) -> Self {
         let end_of = |tenant: &Tenant| Key::of(ObjectId::MAX).in_tenant(tenant);
-        // A name without its last letter sorts shortly before it.
+        // The first tenant's name without its last letter sorts shortly before that name.
         let before = tenants.first().and_then(Tenant::name).map(|name| {
             let mut letters = name.chars();
             letters.next_back();
@@ -514,7 +549,7 @@ impl<'a> InTenants<'a> {
         self.found.get(&key.tenant).is_some_and(|last| key <= last)
     }
 
-    /// The number of keys that it leaves out.
+    /// Counts the keys of the tenants that the stream skips, because searches have already found their objects.
     async fn count_found(&self, all: &Versions) -> Result<u64> {
         let (mut keys, mut count) = (InTenants::of(all, self.tenants), 0);
         if self.tenants.iter().any(|it| self.found.contains_key(it)) {

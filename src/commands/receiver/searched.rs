@@ -1,7 +1,8 @@
-//! How far the check of the indexes has come, so that the next run of the job continues there.
+//! Saves how far a job has come with searching for its written objects, so that a resumed job continues there.
 //!
-//! Only objects that searches have found count, and only while nothing can have changed that: any later write of the job
-//! and any restart of the server void the record.
+//! Only objects that searches have found count, and only while nothing can have changed that: any later write of the
+//! job and any restart of the server void the record. The record is a file in the job's folder, and its loss costs only
+//! time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,36 +14,38 @@ use crate::journal::JobFolder;
 use crate::model::{Key, Tenant};
 use crate::weaviate::Uptime;
 
-/// A check of at most this many objects is not worth a record.
+/// The minimum number of found objects between two saves of the search check's progress. A check of at most this many
+/// objects saves no progress at all.
 const FEW: u64 = 4_000;
-/// The record is saved at most about this often during one check.
+/// About how many times, at most, the progress is saved during one search check.
 const SAVES: u64 = 100;
 
-/// The content of the file.
+/// The progress of the search check in one target, as it is saved in the job's folder.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Record {
-    /// From before the first search.
+    /// The server's uptime before the first search. The record is void if the server has restarted since.
     server: Uptime,
-    /// In each tenant, searches have found the objects up to this one.
+    /// For each tenant, the key up to which searches have found all written objects.
     found: Vec<Key>,
     notes: BTreeSet<String>,
 }
 
-/// The position of the check in one target.
+/// How far the search for the written objects has come in one target: the last found key of each tenant.
 pub(super) struct Searched<'a> {
     target: &'a Target<'a>,
-    /// `None` if nothing is recorded.
+    /// The server's uptime before the first search; `None` if the progress is not saved.
     server: Option<Uptime>,
     found: BTreeMap<Tenant, Key>,
-    /// What could not be shown about these objects.
+    /// The notes on what the searches could not check for the objects that were found so far.
     pub notes: BTreeSet<String>,
-    /// The number of objects between two saves, and since the last one.
+    /// The number of found objects between two saves of the progress.
     step: u64,
+    /// The number of objects that were found since the progress was last saved.
     unsaved: u64,
 }
 
 impl<'a> Searched<'a> {
-    /// A position that is never saved.
+    /// Creates an empty search progress that is never saved to the job's folder.
     pub fn unrecorded(target: &'a Target<'a>) -> Self {
         Searched {
             server: None,
@@ -54,7 +57,8 @@ impl<'a> Searched<'a> {
         }
     }
 
-    /// Where the check of `total` objects begins.
+    /// Loads the saved progress of a search check over `total` objects. The progress is empty if there are few objects,
+    /// if no record can be read, or if the server may have restarted since the record was saved.
     pub async fn open(target: &'a Target<'a>, total: u64) -> Result<Self> {
         let mut searched = Searched::unrecorded(target);
         if total <= FEW {
@@ -73,13 +77,15 @@ impl<'a> Searched<'a> {
         Ok(searched)
     }
 
-    /// The last found object of each of these tenants.
+    /// For each of these tenants, the key up to which searches have found all written objects. A tenant without
+    /// progress has no entry.
     pub fn found(&self, tenants: &BTreeSet<Tenant>) -> BTreeMap<Tenant, Key> {
         let last = |it: &Tenant| Some((it.clone(), self.found.get(it)?.clone()));
         tenants.iter().filter_map(last).collect()
     }
 
-    /// Adds objects that searches have found. They must be sorted, and follow those before them without a gap.
+    /// Advances the progress over objects that searches have found, and saves it from time to time. The keys must be
+    /// sorted, and follow the earlier ones without a gap.
     pub fn add(&mut self, keys: &[Key], notes: BTreeSet<String>) -> Result<()> {
         if self.server.is_none() {
             return Ok(());
@@ -96,12 +102,14 @@ impl<'a> Searched<'a> {
         Ok(())
     }
 
-    /// Call this before objects of these tenants are indexed again: that can cut other objects off.
+    /// Forgets the search progress of these tenants, and discards the saved record. Call this before objects of the
+    /// tenants are indexed again, because that can make other objects unreachable.
     pub fn forget(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         self.found.retain(|tenant, _| !tenants.contains(tenant));
         self.target.forget_searched()
     }
 
+    /// Saves the search progress in the job's folder, if objects were found since the last save.
     pub fn save(&mut self) -> Result<()> {
         let Some(server) = self.server.clone().filter(|_| self.unsaved > 0) else {
             return Ok(());
@@ -119,7 +127,8 @@ impl<'a> Searched<'a> {
 }
 
 impl Target<'_> {
-    /// Call this before objects are written.
+    /// Discards the saved progress of the target's search check. Call this before objects are written, because a write
+    /// can change what searches find.
     pub(super) fn forget_searched(&self) -> Result<()> {
         let (mut may_exist, file) = (self.indexing.may_have_searched.lock(), self.searched_file());
         if *may_exist && self.folder.text(&file)?.is_some_and(|it| !it.is_empty()) {
@@ -129,6 +138,7 @@ impl Target<'_> {
         Ok(())
     }
 
+    /// The name of the file in the job's folder that holds the progress of this target's search check.
     fn searched_file(&self) -> String {
         JobFolder::file_about("searched", self.name.as_str())
     }

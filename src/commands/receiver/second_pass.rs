@@ -1,5 +1,8 @@
-//! The second pass of a restore or a copy. Objects that the first pass has written get their references. In a merge, the
-//! existing objects are compared now, and overwritten together with their references.
+//! The second pass of a restore or a copy, which writes the cross-references once all objects exist.
+//!
+//! The objects that the first pass has written get their references. In a merge, the objects that already existed are
+//! compared now, and overwritten together with their references. The restore or the copy supplies the source, and says
+//! what the first pass has done with each object.
 
 use std::collections::HashSet;
 use std::marker::PhantomData;
@@ -15,11 +18,12 @@ use crate::model::Key;
 use crate::pipe::{Appetite, Applied, Group, Masked, Page, PropertiesOf, Sink, Source};
 use crate::weaviate::ReferenceSink;
 
-/// What the first pass has done with an object.
+/// What the first pass of a restore or a copy has done with an object. That decides how the second pass treats the
+/// object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::commands) enum FirstPass {
     Written,
-    /// It existed, and was not written.
+    /// The object already existed in the target, and the first pass did not write it.
     Left,
     Rejected,
 }
@@ -34,20 +38,24 @@ impl FirstPass {
     }
 }
 
-/// Answers for each object of the page that follows the cursor of the lane.
+/// A function that tells the second pass what the first pass has done with each object of a page. The page must be the
+/// one that follows the lane's cursor.
 pub(in crate::commands) type FirstPassOf =
     dyn Fn(&Lane, &Page) -> Result<Vec<FirstPass>> + Send + Sync;
 
-/// One collection in the second pass.
+/// What the second pass needs for one collection: its source, its sinks, and what the first pass has done with each
+/// object.
 pub(in crate::commands) struct SecondPassOf<'a, S> {
     pub source: S,
     pub sinks: Sinks<'a>,
     pub first_pass: Box<FirstPassOf>,
-    /// True if this pass decides about the existing objects that the first one has left.
+    /// True if the second pass decides about the existing objects that the first pass did not write, and may overwrite
+    /// them.
     pub overwrites: bool,
 }
 
-/// The ends for these collections.
+/// Builds the source and the sink with which the engine runs the second pass over these collections. Collections with
+/// centroid vectors are written last.
 pub(in crate::commands) async fn second_pass_ends<S: Source>(
     open: Vec<SecondPassOf<'_, S>>,
 ) -> Result<Ends> {
@@ -86,7 +94,8 @@ pub(in crate::commands) async fn second_pass_ends<S: Source>(
 type References = ActivatingSink<ReferenceSink>;
 type Overwrites = ActivatingSink<OverwriteSink>;
 
-/// It needs as many workers and pages as the sink `K`.
+/// The sink of the second pass for one collection. It adds references to the objects that the first pass has written,
+/// and overwrites existing objects in a merge. It asks the engine for as many workers and pages as the sink `K`.
 struct SecondPass<K> {
     references: References,
     existing: Option<Overwrites>,
@@ -109,9 +118,12 @@ impl<K> SecondPass<K> {
     }
 }
 
+/// One page of the second pass, divided into the existing objects to overwrite and the objects that only get
+/// references.
 struct SecondPassBatch {
     lane: Lane,
-    /// `None` if the page has no existing objects, and once they are written.
+    /// The batch of the page's existing objects, which may be overwritten. `None` if the page has none, and once that
+    /// batch is written.
     existing: Option<<Overwrites as Sink>::Batch>,
     overwritten: Option<Applied>,
     done: usize,

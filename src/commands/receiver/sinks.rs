@@ -1,4 +1,8 @@
-//! The sinks that write the objects of a source into a target.
+//! Builds the sinks that write the objects and references of a source into a target collection.
+//!
+//! A restore or a copy describes its source once, and gets the sink for each pass from here. In a merge, these sinks
+//! decide about existing objects through the `conflicts` module. The requests to the server are left to the sinks of
+//! `weaviate`, which this module only configures.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -15,28 +19,31 @@ use crate::job::Job;
 use crate::model::Definition;
 use crate::weaviate::{CollectionSink, ReferenceSink, Requirements};
 
-/// A target, and what its sinks must know about the source.
+/// Builds the sinks that write to one target. It holds the target, and what these sinks must know about the source.
 pub(in crate::commands) struct Sinks<'a> {
     pub target: &'a Target<'a>,
-    /// The definition of the target as the server has it.
+    /// The schema of the target, as the server returns it.
     pub made: &'a Definition,
-    /// The properties of the source that hold references.
+    /// The names of the source's properties that hold cross-references.
     pub references: BTreeSet<String>,
-    /// What an object needs in order to be sent. An archive was checked in advance, but a live source may change.
+    /// The conditions that each object must meet in order to be sent to the target. An archive was checked in advance,
+    /// but a live source may change.
     pub requirements: Requirements,
-    /// Hashes the objects of the source.
+    /// Hashes the source's objects, so that they can be compared with existing objects of the target.
     pub hasher: ContentHasher,
-    /// False if the server may store an object with other contents than it had in the source.
+    /// False if the target may store an object with other contents than the object had in the source.
     pub is_stored_as_read: bool,
-    /// True if an id may come twice.
+    /// True if the source may contain the same object id more than once.
     pub has_repeated_ids: bool,
-    /// Objects that were updated later are kept; Unix milliseconds by the server's clock.
+    /// If set, existing objects that were updated after this time are kept. The time is in Unix milliseconds by the
+    /// server's clock.
     pub updated_until: Option<i64>,
-    /// A file with versions of existing objects that equal those of the source.
+    /// The path of a file with the update times of existing objects that are known to equal those of the source.
     pub known_equal: Option<PathBuf>,
 }
 
 impl Sinks<'_> {
+    /// Builds a sink that writes objects to the target without the named properties.
     pub(super) fn without(&self, properties: BTreeSet<String>) -> Result<CollectionSink> {
         let (target, mender) = (self.target, &self.target.indexing.mender);
         let sink = CollectionSink::new(
@@ -50,12 +57,13 @@ impl Sinks<'_> {
         Ok(sink.requiring(self.requirements.clone().without(properties)))
     }
 
-    /// The sink that writes objects without their references, whatever the target already has.
+    /// Builds a sink that writes objects without their references, and does not check whether they already exist in the
+    /// target.
     pub fn objects(&self) -> Result<CollectionSink> {
         self.without(self.references.clone())
     }
 
-    /// The sink that replaces the references of objects.
+    /// Builds a sink that replaces the references of objects in the target with those of the source.
     pub fn references(&self) -> Result<ReferenceSink> {
         let (target, mender) = (self.target, &self.target.indexing.mender);
         let (client, renames) = (target.client.clone(), target.renames.clone());
@@ -64,7 +72,8 @@ impl Sinks<'_> {
         Ok(sink.mending_with(mender.clone()))
     }
 
-    /// Compares objects of the source with those of the target.
+    /// Builds a reader that finds objects of the source in the target and hashes both versions for a comparison.
+    /// Vectors are read only `with_vectors`.
     pub fn existing(&self, with_vectors: bool) -> Result<ExistingObjects> {
         let (target, made, mut ours) = (self.target, self.made, self.hasher.clone());
         // References that the job does not write do not count.
@@ -76,7 +85,8 @@ impl Sinks<'_> {
         ExistingObjects::new(target.handle(made), ours, with_vectors, mender)
     }
 
-    /// `None` for a new collection, which has no objects to decide about.
+    /// Builds the resolver that decides about the existing objects in one pass of a merge. `None` if the job is no
+    /// merge, because a new collection has no such objects.
     pub(super) fn resolver(&self, scope: Scope) -> Result<Option<Arc<Resolver>>> {
         if !self.target.rules.merge {
             return Ok(None);
@@ -87,8 +97,9 @@ impl Sinks<'_> {
         Ok(Some(Arc::new(resolver.knowing_equal(equal.transpose()?))))
     }
 
-    /// The sink of the first pass. `expected` is the number of objects, unless the pass must count those of each tenant.
-    /// With `has_second_pass`, it leaves the objects that it may overwrite to that pass, which has their references.
+    /// Builds the sink of the first pass, which writes objects without their references. `expected` is the number of
+    /// objects; with `None`, the sink counts those of each tenant. With `has_second_pass`, the sink leaves the existing
+    /// objects that may be overwritten to the second pass, which has their references.
     pub fn first_pass(
         &self,
         job: &Job,
@@ -107,7 +118,7 @@ impl Sinks<'_> {
         Ok(ConflictSink::new(sink, self.resolver(scope)?))
     }
 
-    /// The sink that adds references to the objects that the job has written without them.
+    /// Builds the sink with which the second pass adds references to the objects that the job has written without them.
     pub(super) fn second_pass(&self) -> Result<ReferenceSink> {
         let (target, rules, mut sink) = (self.target, self.target.rules, self.references()?);
         if target.is_resumed {

@@ -1,4 +1,8 @@
-//! The stages of a restore and a copy, and the results that both record.
+//! The stages of a restore and a copy, and the results that both record for each target collection.
+//!
+//! The order of the variants of [`Stage`] is the order in which the stages run, and each job runs only those that it
+//! needs. The journal records finished stages, so that a resumed job skips them. The work of the stages is done by
+//! `Receiver`, and by the restore or the copy itself.
 
 use std::collections::BTreeSet;
 
@@ -13,38 +17,42 @@ use crate::error::Result;
 use crate::job::Verdict;
 use crate::model::Tenant;
 
-/// The stages in their order. The passes over the objects come after [`Stage::FindIds`].
+/// The stages of a restore or a copy, in the order in which they run. The passes that write the objects come after
+/// [`Stage::FindIds`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::commands) enum Stage {
-    /// A sync that creates a standby first refuses what the sync of the existing ones would refuse.
+    /// Before a copy with `--sync` creates a new standby, it checks the existing standbys, and stops if their sync
+    /// would be refused.
     CheckStandbys,
-    /// The job creates the collections, or checks those to merge into.
+    /// The job creates the target collections, or checks the existing ones that it will merge into.
     Create,
-    /// With `--on-conflict fail`, the job compares both ends before it writes.
+    /// With `--on-conflict fail`, the job compares source and target before it writes, and stops if an existing object
+    /// differs.
     CheckConflicts,
-    /// The job creates the tenants that are active throughout.
+    /// The job creates those tenants of the target that stay active throughout the job.
     CreateTenants,
-    /// A copy with `--ids` counts the ids that any tenant of the source has.
+    /// A copy with `--ids` counts how many of the requested ids exist in any tenant of the source.
     FindIds,
-    /// A restore with `--replace` deletes what the archive lacks.
+    /// A restore with `--replace` deletes the target's objects that the archive lacks.
     Delete,
-    /// A copy makes the written objects reach every replica.
+    /// A copy makes sure that every replica of the target has the written objects.
     CheckReplicas,
-    /// A copy with `--catch-up` copies what has changed in the source in the meantime.
+    /// A copy with `--catch-up` copies the objects that have changed in the source since they were first copied.
     CatchUp,
-    /// A copy with `--block-writes` makes its last pass while the source refuses writes, and switches the aliases.
+    /// A copy with `--block-writes` copies the last changes while the source refuses writes, and switches the aliases
+    /// to the targets.
     CutOver,
-    /// The job makes sure that searches find the objects.
+    /// The job makes sure that searches find the written objects, and has those indexed again that are missed.
     MakeSearchable,
-    /// A restore counts the objects.
+    /// A restore counts the objects in the target.
     Count,
-    /// A copy compares the ids of both ends, and the objects that have changed in the source.
+    /// A copy compares the ids of source and target, and the objects that have changed in the source.
     Compare,
-    /// With `--verify`, the job compares every object.
+    /// With `--verify`, the job compares every object of the target with the source.
     Verify,
-    /// A sync makes the record of a new standby.
+    /// A copy with `--sync` records what a newly created standby holds.
     RecordStandby,
-    /// The job sets the states of tenants, and creates aliases.
+    /// The job gives the target's tenants their final states, and creates the aliases.
     Settle,
     /// A copy with `--switch-alias` points the aliases at its targets.
     SwitchAlias,
@@ -52,7 +60,7 @@ pub(in crate::commands) enum Stage {
     Release,
     /// A restore with `--switch-alias` points the aliases at its targets.
     Switch,
-    /// A sync brings every standby to the state of its source.
+    /// A copy with `--sync` makes every standby equal to its source.
     Sync,
 }
 
@@ -92,32 +100,36 @@ impl engine::Stage for Stage {
     }
 }
 
-/// The results that every job records for each target.
+/// The results of stages that both a restore and a copy record in the journal for each target collection.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(in crate::commands) struct Shared {
+    /// The result of `--verify`; `None` until the target has been compared with the source.
     pub verification: Option<Verification>,
-    /// True once the collection is handed over to the user.
+    /// True once the target collection is handed over to the user, so that a restart no longer deletes it.
     pub is_released: bool,
-    /// True if an earlier release has handed it over with its tenants active, for the references of another collection.
+    /// True if an earlier release of elysiactl has handed the target over with its tenants still active, so that the
+    /// references of another collection could be written.
     pub is_kept_active: bool,
-    /// The tenants that others have deleted while a merge was writing to them.
+    /// The target's tenants that another program has deleted while a merge was writing to them.
     pub deleted_tenants: BTreeSet<Tenant>,
 }
 
 impl Shared {
-    /// True if the stage has something to do for a target that has not failed.
+    /// True if the stage has work to do for this target, provided that the target has not failed. Most stages skip a
+    /// target that is already handed over to the user.
     pub fn is_due(&self, stage: Stage) -> bool {
         !self.is_released
             || match stage {
-                // A later attempt may be the first to ask for the comparison.
+                // A later attempt may be the first one with `--verify`.
                 Stage::Verify => self.verification.is_none(),
                 Stage::Settle => self.is_kept_active,
                 _ => matches!(stage, Stage::CheckStandbys | Stage::Sync),
             }
     }
 
-    /// Adds the findings to `notes` and returns the verdict.
+    /// Returns the target's verdict as far as deleted tenants and, if `is_verified`, the result of `--verify` decide
+    /// it. Adds a sentence for each finding to `notes`.
     pub fn judge(&self, is_verified: bool, notes: &mut Vec<String>) -> Result<Verdict> {
         let mut verdict = Verdict::Complete;
         if !self.deleted_tenants.is_empty() {
@@ -134,16 +146,19 @@ impl Shared {
         Ok(verdict)
     }
 
-    /// The digests of both ends, if they were compared.
+    /// The digests that `--verify` has computed of the source and the target; `None` if there are none.
     pub fn digests(&self) -> Option<&[String; 2]> {
         self.verification.as_ref()?.digests.as_ref()
     }
 }
 
-/// The results of the stages for one target. Restore and copy each have their released form in the journal.
+/// Gives access to the results that the stages have recorded for one target. It is a trait because restore and copy
+/// each store these results in their own released format in the journal.
 pub(in crate::commands) trait TargetFacts: Send + Sync {
-    /// The result of [`Stage::Create`].
+    /// The result of [`Stage::Create`]: the target's schema, and what the target held before the job. Fails if that
+    /// stage has not recorded a result.
     fn made(&self) -> Result<&Made>;
+    /// The results that restore and copy record in the same form.
     fn shared(&self) -> &Shared;
     fn shared_mut(&mut self) -> &mut Shared;
 }

@@ -1,4 +1,8 @@
-//! `--switch-alias`: points an alias at a target, and leaves the old collection as it is.
+//! Carries out `--switch-alias`, which points an alias at the target of a restore or a copy.
+//!
+//! The plan checks that the alias can be switched, and the job records which collection it led to. If somebody points
+//! the alias at a third collection in the meantime, the job refuses to move it. Applications see the switch as one
+//! step, and the old collection stays as it is.
 
 use crate::commands::live::permissions::{self, Step};
 use crate::commands::live::server::ServerHandle;
@@ -14,27 +18,34 @@ use crate::model::CollectionName;
 use crate::retry::Policy;
 use crate::weaviate::Collection;
 
-/// The alias of a copy. A later attempt may name it, so it is no part of the identity as in a restore.
+/// The key in a copy's state for the alias that `--switch-alias` names. A later attempt of a copy may add that flag, so
+/// the alias is not part of the job's identity, as it is in a restore.
 pub(in crate::commands) const ALIAS: Note<String> = Note::named("alias");
 
-/// What the job says at its end about an alias that it has created although the source has others.
+/// The key in the job's state for a warning that is shown at the job's end: the job has created a new alias, while
+/// other aliases still lead to the source.
 const NEW_ALIAS: Note<String> = Note::named("new alias");
 
-/// What a job has recorded about the alias of one target.
+/// What a job has recorded about the alias that `--switch-alias` is to point at one of its targets.
 pub(in crate::commands) struct Switch {
     pub alias: CollectionName,
-    /// The collection that it led to when the user confirmed the job.
+    /// The collection that the alias led to when the user confirmed the job; `None` if the alias did not exist.
     pub previous: Option<String>,
-    /// The source of a copy, to which the alias may be pointed in the meantime.
+    /// The source collection of a copy, at which the alias may be pointed during the job without stopping the switch.
+    /// `None` in a restore.
     pub source: Option<String>,
 }
 
+/// The key in the job's state for the collection that a target's alias led to before the job. Restore and copy store it
+/// under different names.
 fn previous(state: &State, member: Member) -> Note<String> {
     let is_copy = state.spec.identity.kind == JobKind::Copy;
     Note::named(if is_copy { "aliased" } else { "alias led to" }).of_member(member)
 }
 
 impl Switch {
+    /// Reads from the job's state which alias is to be pointed at the target `member`; `None` if the job switches no
+    /// alias for it.
     pub(super) fn of(state: &State, member: Member) -> Result<Option<Self>> {
         let (job, at) = (&state.spec.identity, member as usize);
         let setting = format!("alias of {}", job.targets().nth(at).unwrap_or_default());
@@ -50,7 +61,8 @@ impl Switch {
         }))
     }
 
-    /// True if the alias `now` leads to the target. Refuses if somebody has pointed it at a third collection.
+    /// True if the alias already leads to the target; `now` is the collection that it currently leads to. Fails if
+    /// somebody has pointed the alias at a third collection, which is neither its previous one nor the source.
     pub(super) fn is_done(&self, job: &JobId, target: &str, now: Option<&str>) -> Result<bool> {
         let known = [
             Some(target),
@@ -73,8 +85,9 @@ impl Switch {
 }
 
 impl TargetPlan {
-    /// Sets `aliased`, and refuses an alias that cannot be switched. If the alias is missing, returns the aliases of the
-    /// `source`, because the user may have meant one of them.
+    /// Plans `--switch-alias`: refuses an alias that cannot be switched, notes in `aliased` where it leads now, and
+    /// adds cautions. If the alias does not exist, returns the aliases of `source`, because the user may have meant one
+    /// of them.
     pub async fn plan_switch(
         &mut self,
         session: &Session,
@@ -136,6 +149,8 @@ impl TargetPlan {
         self.aliased.as_ref() == Some(&self.name)
     }
 
+    /// Records in the state of a new job which collection the alias leads to before the switch, and the warning if a
+    /// new alias is created beside those of the source.
     pub(super) fn note_switch(&self, state: &mut State) {
         if let Some(old) = &self.aliased {
             previous(state, self.member).set(state, &old.to_string());
@@ -147,17 +162,20 @@ impl TargetPlan {
 }
 
 impl Target<'_> {
-    /// `None` unless an attempt of the job has named an alias for this target.
+    /// The alias that `--switch-alias` is to point at this target, as the job has recorded it; `None` if no attempt of
+    /// the job has named one.
     pub fn switch(&self) -> Result<Option<Switch>> {
         Switch::of(&self.folder.state()?, self.member)
     }
 
-    /// A note for the end of the job if applications may not use its alias.
+    /// The warning for the end of the job that its alias is new, while applications may still reach the source through
+    /// other aliases; `None` if that is not so.
     pub fn note_of_new_alias(&self) -> Result<Option<String>> {
         NEW_ALIAS.of_member(self.member).of(&self.folder.state()?)
     }
 
-    /// True if the alias leads to the target. Refuses if somebody has pointed it at a third collection.
+    /// Asks the server whether the alias of `--switch-alias` leads to the target; false if the job has no such alias.
+    /// Fails if somebody has pointed the alias at a third collection.
     pub async fn is_switched(&self, policy: &Policy) -> Result<bool> {
         let Some(switch) = self.switch()? else {
             return Ok(false);
@@ -169,7 +187,8 @@ impl Target<'_> {
         switch.is_done(self.folder.id(), self.name.as_str(), now)
     }
 
-    /// Points the alias at the target, if there is one. For applications that is one step.
+    /// Points the alias of `--switch-alias` at the target, and does nothing if the job has no such alias. Applications
+    /// see the switch as one step.
     pub async fn switch_alias(&self, policy: &Policy) -> Result<()> {
         let Some(Switch { alias, .. }) = self.switch()? else {
             return Ok(());
@@ -181,7 +200,7 @@ impl Target<'_> {
             .point_alias(alias.as_str(), name)
             .await
         {
-            // Only the reply may be lost.
+            // The server may have switched the alias, and only its reply was lost.
             let found = client.alias_target(&alias).await;
             if !found.is_ok_and(|it| it.as_ref() == Some(name)) {
                 return Err(error);

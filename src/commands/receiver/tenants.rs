@@ -1,4 +1,8 @@
-//! Tenants and aliases of the target collection.
+//! Creates the tenants and aliases of a target collection, counts its objects, and hands it over to the user.
+//!
+//! Tenants are active while the job writes to them, and get the states that they have in the source at the end. A
+//! tenant that was active before the job stays active, because applications may be using it. An alias that leads to
+//! another collection is reported and not changed; moving an alias is the task of the `switch` module.
 
 use std::collections::BTreeSet;
 
@@ -18,13 +22,14 @@ use crate::weaviate::{
     Capability, Client, Collection, Incarnation, TenantState, TenantStatus, version_numbers,
 };
 
-/// True if servers of this version have aliases.
+/// True if Weaviate servers of this version support aliases.
 pub(in crate::commands) fn has_aliases(version: &str) -> bool {
     Capability::Aliases.is_in(version_numbers(version))
 }
 
-/// Refuses if a collection has the name of an alias of `name`. On an empty server, an application that uses the alias creates
-/// one. `server` are the flags that reach it.
+/// Fails if a collection has the name `alias`, which is meant to become an alias of the collection `name`. On an empty
+/// server, an application that uses the alias creates such a collection. `server` has the flags with which the command
+/// in the hint reaches the server.
 pub(in crate::commands) async fn check_alias_is_free(
     session: &Session,
     client: &Client,
@@ -40,17 +45,17 @@ pub(in crate::commands) async fn check_alias_is_free(
     Err(Error::new(Kind::TargetRefused, message).with_hint(format!("if an application has created it and it holds nothing that you need, delete it with `elysiactl col rm {alias}{server}`, and run this command again")))
 }
 
-/// Aliases that were not created.
+/// The aliases of the source that a job could not create for its target, grouped by the reason.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::commands) struct Aliases {
-    /// They belong to another collection.
+    /// The aliases that were not created because they already lead to another collection.
     pub taken: Vec<String>,
-    /// The server does not support aliases.
+    /// The aliases that were not created because the server does not support aliases.
     pub unknown: Vec<String>,
 }
 
 impl Aliases {
-    /// One sentence for each reason.
+    /// Sentences for the report that name the aliases which were not created, one sentence for each reason.
     pub fn sentences(&self) -> Vec<String> {
         let Aliases { taken, unknown } = self;
         let mut sentences = Vec::new();
@@ -71,8 +76,8 @@ impl Aliases {
 }
 
 impl Target<'_> {
-    /// Creates the tenants before the data is written. If many end inactive, these are created and activated when they
-    /// are needed.
+    /// Creates the target's tenants before the objects are written. If many of them are to end up inactive, those are
+    /// created and activated only when they are needed.
     pub async fn prepare_tenants(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
         let inactive = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
         let inactive = inactive.map(|it| Tenant::named(&it.name));
@@ -82,12 +87,14 @@ impl Target<'_> {
         self.make_tenants(tenants).await
     }
 
-    /// True if the tenant was active before the job, and not because of a job that this one has replaced.
+    /// True if the tenant was already active before the job, so that applications may be using it. A tenant does not
+    /// count if it was active only because of a job that this one has replaced.
     fn was_in_use(&self, made: &Made, tenant: &Tenant) -> bool {
         made.active.contains(tenant) && !self.inactive.has_created(tenant)
     }
 
-    /// Creates the tenants as active; they get their final states at the end.
+    /// Creates these tenants in the target as active ones; they get their final states at the end of the job. If the
+    /// server refuses them, a new and still empty target is deleted again.
     pub async fn make_tenants(&self, tenants: Vec<TenantState>) -> Result<()> {
         let active = |tenant: TenantState| TenantState {
             status: TenantStatus::Hot,
@@ -105,7 +112,8 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// Removes the collection if the server refuses its tenants, as long as it is proven to be ours and empty.
+    /// Deletes the target collection after the server has refused its tenants, provided that it is proven to be the
+    /// job's and is empty. Returns the server's refusal, `error`, for the caller to report.
     async fn unmake(&self, error: Error) -> Result<Error> {
         if let Collection::Found(found) = self.client.collection(&self.name).await?
             && self.is_ours(&found).await?
@@ -116,7 +124,7 @@ impl Target<'_> {
         Ok(error)
     }
 
-    /// Creates the aliases that are missing. Returns those that cannot be created.
+    /// Creates those of these aliases for the target that do not exist yet. Returns the aliases that cannot be created.
     pub async fn make_aliases(&self, aliases: &[String]) -> Result<Aliases> {
         let mut left = Aliases::default();
         if !has_aliases(&self.version) {
@@ -140,8 +148,9 @@ impl Target<'_> {
         Ok(left)
     }
 
-    /// Deactivates those of these tenants that the job has created and that are to be inactive. Also restores the automation
-    /// flags that a job of an earlier release has turned off.
+    /// Deactivates those of these tenants that the job has created and that are inactive in the source. Warns of such
+    /// tenants that stay active because they were active before the job. Also restores the settings for automatic
+    /// tenant handling that a job of an earlier release has turned off.
     pub(super) async fn settle(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
         let is_borrowed =
             |it: Tenant| made.inactive.contains(&it) && !self.inactive.has_created(&it);
@@ -163,14 +172,16 @@ impl Target<'_> {
         obligations::settle(self.session, &self.folder, &self.client, &self.name).await
     }
 
-    /// Hands the collection over to the user: a restart must not delete it any more.
+    /// Hands the target collection over to the user, so that a restart no longer deletes it. Its final schema and
+    /// tenants are recorded first.
     pub(super) async fn hand_over(&self) -> Result<()> {
         self.remember_what_is_left().await?;
         self.inactive.forget()?;
         self.release()
     }
 
-    /// The flags with which a printed command reaches the target. Those that a copy was given lead to its source.
+    /// The flags with which a command that is shown to the user reaches the target's server. A copy spells out `--url`,
+    /// because the connection flags that it was given lead to its source.
     pub fn server_flags(&self) -> String {
         if self.rules.words.verb == Wording::COPY.verb {
             return format!(" --url {}", self.client.address());
@@ -178,12 +189,14 @@ impl Target<'_> {
         SAME_SERVER.to_owned()
     }
 
-    /// False if all its tenants are the job's own, and nobody has had the time to deactivate one.
+    /// True if the target may have existing inactive tenants that the job must activate, as in a merge or a resumed
+    /// job. Otherwise all tenants are the job's own, and nobody has had the time to deactivate one.
     pub(super) fn may_borrow(&self) -> Result<bool> {
         Ok((self.rules.merge || self.is_resumed) && self.definition.has_tenants()?)
     }
 
-    /// Those of the job's `tenants` that it has `filled` and that no longer exist.
+    /// Finds the tenants that another program has deleted from the target: those of the job's `tenants` that get
+    /// objects (`filled`) and that no longer exist.
     pub(super) async fn deleted_tenants(
         &self,
         tenants: Vec<TenantState>,
@@ -201,16 +214,19 @@ impl Target<'_> {
         presence::deleted(&self.client, &self.name, &Vec::from_iter(unlisted)).await
     }
 
+    /// Counts the objects of the target in all its active tenants together, or in the whole collection if it has no
+    /// tenants.
     pub async fn count_all(&self, definition: &Definition) -> Result<u64> {
         let counts = self.counts(definition).await?;
         lookup::warn_of_slow_counts(self.session, &self.client);
         Ok(counts.iter().map(|(_, count)| count).sum())
     }
 
-    /// The number of objects in each active tenant.
+    /// Counts the objects in each active tenant of the target. A collection without tenants has one count, under
+    /// `Tenant::NONE`.
     pub async fn counts(&self, definition: &Definition) -> Result<Vec<(Tenant, u64)>> {
         if !definition.has_tenants()? {
-            // Without a node that is down, the count would be too low; reading the shards detects that.
+            // If a node is down, the count would be too low; reading the shards detects that.
             let shards = Incarnation::of(&self.client, &self.name, definition);
             // GraphQL first: gRPC may reach another server if no object has shown that it is the same one.
             let none = [Tenant::NONE];
@@ -223,7 +239,8 @@ impl Target<'_> {
         Ok(active.into_iter().zip(counts).collect())
     }
 
-    /// Compares gRPC with REST in an active tenant before anything is sent over gRPC.
+    /// Checks that the gRPC address reaches the same server as the REST address, by comparing both in an active tenant
+    /// of the target. Call this before anything is sent over gRPC.
     pub async fn confirm_grpc(&self) -> Result<()> {
         let tenants = self.handle(&self.definition).active_tenants().await?;
         let Some(tenant) = tenants.first() else {

@@ -1,11 +1,15 @@
-//! The creation and update times, which the server sets again for every object that a job writes.
+//! Warns that restored or copied objects get new creation and update times.
+//!
+//! The server sets both times again for every object that a job writes. That changes the results of queries if the
+//! collection indexes these times, so the plan then has a caution.
 
 use crate::commands::receiver::{Caution, Rules};
 use crate::error::Result;
 use crate::model::Definition;
 
 impl Rules {
-    /// Says that the order changes, if applications can sort and filter this target by these times.
+    /// Returns a caution that sorting and filtering by creation or update time will give other results after the job,
+    /// because the server sets new times. `None` unless the target's schema has `indexTimestamps`.
     pub fn new_times(&self, target: &Definition) -> Result<Option<Caution>> {
         let is_indexed = target.value()?["invertedIndexConfig"]["indexTimestamps"] == true;
         Ok(is_indexed.then(|| Caution {

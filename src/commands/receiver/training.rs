@@ -1,4 +1,8 @@
-//! Which targets a job may train: those that it has created and still fills, and its standbys.
+//! Decides whether a job may have the quantizers (vector compression) of its target trained, and how much the source
+//! says about that training.
+//!
+//! A job trains only the collections that it has created and still fills, and its standbys. When the server is asked to
+//! train is decided in `live::indexes`; this module connects that to a target and to the sink of its first pass.
 
 use std::collections::BTreeMap;
 
@@ -13,17 +17,22 @@ use crate::model::{Definition, Tenant};
 use crate::pipe::Sink;
 use crate::weaviate::Quantizers;
 
-/// How much the state of a source says about its target.
+/// How far the training state of a source's quantizers (vector compression) applies to the target of a restore or a
+/// copy.
 #[derive(Clone, Copy)]
 pub(in crate::commands) enum Likeness {
+    /// The target has the same quantizers as the source, and gets all its objects.
     Same,
-    /// The target gets only some of the objects.
+    /// The target has the same quantizers as the source but gets only some of its objects, which may be too few to
+    /// train on.
     Selection,
-    /// The target has another quantizer.
+    /// The target's quantizers differ from those of the source, or one of the two has none, so the source's training
+    /// state does not apply.
     Other,
 }
 
 impl Likeness {
+    /// Reduces the training state of the source's quantizers to the part that applies to the target.
     pub fn apply(self, source: Training) -> Training {
         match self {
             Likeness::Same => source,
@@ -34,7 +43,8 @@ impl Likeness {
 }
 
 impl Target<'_> {
-    /// For a source with this definition.
+    /// Compares the target's quantizers with those in the source's schema, to tell how far the source's training state
+    /// applies. `is_selection` is true if the job writes only some of the source's objects.
     pub fn likeness(&self, source: &Definition, is_selection: bool) -> Result<Likeness> {
         let both = Quantizers::of(source)?.zip(Quantizers::of(&self.definition)?);
         let is_alike = both.is_some_and(|(theirs, ours)| ours.are_like(&theirs));
@@ -45,7 +55,8 @@ impl Target<'_> {
         })
     }
 
-    /// `None` if the collection, which has the definition `made`, has nothing to train.
+    /// Builds the trainer for the target's quantizers (vector compression). `None` if the target, whose schema on the
+    /// server is `made`, has nothing to train.
     pub fn trainer(&self, made: &Definition) -> Result<Option<Trainer>> {
         Ok(Quantizers::of(made)?.map(|quantizers| Trainer {
             session: self.session.clone(),
@@ -57,7 +68,9 @@ impl Target<'_> {
         }))
     }
 
-    /// Makes the sink of the first pass train and activate tenants. `totals` are the final numbers of objects, where they are known.
+    /// Wraps the sink of the first pass so that it activates tenants as they are needed and, in a collection that the
+    /// job has created, has the quantizers trained while objects are written. `totals` has the final number of objects
+    /// of each tenant, where that is known.
     pub fn training<K: Sink>(
         &self,
         sink: K,

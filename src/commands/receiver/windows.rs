@@ -1,4 +1,8 @@
-//! Lets a stage work on every tenant of the target, although few of those that end inactive are active at a time.
+//! Lets a stage work on every tenant of a target, although the tenants that end up inactive are activated only a few at
+//! a time.
+//!
+//! A window is a group of tenants that are active together. A stage goes through the windows, and each is activated for
+//! the work and deactivated afterwards. Changing and recording the states of the tenants is left to `live::tenants`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,8 +16,9 @@ use crate::error::Result;
 use crate::model::Tenant;
 
 impl Target<'_> {
-    /// The tenants for [`Target::with_active`]: first all that are active anyway, then the job's inactive ones, a few in
-    /// each window. Each window is sorted, and none is empty.
+    /// Divides the target's tenants into windows, the groups that a stage works on together with `with_tenants_active`.
+    /// The first window has all tenants that are active anyway; each of the others has a few of the job's inactive
+    /// tenants. Each window is sorted, and none is empty.
     pub async fn windows(&self) -> Result<Vec<Vec<Tenant>>> {
         if !self.definition.has_tenants()? {
             return Ok(vec![vec![Tenant::NONE]]);
@@ -27,8 +32,8 @@ impl Target<'_> {
         Ok(windows)
     }
 
-    /// Does `work` while these tenants are active. Calls must not be nested. After an error the tenants stay active until
-    /// the job continues or is cancelled.
+    /// Activates those of these tenants that the job keeps inactive, does `work`, and deactivates them again. Calls
+    /// must not be nested. After an error the tenants stay active until the job continues or is cancelled.
     pub async fn with_active<T>(
         &self,
         tenants: &[Tenant],
@@ -48,7 +53,8 @@ impl Target<'_> {
         Ok(done)
     }
 
-    /// The tenants that a reader of the whole target must activate.
+    /// The inactive tenants that a reader of the whole target must activate, with the job folder in which the reader
+    /// records that.
     pub async fn to_activate(&self) -> Result<TenantsToActivate> {
         Ok(TenantsToActivate {
             tenants: self.inactive_tenants().await?,
@@ -56,14 +62,16 @@ impl Target<'_> {
         })
     }
 
-    /// The job's tenants that are inactive between two stages.
+    /// Deactivates the tenants that the job keeps inactive between two stages, if any are still active. Returns those
+    /// of them that the job writes objects to.
     pub async fn inactive_tenants(&self) -> Result<BTreeSet<Tenant>> {
         let policy = self.session.context().policy;
         let deactivate = || Box::pin(self.inactive.deactivate_all());
         policy.run("deactivate tenants", deactivate).await
     }
 
-    /// The number of objects in each of these inactive tenants.
+    /// Counts the objects in each of these inactive tenants of the target, for which the tenants are activated a few at
+    /// a time.
     pub async fn count_inactive(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
         let mut counts = Vec::new();
         for window in tenants.chunks(WINDOW) {
@@ -73,7 +81,7 @@ impl Target<'_> {
         Ok(tenants.iter().cloned().zip(counts).collect())
     }
 
-    /// Activates tenants in these collections, at least until the result is dropped.
+    /// Activates these tenants in each of `collections`. The tenants stay active at least until the result is dropped.
     pub async fn activate(
         &self,
         collections: &[Arc<InactiveTenants>],

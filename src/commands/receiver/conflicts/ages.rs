@@ -1,7 +1,8 @@
-//! The true ages of merged objects, for `--on-conflict newer`.
+//! Remembers the original update times of merged objects, for `--on-conflict newer`.
 //!
-//! The server stamps a restored object with the time of the restore, so it looks newer than every archive. Each run therefore
-//! records the original update times of what it writes. They count as long as an object has the contents that were written.
+//! The server stamps a restored object with the time of the restore, so the object looks newer than every archive. Each
+//! such merge therefore records, in the state directory, the update times that its objects had in the source. A
+//! recorded time counts as long as the object still has the contents that were written.
 
 use std::path::{Path, PathBuf};
 
@@ -12,18 +13,21 @@ use crate::journal::{MergeFolder, StateDir};
 use crate::model::{CollectionName, Key};
 use crate::sync::Mutex;
 
-/// What the merges into collections of one name have written.
+/// The update times that objects had in their sources, as recorded by the merges into collections of one name.
 pub(super) struct Ages {
     folder: MergeFolder,
+    /// The records of the merges that ran before this one was opened.
     earlier: Vec<Written>,
-    /// `None` until this run writes.
+    /// The record of the current merge; `None` until that merge records its first objects.
     own: Mutex<Option<Written>>,
 }
 
-/// The objects of one run.
+/// What one attempt of a merge has recorded about the objects that it wrote.
 struct Written {
+    /// The update time that each object had in the source.
     times: Versions,
-    /// The checksum of each object with its time.
+    /// For each object, a checksum of its contents and its original update time, which shows whether the object has
+    /// changed since.
     checksums: Versions,
 }
 
@@ -37,18 +41,20 @@ impl Written {
 }
 
 impl Ages {
+    /// Opens the records that earlier merges into collections named `name` have made in the state directory.
     pub fn open(state: &StateDir, name: &CollectionName) -> Result<Self> {
         let folder = state.merges(name);
         let runs: Vec<PathBuf> = folder.runs()?;
         Ok(Ages {
-            // Another process may just be deleting an old one. Without a record, the existing object is kept.
+            // Another process may just be deleting an old record. Without a record, the existing object is kept.
             earlier: runs.iter().flat_map(|run| Written::open(run)).collect(),
             own: Mutex::default(),
             folder,
         })
     }
 
-    /// For existing objects, which must be sorted: the original update time, if a merge has written these contents.
+    /// Returns for each existing object the update time that it had in its source, if an earlier merge has written
+    /// exactly these contents. `objects` must be sorted by key.
     pub fn of(&self, objects: &[(&Key, &Content)]) -> Result<Vec<Option<i64>>> {
         let keys = Vec::from_iter(objects.iter().map(|(key, _)| (*key).clone()));
         let mut found = vec![None; keys.len()];
@@ -65,7 +71,7 @@ impl Ages {
         Ok(found)
     }
 
-    /// Records objects before they are written.
+    /// Durably records the source's update times and the checksums of objects that the merge is about to write.
     pub fn record(&self, objects: &[(&Key, &Content)]) -> Result<()> {
         if objects.is_empty() {
             return Ok(());

@@ -1,5 +1,8 @@
-//! Notices that an application has written an object after the first pass. The references of the second pass belong to the
-//! archived contents, so such an object does not get them.
+//! Keeps the second pass of a merge from adding references to an object that an application has changed since the first
+//! pass.
+//!
+//! The references belong to the contents that the object has in the source. So the objects are read from the target
+//! again before their references are written, and those that differ are skipped.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +17,8 @@ use crate::pipe::{Mask, Masked, Page};
 use crate::weaviate::{Lookout, ReferenceSink};
 
 impl ExistingObjects {
-    /// Makes `sink` spare objects whose properties or references have changed. `self` must not read vectors.
+    /// Makes a reference sink skip the objects whose properties or references in the target have changed since the job
+    /// wrote them. `self` must be set up not to read vectors.
     pub fn watching(self, sink: ReferenceSink) -> ReferenceSink {
         let existing = Arc::new(self);
         sink.watching(Box::new(move |page| {
@@ -29,9 +33,11 @@ impl ExistingObjects {
     }
 }
 
-/// The objects of one batch.
+/// Tells a reference sink which objects of a batch to skip, because their properties or references in the target differ
+/// from those in the source.
 pub(super) struct Archived {
     pub existing: Arc<ExistingObjects>,
+    /// The contents that the batch's objects have in the source.
     pub ours: BTreeMap<Key, Content>,
 }
 
@@ -46,6 +52,7 @@ impl Lookout for Archived {
     }
 }
 
+/// A mask that hides all vectors of the objects in a page.
 pub(super) struct WithoutVectors;
 
 impl Mask for WithoutVectors {

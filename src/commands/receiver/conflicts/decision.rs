@@ -1,7 +1,9 @@
-//! Decides what happens to each object of a batch: once for the whole batch, and again right before each request.
+//! Decides what a merge does with each object of a batch: once for the whole batch, and again right before each write
+//! request, so that concurrent changes of applications are kept.
 //!
-//! Before a request, only the update times are read, and the contents of objects whose time has changed. An object that the
-//! job has seen and that is gone was deleted by an application. `--on-conflict overwrite` alone writes it all the same.
+//! The second lookup reads only update times, and the contents of the objects whose time has changed. An object that
+//! the job has seen in the target and that is gone was deleted by an application; only `--on-conflict overwrite` writes
+//! it all the same. This module gathers the facts about each object, and `policy` has the rule that is applied to them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -26,77 +28,92 @@ use crate::pipe::Page;
 use crate::sync::Mutex;
 use crate::weaviate::Lookout;
 
-/// The maximum number of objects in a request once another writer has been seen.
+/// The maximum number of objects in one write request once the merge has noticed that another program writes to the
+/// target.
 const CONTENDED: usize = 50;
-/// The first request of a batch needs no second look if the first one began less than this long ago.
+/// How long the first lookup of a batch's existing objects stays valid. If that lookup began less than this long ago,
+/// the batch's first write request is sent without another one.
 const FRESH: Duration = Duration::from_secs(1);
-/// The server tells its time in whole seconds.
+/// The resolution of the server's clock in milliseconds: the server reports its time in whole seconds.
 const CLOCK_STEP: i64 = 1_000;
 
-/// Which objects a pass writes.
+/// Which objects a pass of a merge writes: all, only those that the target lacks, or only those that it already has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::commands::receiver) enum Scope {
+    /// The pass writes the missing objects and also decides about the existing ones.
     All,
-    /// The first pass of a merge with references.
+    /// The pass writes only the objects that the target lacks. This is the first pass of a merge that may overwrite
+    /// objects with references.
     Missing,
-    /// Its second pass, which gets only objects that have existed in the first one.
+    /// The pass gets only the objects that already existed in the target during the first pass. This is the second pass
+    /// of a merge that may overwrite objects with references.
     Existing,
 }
 
-/// The rules of one merge.
+/// Decides for the batches of one merge pass which objects are written, by looking up the existing objects of the
+/// target and applying the conflict policy.
 pub(in crate::commands::receiver) struct Resolver {
     rules: Rules,
     scope: Scope,
     existing: ExistingObjects,
-    /// With `--on-conflict newer`.
+    /// The original update times of the objects that earlier merges have written; set only with `--on-conflict newer`.
     ages: Option<Ages>,
-    /// The start of the job in Unix milliseconds. It has not written older objects.
+    /// The start of the job in Unix milliseconds. An object with an earlier update time was not written by this job.
     began: i64,
-    /// The start of the job whose rejects are sent again, if it may have left holes in replicas that no check sees.
+    /// The start of the job whose rejects are sent again, in Unix milliseconds. Set only if the target has replicas, in
+    /// whose indexes that job may have left gaps that no check sees.
     failed_since: Option<i64>,
-    /// Objects that were updated later are kept.
+    /// If set, existing objects that were updated after this time, in Unix milliseconds, are kept.
     updated_until: Option<i64>,
-    /// What the comparison of `--replace` has read. An object with another version is kept, whatever its time.
+    /// The update times that the comparison of `--replace` has read from the target. An object that now has another
+    /// update time is kept, whether that time is earlier or later.
     compared: Option<Versions>,
-    /// The versions that this comparison has found equal to the source. Their contents are not read again.
+    /// The update times of the existing objects that the comparison of `--replace` has found equal to the source. While
+    /// an object has the same time, its contents are not read again.
     equal: Option<Versions>,
-    /// The objects that the job has seen in the target; `None` if it overwrites whatever applications do.
+    /// The keys of the objects that the job has seen in the target, by which it notices deletions. `None` if the job
+    /// overwrites whatever applications do.
     seen: Option<Arc<Versions>>,
+    /// True once the merge has noticed that another program writes to the target. Write requests are then smaller.
     is_contended: AtomicBool,
     tenants: Arc<InactiveTenants>,
-    /// True if the job's own writes are recorded for all tenants and all attempts.
+    /// True if the job has recorded its own writes to the target, for all tenants and in all attempts.
     knows_own_writes: bool,
-    /// Gets the objects that are kept although they lack references.
+    /// The file to which the keys of existing objects are added that are kept although they lack references.
     unlinked: Option<Versions>,
 }
 
-/// The past of an existing object.
+/// What the files of this job and of earlier merges say about one existing object of the target.
 #[derive(Clone, Copy)]
 struct History {
-    /// Its original update time, if an earlier merge has written it.
+    /// The update time that the object had in its source, if an earlier merge has written the object.
     original: Option<i64>,
-    /// True if it was written after the comparison of `--replace` had passed it.
+    /// True if the object was written after the comparison of `--replace` had read it.
     is_changed: bool,
 }
 
-/// The decisions about one batch.
+/// What a merge has decided about the objects of one batch. Before each write request, the decisions are checked
+/// against the target again.
 pub(super) struct Decisions {
     resolver: Arc<Resolver>,
+    /// The contents that the batch's objects have in the source.
     ours: BTreeMap<Key, Content>,
 
-    /// Objects that are not written, and that an interrupted or failed write may have stored without indexing them.
+    /// The keys of existing objects that need no write, but that an interrupted or failed write may have stored without
+    /// indexing them.
     pub doubted: Vec<Key>,
     state: Mutex<State>,
 }
 
+/// The part of a batch's decisions that changes while the batch is being written.
 struct State {
-    /// New objects have none.
+    /// The decision about each object that exists or has existed in the target. New objects have no entry.
     decided: BTreeMap<Key, Decision>,
-    /// The update times of the objects that existed at their last look.
+    /// The update time of each existing object when it was last looked up.
     updated: HashMap<Key, i64>,
-    /// The objects that a request may have written.
+    /// The keys of the objects that a request of this job may already have written.
     sent: HashSet<Key>,
-    /// The start of the first look, until a request has relied on it.
+    /// When the batch's first lookup of existing objects began; `None` once a write request has relied on that lookup.
     first_look: Option<Instant>,
 }
 
@@ -137,11 +154,14 @@ impl Resolver {
         })
     }
 
+    /// Gives the resolver a file with the update times of existing objects that are known to equal the source's, so
+    /// that their contents need not be read.
     pub fn knowing_equal(self, equal: Option<Versions>) -> Self {
         Resolver { equal, ..self }
     }
 
-    /// The objects of a batch that still have a version which is known to be equal.
+    /// Returns the keys of the batch's objects that an earlier comparison has found equal to the source, and whose
+    /// update time in the target has not changed since.
     async fn still_equal(&self, pages: &[Page]) -> Result<BTreeSet<Key>> {
         let Some(equal) = &self.equal else {
             return Ok(BTreeSet::new());
@@ -161,7 +181,8 @@ impl Resolver {
         Ok(known.into_keys().collect())
     }
 
-    /// The first look at a batch. `is_repeated` if an earlier run may have sent it.
+    /// Looks up which objects of a batch exist in the target, decides about each, and records the objects that are
+    /// about to be written. `is_repeated` is true if an earlier attempt of the job may have sent the batch.
     pub(super) async fn resolve(
         self: &Arc<Self>,
         pages: &[Page],
@@ -193,7 +214,7 @@ impl Resolver {
         let mut absent = keys;
         absent.retain(|key| !stored.contains_key(key));
         let mut decided = self.in_deleted_tenants(&absent);
-        // The first pass, an earlier attempt or the comparison of `--replace` may have seen them.
+        // The first pass, an earlier attempt or the comparison of `--replace` may have seen the absent objects.
         let were_seen = self.scope == Scope::Existing;
         if let Some(seen) = &self.seen
             && !absent.is_empty()
@@ -241,7 +262,7 @@ impl Resolver {
             Some(own) => own.intend(&written)?,
             None => self.tenants.intend(&written)?,
         }
-        // The sink indexes these again, which gives them new update times.
+        // The sink indexes the doubted objects again, which gives them new update times.
         self.tenants.intend(&doubted)?;
         let updated = stored.into_iter().map(|(key, it)| (key, it.times.updated));
         Ok(Decisions {
@@ -257,7 +278,8 @@ impl Resolver {
         })
     }
 
-    /// What the job's files know about each of these objects.
+    /// Looks up each existing object in the records of earlier merges and in the comparison of `--replace`. The result
+    /// has the order of `stored`.
     fn histories(&self, stored: &BTreeMap<Key, Content>) -> Result<Vec<History>> {
         let originals = match &self.ages {
             Some(ages) => ages.of(&Vec::from_iter(stored))?,
@@ -283,7 +305,8 @@ impl Resolver {
         Ok(all)
     }
 
-    /// A write would create a deleted tenant again if the collection allows that, so its objects are not sent.
+    /// Returns a rejection for each key whose tenant was found deleted. Such objects are not sent, because a write
+    /// would create the tenant again if the collection allows that.
     fn in_deleted_tenants(&self, keys: &[Key]) -> BTreeMap<Key, Decision> {
         let deleted = self.existing.deleted.lock();
         let keys = keys.iter().filter(|key| deleted.contains(&key.tenant));
@@ -291,7 +314,9 @@ impl Resolver {
             .collect()
     }
 
-    /// `is_sent` if the job may have written the existing object.
+    /// Decides what happens to one existing object, from its contents in the source (`ours`) and in the target
+    /// (`theirs`). `is_sent` is true if this job may have written the existing object. Fails if `--on-conflict fail`
+    /// finds a difference.
     fn decide(
         &self,
         key: &Key,
@@ -344,7 +369,8 @@ impl Decisions {
         self.state.lock().decided.clone()
     }
 
-    /// The final decisions, once the batch is written.
+    /// Returns the final decisions once the batch is written, and records the objects that were kept although they lack
+    /// references.
     pub fn finish(&self) -> Result<BTreeMap<Key, Decision>> {
         let decided = self.decided();
         if let Some(file) = &self.resolver.unlinked {
@@ -354,7 +380,8 @@ impl Decisions {
         Ok(decided)
     }
 
-    /// Decides again about these objects, which are sorted and were to be written.
+    /// Looks up the objects of the next write request again, and changes the decision about those that another program
+    /// has meanwhile changed or deleted. `keys` must be sorted.
     async fn look_again(&self, keys: &[Key]) -> Result<()> {
         let resolver = &self.resolver;
         if resolver.seen.is_none() {

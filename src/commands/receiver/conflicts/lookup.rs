@@ -1,4 +1,8 @@
-//! Finds the objects of the target that have the keys of a batch.
+//! Finds and reads the objects of a target collection that have the same keys as a batch from the source.
+//!
+//! The objects are read as a range of ids where that is cheap, and by their ids where the target has many other objects
+//! in the range. The results are hashed contents or update times. A deleted tenant counts as empty, and an object that
+//! cannot be read as different. What happens to the objects is decided in `decision`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -15,15 +19,17 @@ use crate::pipe::{Budget, Page, Source};
 use crate::sync::Mutex;
 use crate::weaviate::{CollectionSource, Mender};
 
-/// The maximum size of a page of existing objects.
+/// The maximum number of objects and bytes in one page of existing objects that is read from the target.
 const PAGE: Budget = Budget::of(2_000, 16 << 20);
-/// If the target has more objects than this in the range of a batch, compared to the batch, the objects are requested by
-/// their ids.
+/// The factor by which the target's objects in the id range of a batch may outnumber the batch. Beyond it, the existing
+/// objects are requested by their ids and not as a range.
 const MAX_DENSITY: usize = 4;
-/// A page asks for this many objects more than its range is expected to have, so that it shows the end of the range.
+/// How many more objects a page requests than its id range is expected to hold, so that the reply shows where the range
+/// ends.
 const MARGIN: usize = 64;
 
-/// The next page of a range of which `read` objects were read. The server knows no end of a range and fills every page.
+/// The size of the next page of an id range that should hold `expected` objects, of which `read` were read. The size
+/// matters because the server knows no end of a range, and fills every page.
 fn page_for(expected: usize, read: usize) -> Budget {
     let wanted = expected
         .checked_sub(read)
@@ -34,25 +40,29 @@ fn page_for(expected: usize, read: usize) -> Budget {
     }
 }
 
-/// How existing objects are found and compared.
+/// Reads the objects of a target collection by their keys, and hashes them and the source's objects so that both can be
+/// compared.
 pub(in crate::commands) struct ExistingObjects {
     live: Handle,
-    /// `None` before the job, when no object has a nudge.
+    /// Knows the nudges of the job, which the comparison must ignore. `None` before the job has begun, when no object
+    /// has a nudge.
     mender: Option<Arc<Mender>>,
-    /// The tenants that a look has found deleted.
+    /// The target's tenants that a lookup has found to be deleted.
     pub(super) deleted: Mutex<BTreeSet<Tenant>>,
     pub(super) name: CollectionName,
     fields: Fields,
-    /// The contents of the objects that are written.
+    /// Hashes the source's objects, which the job is to write.
     ours: ContentHasher,
-    /// The contents of existing objects.
+    /// Hashes the objects that exist in the target.
     theirs: ContentHasher,
-    /// Gets each wanted key that a reply shows, also if a later request of the same look fails.
+    /// If set, the file that records each requested key which a reply of the target contains. A key is recorded at
+    /// once, so also if a later request of the same lookup fails.
     seen: Option<Arc<Versions>>,
 }
 
 impl ExistingObjects {
-    /// `ours` hashes the objects to write.
+    /// Creates a reader for the existing objects of the collection `live`. `ours` hashes the source's objects; the
+    /// target's objects are hashed by the same rules, with the target's schema.
     pub fn new(
         live: Handle,
         ours: ContentHasher,
@@ -74,7 +84,8 @@ impl ExistingObjects {
         })
     }
 
-    /// A deleted tenant has no objects.
+    /// Returns the pages that were `read` from the tenant of `keys`. If the read has failed because the tenant was
+    /// deleted, remembers the tenant and returns no pages.
     async fn or_none(&self, keys: &[Key], read: Result<Vec<Page>>) -> Result<Vec<Page>> {
         let pages = unless_deleted(&self.live, &keys[0].tenant, read).await?;
         self.deleted
@@ -83,10 +94,13 @@ impl ExistingObjects {
         Ok(pages.unwrap_or_default())
     }
 
+    /// Makes every lookup add the requested keys that it finds in the target to the file `seen`.
     pub(super) fn noting_in(self, seen: Option<Arc<Versions>>) -> Self {
         ExistingObjects { seen, ..self }
     }
 
+    /// Adds the `wanted` keys that the page contains to the file of seen objects, if there is one. Returns the page
+    /// unchanged.
     fn note(&self, wanted: &[Key], page: Page) -> Result<Page> {
         if let Some(seen) = &self.seen {
             let shown = page
@@ -99,21 +113,21 @@ impl ExistingObjects {
         Ok(page)
     }
 
-    /// The objects of a page that the target has without some of their references.
+    /// Returns the keys of those objects of a source page that the target has, but without some of their references.
     pub async fn lacking_references(&self, page: &Page) -> Result<HashSet<Key>> {
         let (ours, mut stored) = self.both(page).await?;
         stored.retain(|key, theirs| ours[key].compare(theirs) == Match::LacksReferences);
         Ok(stored.into_keys().collect())
     }
 
-    /// The contents of the objects of a page, and those of the existing objects with their keys.
+    /// Returns the hashed contents of a source page's objects, and those of the target's objects with the same keys.
     pub async fn both(&self, page: &Page) -> Result<(Contents, Contents)> {
         let ours = self.contents(std::slice::from_ref(page))?;
         let stored = self.stored(&Vec::from_iter(ours.keys().cloned())).await?;
         Ok((ours.into_iter().collect(), stored.into_iter().collect()))
     }
 
-    /// The contents of the objects to write.
+    /// Hashes the source's objects in these pages, and returns their contents by key.
     pub(super) fn contents(&self, pages: &[Page]) -> Result<BTreeMap<Key, Content>> {
         let mut ours = BTreeMap::new();
         for page in pages {
@@ -122,12 +136,15 @@ impl ExistingObjects {
         Ok(ours)
     }
 
-    /// The contents of the existing objects among these, which are sorted.
+    /// Reads the target's objects with these keys, and returns the hashed contents of those that exist. `keys` must be
+    /// sorted.
     pub async fn stored(&self, keys: &[Key]) -> Result<BTreeMap<Key, Content>> {
         self.stored_among(keys, 0).await
     }
 
-    /// Like [`ExistingObjects::stored`], if the target is known to have this number of `others` between the keys.
+    /// Reads the target's objects with these sorted keys, and returns the hashed contents of those that exist. `others`
+    /// is the number of other objects that are known to lie between the keys; if there are many, the objects are
+    /// requested by their ids.
     pub(super) async fn stored_among(
         &self,
         keys: &[Key],
@@ -145,7 +162,7 @@ impl ExistingObjects {
                     page.objects = mender.without_nudges(page.objects)?;
                 }
                 let readable = self.theirs.of(&*page.objects)?;
-                // One that cannot be read cannot be compared, so it differs.
+                // An object that cannot be read cannot be compared, so it counts as different.
                 let unreadable = page.unreadable.into_iter();
                 let unreadable = unreadable.map(|reject| (reject.key, Content::default()));
                 let all = readable.into_iter().chain(unreadable);
@@ -155,7 +172,8 @@ impl ExistingObjects {
         Ok(stored)
     }
 
-    /// Like [`ExistingObjects::stored`], with only the update time of each object.
+    /// Finds which of these sorted keys exist in the target, without reading properties or vectors. The content that is
+    /// returned for each object holds only its update time.
     pub(super) async fn unread(&self, keys: &[Key]) -> Result<BTreeMap<Key, Content>> {
         let times = self.update_times(keys).await?;
         let unread = |key: &Key| {
@@ -166,7 +184,8 @@ impl ExistingObjects {
         Ok(keys.iter().filter_map(unread).collect())
     }
 
-    /// The update times of the existing objects among these, which are sorted, and perhaps of others.
+    /// Reads the update times of the target's objects with these sorted keys. The result may include other objects of
+    /// the same id range, and has the time 0 for an object that cannot be read.
     pub(super) async fn update_times(&self, keys: &[Key]) -> Result<HashMap<Key, i64>> {
         let mut times = HashMap::new();
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
@@ -190,14 +209,15 @@ impl ExistingObjects {
         Ok(times)
     }
 
-    /// The existing objects among these, which are sorted and of one tenant.
+    /// Requests the target's objects with these keys by their ids. The keys must be sorted and of one tenant.
     async fn by_ids(&self, keys: &[Key]) -> Result<Vec<Page>> {
         let tenant = keys.first().map(|it| it.tenant.clone());
         let page = self.live.source(self.fields, tenant).these(keys).await?;
         Ok(vec![self.note(keys, page)?])
     }
 
-    /// The existing objects among these, which are sorted and of one tenant. The pages may hold others, too.
+    /// Fetches the target's objects with these keys, as an id range or by their ids, whichever is cheaper. The keys
+    /// must be sorted and of one tenant. The pages may hold other objects, too.
     async fn existing(&self, keys: &[Key]) -> Result<Vec<Page>> {
         let [first, ..] = keys else {
             return Ok(Vec::new());
@@ -230,8 +250,9 @@ impl ExistingObjects {
         Ok(pages)
     }
 
-    /// A replica does not list an object that was created while it was down. So unless the job knows that there was no
-    /// outage, the keys that a listing lacks are requested by their ids.
+    /// Requests by their ids those `keys` that the pages in `listed` lack, because a replica does not list an object
+    /// that was created while it was down. `None` if no key is lacking, if replicas are not checked, or if the job
+    /// knows that there was no outage.
     async fn unlisted(
         &self,
         source: &CollectionSource,
@@ -251,7 +272,8 @@ impl ExistingObjects {
         self.note(keys, page).map(Some)
     }
 
-    /// All objects between the first and the last key; `None` if there are more than `most`.
+    /// Fetches all objects of the target from the first to the last of `keys`; `None` if there are more than `most`.
+    /// The `expected` number of objects sets the size of the pages.
     async fn pages_of(
         &self,
         source: &CollectionSource,

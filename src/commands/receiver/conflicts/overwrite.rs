@@ -1,8 +1,10 @@
-//! Overwrites existing objects together with their references, after the first pass has created the missing ones.
+//! Overwrites the existing objects of a merge together with their references, in the second pass, after the first pass
+//! has created the missing objects.
 //!
-//! The server refuses an object that refers to a missing one. Such objects are written a few at a time: their references are
-//! recorded, the objects are written without them, and the references are added. No call writes a reference into an inactive
-//! tenant, so an object with such a reference is rejected and stays as it is.
+//! The server refuses an object that refers to a missing one. Such objects are written a few at a time: their
+//! references are recorded, the objects are written without them, and then the references are added. No call of the
+//! server writes a reference into an inactive tenant, so an object with such a reference is rejected and stays as it
+//! is.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -20,12 +22,15 @@ use crate::model::Key;
 use crate::pipe::{Appetite, Applied, Masked, Page, Sink};
 use crate::weaviate::{ReferenceSink, Renaming, is_inactive_tenant};
 
-/// The maximum number of objects of a batch that lack their references at the same time.
+/// The maximum number of objects of one batch that are overwritten without their references at the same time.
 const AT_ONCE: usize = 32;
 
-/// The sink for objects that existed in the first pass.
+/// The sink of a merge's second pass for the objects that already existed in the target during the first pass. It
+/// overwrites them together with their references, as the conflict policy allows.
 pub(in crate::commands) struct OverwriteSink {
+    /// Writes objects together with their references.
     whole: ConflictSink,
+    /// Writes objects without their references, after the server has refused them with references.
     without_references: ConflictSink,
     references: ReferenceSink,
     renaming: Renaming,
@@ -34,7 +39,7 @@ pub(in crate::commands) struct OverwriteSink {
 }
 
 impl Sinks<'_> {
-    /// The sink for the existing objects that the first pass has left.
+    /// Builds the sink with which the second pass overwrites the existing objects that the first pass did not write.
     pub(in crate::commands::receiver) fn overwriting(&self) -> Result<OverwriteSink> {
         let (target, resolver) = (self.target, self.resolver(Scope::Existing)?);
         let renaming = Renaming::new(self.made, target.renames.clone())?;
@@ -50,24 +55,33 @@ impl Sinks<'_> {
     }
 }
 
+/// One page of existing objects for an [`OverwriteSink`], with the steps that remain. A retry continues with the step
+/// that has failed.
 pub(in crate::commands) struct OverwriteBatch {
     lane: Lane,
     page: Option<Page>,
-    /// What is left to do, in order.
+    /// The write steps that the batch still needs, in the order in which they run.
     steps: VecDeque<Step>,
+    /// The combined result of the finished steps; `None` before the first one has ended.
     applied: Option<Applied>,
-    /// The progress of the finished steps.
+    /// How much work the finished steps have done, in the unit in which `Sink::done` reports progress.
     done: usize,
 }
 
+/// One write in the sequence that overwrites a batch of existing objects.
 enum Step {
+    /// Writes the objects together with their references.
     Whole(ConflictBatch),
+    /// Writes a few objects that the server has refused again, without their references.
     WithoutReferences(Page, ConflictBatch),
+    /// Adds the references to objects that lack them.
     References(Page, <ReferenceSink as Sink>::Batch),
 }
 
 impl OverwriteSink {
-    /// Takes the refused objects out of `applied`, and returns the steps that complete the batch.
+    /// Plans the steps that follow the write of whole objects: objects that lack only references get them, and refused
+    /// objects are written again without references. The objects that get this second try are removed from the rejects
+    /// in `applied`.
     fn after_whole(
         &self,
         batch: &ConflictBatch,
@@ -107,12 +121,14 @@ impl OverwriteSink {
         Ok(steps)
     }
 
+    /// Prepares the step that writes the references of the objects in `page`.
     fn add_references(&self, lane: &Lane, page: Page) -> Result<Step> {
         let mut batch = self.references.begin(lane);
         self.references.append(&mut batch, &page)?;
         Ok(Step::References(page, batch))
     }
 
+    /// Saves the references of the page's objects in the job's folder, before the objects are overwritten without them.
     fn record_references(&self, page: &Page) -> Result<()> {
         let objects = Arc::new(Masked(page.objects.clone(), WithoutVectors));
         let mut contents = self.hasher.of(&*self.renaming.of(objects))?;
@@ -121,7 +137,8 @@ impl OverwriteSink {
     }
 }
 
-/// Adds the outcome of a later step, whose objects count as accepted so far.
+/// Adds the result of a later step to the batch's result `sum`, which has so far counted the objects of that step as
+/// accepted.
 fn amend(sum: &mut Applied, later: Applied) {
     let (receipt, conflicts) = (&mut sum.receipt, later.receipt.conflicts);
     receipt.accepted = receipt.accepted.saturating_sub(later.receipt.rejected);
@@ -203,6 +220,7 @@ impl Sink for OverwriteSink {
     }
 }
 
+/// How much of a step's batch is written, in the unit in which `Sink::done` reports progress.
 fn done_in(step: &Step) -> usize {
     match step {
         Step::Whole(batch) | Step::WithoutReferences(_, batch) => ConflictSink::done(batch),

@@ -1,7 +1,9 @@
-//! The references of existing objects that a job is about to write without them: a file in the job folder.
+//! Records the references of existing objects that a merge is about to overwrite without them, so that a cancelled job
+//! can still add these references.
 //!
-//! A resume finds these references in its source. `jobs cancel` has no source, and takes them from here. The file holds hashes
-//! in the place of the other properties, which tell whether an object is still as the job has written it.
+//! The record is a file in the job's folder. A resume finds the references in its source, but `jobs cancel` has no
+//! source and takes them from this file. In the place of the other properties the file holds hashes, which tell whether
+//! an object is still as the job has written it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,7 +29,8 @@ use crate::pipe::{Page, Visit, Walk};
 use crate::sync::Mutex;
 use crate::weaviate::{Collection, ReferenceSink, Role};
 
-/// The record of one collection.
+/// The references that a job has yet to add to overwritten objects of one collection. Every change is saved to a file
+/// in the job's folder.
 pub(super) struct OwedReferences {
     folder: Arc<JobFolder>,
     file: String,
@@ -35,6 +38,7 @@ pub(super) struct OwedReferences {
 }
 
 impl OwedReferences {
+    /// Reads the pending references of the collection `name` from the job's folder. Without a file there are none.
     pub fn open(folder: &Arc<JobFolder>, name: &CollectionName) -> Result<Self> {
         let file = JobFolder::file_about("references", name.as_str());
         let text = folder.text(&file)?;
@@ -51,13 +55,14 @@ impl OwedReferences {
         })
     }
 
-    /// Durable on return.
+    /// Records the references of more objects as pending. The record is durable on return.
     pub fn add(&self, more: impl IntoIterator<Item = (Key, Content)>) -> Result<()> {
         let mut objects = self.objects.lock();
         objects.extend(more);
         self.save(&objects)
     }
 
+    /// Removes these objects from the record, once their references no longer need to be added.
     pub fn remove(&self, keys: &[Key]) -> Result<()> {
         let mut objects = self.objects.lock();
         match keys.iter().filter_map(|key| objects.remove(key)).count() {
@@ -72,7 +77,8 @@ impl OwedReferences {
     }
 }
 
-/// For a job that is cancelled: adds the recorded references to the objects that nobody has written since.
+/// Adds the references that a cancelled job has recorded as pending to the objects that nobody has changed since. Warns
+/// of the objects that may still lack references, and empties the record.
 pub(in crate::commands) async fn add_owed_references(
     session: &Session,
     server: &Server,
@@ -124,7 +130,8 @@ pub(in crate::commands) async fn add_owed_references(
     Ok(())
 }
 
-/// Returns the number of objects that did not get all their references.
+/// Writes the recorded references in `ours` to the objects of the collection that have not changed since. Returns the
+/// number of objects that did not get all their references.
 async fn add(
     live: &Handle,
     folder: &Arc<JobFolder>,
@@ -162,7 +169,8 @@ async fn add(
     Ok(scope.with_active(&tenants, work).await?.len())
 }
 
-/// Objects with only their references.
+/// Presents recorded references as objects that have only their reference properties, so that a reference sink can
+/// write them.
 struct Lists(BTreeMap<Key, Content>);
 
 impl Walk for Lists {

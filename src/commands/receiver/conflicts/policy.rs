@@ -1,67 +1,85 @@
-//! The rule for one existing object, as a function of what is known about it.
+//! Applies `--on-conflict` to one object that already exists in the target of a merge.
+//!
+//! The decision depends on the policy, on how the object compares with the source's, and on what is known about who
+//! wrote it and when. This module does no I/O: `decision` gathers these facts, and the sinks carry the decision out.
 
 use crate::commands::receiver::contents::Match;
 use crate::job::ConflictPolicy;
 
-/// The reason for an object that an interrupted job may have left, or an application. The policy forbids completing it.
+/// The reason for rejecting an existing object that lacks only references, when the conflict policy forbids adding
+/// them. Either an interrupted job or an application may have written the object that way.
 pub(super) const LACKS_REFERENCES: &str =
     "it exists without some of its references, and --on-conflict does not allow adding them";
 
-/// The reason for an object that an application has changed between the two passes. Overwriting it would undo that.
+/// The reason for rejecting an object that an application has changed between the job's two passes, before its
+/// references were written. Overwriting the object would undo that change.
 const CHANGED_WITHOUT_REFERENCES: &str =
     "it exists without some of its references, and another program has changed it, so it is kept";
 
-/// The reason for an object that the job has seen in the target, and that is gone.
+/// The reason for rejecting an object that another program has deleted from the target during the job. The job does not
+/// write such an object again.
 pub(in crate::commands) const STAYS_DELETED: &str =
     "another program has deleted it during the job, so it stays deleted";
 
-/// The reason for an object that has a value of a property which the job does not write.
+/// The reason for rejecting an object whose existing version has a value in a property that the job does not write.
+/// Overwriting the object would erase that value.
 const WOULD_LOSE: &str = "it is kept, because it would lose the value of a property that only the collection has; --force-schema overwrites it";
 
-/// What happens to an object that exists, or that did.
+/// What a merge does with an object that exists in the target, or that existed there and was deleted during the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
-    /// It is equal; nothing is written.
+    /// The existing object equals the source's, so nothing is written.
     Leave,
-    /// It counts as written by this job; only its references are written.
+    /// The existing object counts as written by this job, so only its references are written.
     Adopt,
-    /// It is overwritten, for which only its references must be written.
+    /// The existing object is to be overwritten but lacks only references, so only these are written.
     Complete,
+    /// The existing object is replaced with the source's.
     Overwrite,
+    /// The existing object differs from the source's, and stays as it is.
     Keep,
-    /// It stays as it is, and is reported with this reason.
+    /// The target is not changed, and the source's object is reported as rejected with this reason.
     Reject(&'static str),
-    /// The second pass decides.
+    /// The first pass does not write the object, and the second pass decides about it.
     Later,
 }
 
 impl Decision {
-    /// True if the object stays without references that a merge with `overwrite` would add, and nothing else differs.
+    /// True if the object is rejected because it lacks references and differs in nothing else. A merge with
+    /// `--on-conflict overwrite` would add these references.
     pub fn lacks_only_references(self) -> bool {
         self == Decision::Reject(LACKS_REFERENCES)
     }
 
+    /// True if the current pass must not write the object, because it is kept, rejected or deferred to the second pass.
+    /// False for an object that is already equal.
     pub fn is_for_others(self) -> bool {
         matches!(self, Decision::Keep | Decision::Reject(_) | Decision::Later)
     }
 }
 
-/// What is known about an existing object.
+/// What a merge knows about an existing object besides its comparison with the source: who wrote it, when, and what
+/// overwriting it would erase.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Past {
-    /// This job, or the one whose rejects it sends again, has written it and has not added all its references.
+    /// True if this job, or the job whose rejects it sends again, has written the object and has not added all its
+    /// references.
     pub is_own: bool,
-    /// An application has changed it before this job could add its references.
+    /// True if this job may have written the object without its references, and an application may have changed it
+    /// before the job could add them.
     pub is_left_unlinked: bool,
-    /// It was written after the user confirmed the replace, or after the job whose rejects are sent again.
+    /// True if the object must be kept whatever the policy is, because it was written after the user confirmed
+    /// `--replace`, or after the job whose rejects are sent again.
     pub is_protected: bool,
-    /// The source has a later version.
+    /// True if the existing object was last updated before the source's version of it.
     pub is_older: bool,
-    /// It has a value of a property that the job spares.
+    /// True if the existing object has a value in a property that the job does not write, and that overwriting would
+    /// erase.
     pub has_other_values: bool,
 }
 
-/// `None` if the job must stop.
+/// Decides what a merge does with one existing object, from the conflict policy, the comparison with the source
+/// (`found`) and the object's history. `None` if the job must stop because of `--on-conflict fail`.
 pub(super) fn decide(policy: ConflictPolicy, found: Match, past: Past) -> Option<Decision> {
     let keeps = match policy {
         _ if found == Match::Equal => return Some(Decision::Leave),
@@ -73,7 +91,7 @@ pub(super) fn decide(policy: ConflictPolicy, found: Match, past: Past) -> Option
         ConflictPolicy::Fail => return None,
     };
     let is_intact = found == Match::LacksReferences && !past.has_other_values;
-    // Only a write after the confirmation is known to be that of an application.
+    // Only a write after the user's confirmation is known to come from an application.
     let may_be_unfinished = past.is_left_unlinked || !past.is_protected;
     Some(match (keeps, found) {
         (true, _) if is_intact && may_be_unfinished => Decision::Reject(LACKS_REFERENCES),
