@@ -1,8 +1,8 @@
-//! Records, in a hidden file beside an archive, what restores have done about the tenants that it lacks.
+//! Records, in the hidden file `.ARCHIVE.awaited`, what restores have done about the tenants that an archive lacks.
 //!
-//! If a restore leaves tenants missing, the next backup does not list them, as if they had been deleted on purpose. If it
-//! brings deleted tenants back, the next backup may leave them out, as if they were new. Only this file tells `status` and
-//! retention that the older archives of these tenants are still needed.
+//! If a restore leaves tenants missing, the next backup does not list them, as if they had been deleted on purpose. If
+//! a restore brings deleted tenants back, the next backup may leave them out, as if they were new. Only this file tells
+//! `status` and retention that the older archives of these tenants are still needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,31 +13,35 @@ use crate::error::{Error, Kind, Result};
 use crate::storage::Storage;
 use crate::storage::small_file::{read_bytes, to_bytes};
 
-/// Enough for three million tenants.
+/// The largest size, in bytes, of an `.awaited` file that is read. It is enough for three million tenants.
 const LONGEST: u64 = 64 << 20;
 
-/// The tenants that one archive lacks and that a restore was about.
+/// The content of the file `.ARCHIVE.awaited`: the tenants that the archive lacks, and that a restore has either left
+/// missing on a server or brought back from older archives.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct AwaitedMark {
-    /// The tenants of its restore point that a server still lacks, by the address of that server.
+    /// The tenants of the archive's restore point that a server still lacks after a restore, by the address of that
+    /// server.
     pub awaited: BTreeMap<String, BTreeSet<TenantHash>>,
-    /// The tenants that it does not list, and that were restored from older archives afterwards.
+    /// The tenants that the archive does not list, and that a restore brought back from older archives after it was
+    /// made.
     pub restored: BTreeSet<TenantHash>,
 }
 
 impl AwaitedMark {
-    /// The name of the file for an archive.
+    /// The name of the hidden file that records the awaited and restored tenants of `archive`.
     pub fn key(archive: &str) -> String {
         format!(".{archive}.awaited")
     }
 
-    /// The archive that a file with this name belongs to, if it is such a mark.
+    /// The archive that the file named `key` belongs to, if that is an `.ARCHIVE.awaited` file.
     pub fn archive_of(key: &str) -> Option<&str> {
         key.strip_prefix('.')?.strip_suffix(".awaited")
     }
 
-    /// Reads the mark of an archive. It is empty if there is none, and an error of kind `Difference` if it is damaged.
+    /// Reads the awaited and restored tenants of `archive`. Without a file the result is empty, and a damaged file is
+    /// an error of kind `Difference`.
     pub fn read(storage: &dyn Storage, archive: &str) -> Result<Self> {
         let key = AwaitedMark::key(archive);
         let Some(bytes) = read_bytes(storage, &key, LONGEST)? else {
@@ -49,7 +53,8 @@ impl AwaitedMark {
         })
     }
 
-    /// Applies `change` to the mark of an archive. The file is removed if it names no tenant.
+    /// Reads the `.awaited` file of `archive`, applies `change`, and writes the file if its content differs. The file
+    /// is removed once it names no tenant.
     pub fn change(
         storage: &dyn Storage,
         archive: &str,

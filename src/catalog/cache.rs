@@ -1,7 +1,8 @@
-//! `.backup_catalog.json`: the entries of all archives at a destination, so that a list needs not open each of them.
+//! Caches the entries of all archives at a destination in `.backup_catalog.json`, so that a listing need not open each
+//! archive.
 //!
-//! The file is only a cache. Any number of runs may write it at once, and each of them may lose: what is missing is read
-//! from the archives again, and what cannot be read counts as missing.
+//! The file is only a cache. Any number of runs may write it at once, and the change of any of them may be lost: a
+//! missing entry is read from its archive again, and a cache that cannot be read counts as empty.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,27 +11,30 @@ use crate::error::{Kind, Result};
 use crate::storage::small_file::{read_bytes, to_bytes};
 use crate::storage::{Storage, Swapped};
 
-/// The name of the file.
+/// The name of the file at a destination that caches the entries of all its archives.
 pub const FILE: &str = ".backup_catalog.json";
 
-/// Many archives, each with a long note.
+/// The largest size, in bytes, of a cache file that is read. It is enough for many archives, each with a long note.
 const LONGEST: u64 = 256 << 20;
 
-/// How often an entry is added again because another run has changed the file.
+/// How often an update of the cache file is tried while other runs keep changing that file.
 const TRIES: u32 = 5;
 
+/// The JSON content of the cache file.
 #[derive(Serialize, Deserialize)]
 struct Catalog {
     version: u32,
     archives: Vec<Entry>,
 }
 
-/// The entries in the file; none if there is no file, or none that this version can read.
+/// Reads the archive entries from the cache file of a destination. The list is empty if there is no file, or none that
+/// this release can read.
 pub fn cached(storage: &dyn Storage) -> Result<Vec<Entry>> {
     Ok(parse(&read(storage)?.unwrap_or_default()))
 }
 
-/// The bytes of the file, if it exists. One that cannot be read, for example in cold storage, counts as empty.
+/// Reads the bytes of the cache file, or `None` if it does not exist. A file that cannot be read, for example in cold
+/// storage, counts as empty.
 fn read(storage: &dyn Storage) -> Result<Option<Vec<u8>>> {
     match read_bytes(storage, FILE, LONGEST) {
         Err(error) if !matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
@@ -40,6 +44,7 @@ fn read(storage: &dyn Storage) -> Result<Option<Vec<u8>>> {
     }
 }
 
+/// The archive entries in the bytes of a cache file. There are none if the bytes are damaged or of another version.
 fn parse(bytes: &[u8]) -> Vec<Entry> {
     match serde_json::from_slice(bytes) {
         Ok(Catalog {
@@ -50,8 +55,9 @@ fn parse(bytes: &[u8]) -> Vec<Entry> {
     }
 }
 
-/// Changes the entries by `change`, and writes the file if they differ. If other runs do the same, the last one wins on
-/// storage without conditional writes.
+/// Applies `change` to the cached archive entries of a destination, and writes the cache file if its content differs.
+/// If another run writes at the same time, `change` is applied again to the new content; on storage without conditional
+/// writes, the last writer wins.
 pub fn remember(storage: &dyn Storage, change: impl Fn(&mut Vec<Entry>)) -> Result<()> {
     for _ in 0..TRIES {
         let present = read(storage)?;
@@ -81,7 +87,7 @@ pub fn remember(storage: &dyn Storage, change: impl Fn(&mut Vec<Entry>)) -> Resu
             Swapped::Unsupported => return storage.put(FILE, &wanted),
         }
     }
-    // Too many runs change it at the same time. The next list finds what is missing.
+    // Too many runs change the cache at the same time. The next listing reads the missing entries from the archives.
     Ok(())
 }
 

@@ -1,7 +1,8 @@
-//! The result of the last drill of an archive, in a hidden file beside it.
+//! Stores the result of the last drill (test restore) of an archive in the hidden file `.ARCHIVE.drilled.json` beside
+//! it.
 //!
 //! A prune leaves the file, because drills are rarer than backups: the archive of the last drill is often gone before
-//! the next drill. That one removes it.
+//! the next drill. The next drill of the collection then removes the file.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -10,25 +11,29 @@ use crate::error::Result;
 use crate::storage::Storage;
 use crate::storage::small_file::{read, rfc3339, to_bytes};
 
+/// The suffix of the name of the file that holds the result of a drill.
 const ENDING: &str = ".drilled.json";
 
-/// When an archive was drilled, and with what result.
+/// The stored result of the last drill (test restore) of an archive: when it ran, whether it passed, and what it
+/// measured.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct DrillMark {
     pub version: u32,
     pub collection: String,
     /// The label or the address of the cluster that the archive comes from.
     pub cluster: String,
-    /// The name of the archive at the destination.
+    /// The name of the drilled archive at the destination.
     pub archive: String,
-    /// Identifies the content that was drilled.
+    /// The seal (overall checksum) of the archive that was drilled, which identifies its content.
     pub seal: String,
     #[serde(with = "rfc3339")]
     pub time: Timestamp,
     pub exit_code: u8,
-    /// The time until the collection and the rest of its group could be searched; `None` if the restore failed.
+    /// The seconds until the restored collection, and those that were drilled together with it, could be searched. It
+    /// is `None` if the restore failed.
     pub restore_seconds: Option<f64>,
-    /// The lowest recall@10 among its vectors; `None` if nothing was searched.
+    /// The lowest recall@10 that the drill has measured among the collection's vector indexes, or `None` if nothing was
+    /// searched.
     pub recall: Option<f64>,
 }
 
@@ -39,7 +44,8 @@ impl DrillMark {
         self.exit_code == 0
     }
 
-    /// The marks among the `names` at a destination, oldest first.
+    /// Reads the drill results whose files are among `names`, the file names at a destination. Returns them oldest
+    /// first, without those that are not valid.
     pub fn among<'a>(
         storage: &dyn Storage,
         names: impl IntoIterator<Item = &'a str>,
@@ -55,7 +61,7 @@ impl DrillMark {
         Ok(marks)
     }
 
-    /// All marks at a destination, oldest first.
+    /// Lists a destination and reads all its drill results, oldest first.
     pub fn all(storage: &dyn Storage) -> Result<Vec<Self>> {
         let names = storage.list("")?;
         DrillMark::among(storage, names.iter().map(|(name, _)| name.as_str()))
@@ -65,7 +71,7 @@ impl DrillMark {
         storage.put(&self.key(), &to_bytes(self)?)
     }
 
-    /// Removes the marks of the same collection whose archives are gone.
+    /// Removes the other drill results of the same collection and cluster whose archives no longer exist.
     pub fn remove_outdated(&self, storage: &dyn Storage) -> Result<()> {
         for other in DrillMark::all(storage)? {
             let is_earlier = other.collection == self.collection
@@ -78,6 +84,7 @@ impl DrillMark {
         Ok(())
     }
 
+    /// The name of the hidden file that holds this drill result.
     fn key(&self) -> String {
         format!(".{}{ENDING}", self.archive)
     }

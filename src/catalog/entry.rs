@@ -1,21 +1,31 @@
-//! What is known about an archive without reading its objects.
+//! Describes one archive at a destination without reading its objects: its collection, cluster, date, size and
+//! selection.
+//!
+//! An [`Entry`] holds that description, and its [`Group`] says which other archives retention judges together with it.
+//! This module also interprets the file names that a backup gives to archives, such as `Article_full_20260201_103000`.
+//! It does no I/O.
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::storage::small_file::rfc3339;
 
-/// Begins the tag of an archive of `col backup ALIAS`. The archive has the name of its collection.
+/// The prefix of the tag that records the alias in an archive made by `col backup ALIAS`. The archive itself is named
+/// after the collection behind the alias.
 pub(crate) const ALIAS_TAG: &str = "by-alias:";
 
-/// Begins the tag that names the job which was still filling the collection during the backup.
+/// The prefix of the archive tag that names a job which was still filling the collection while the backup read it.
 pub(crate) const HALF_FILLED_TAG: &str = "half-filled-by:";
 
-/// Ends the selection of an archive that lists the tenants which it has left out. Such archives form one group.
+/// The end of the selection text of an archive that lists the inactive or offloaded tenants which its backup has left
+/// out. Such archives form one retention group, whichever tenants each of them lacks.
 const NOT_ACTIVE: &str = " that were not active";
 
-/// The last part of the selection of an archive that has left tenants out. `hash` is that of all their names. An archive
-/// of an earlier release is not listed: it may hide which tenants they are, and keeps the group that it had.
+/// Builds the last part of the selection text of an archive whose backup has left out `count` tenants. `hash` is the
+/// hash of all their names.
+///
+/// `is_listed` is false for an archive of an earlier release. Such an archive may hide which tenants it lacks, so it
+/// keeps the text, and with it the retention group, that it had.
 pub(crate) fn without_tenants(count: usize, hash: &str, is_listed: bool) -> String {
     let end = if is_listed { NOT_ACTIVE } else { "" };
     format!("without {count} tenants ({hash:.8}){end}")
@@ -24,43 +34,47 @@ pub(crate) fn without_tenants(count: usize, hash: &str, is_listed: bool) -> Stri
 /// An archive at a destination, as its header and its table of contents describe it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// The id of the job that made it.
+    /// The id of the backup job that made the archive.
     pub id: String,
-    /// The archived collection.
+    /// The name of the collection that the archive holds.
     pub collection: String,
-    /// The start of the backup.
+    /// The time at which the backup started.
     #[serde(with = "rfc3339")]
     pub timestamp: Timestamp,
-    /// Its name at the destination.
+    /// The name of the archive's file or folder at the destination.
     pub file: String,
-    /// Its size in bytes.
+    /// The size of the archive in bytes.
     pub size: u64,
-    /// The number of objects; without data, their number in the collection.
+    /// The number of objects in the archive. For a schema-only archive, it is the number of objects that the collection
+    /// had.
     pub object_count: u64,
-    /// `json`, `jsonl` or `parquet`.
+    /// The format in which the archive stores its objects: `json`, `jsonl` or `parquet`.
     pub format: String,
-    /// `none`, `gzip`, `zstd` or `lz4`.
+    /// The compression of the archive: `none`, `gzip`, `zstd` or `lz4`.
     pub compression: String,
-    /// `full` or `schema-only`.
+    /// What the archive contains: `full` for the schema and the objects, or `schema-only`.
     #[serde(rename = "type")]
     pub contents: String,
-    /// What was selected or left out; empty if the archive holds the whole collection.
+    /// A text that says which part of the collection the backup has selected or left out. It is empty if the archive
+    /// holds the whole collection.
     pub selection: String,
-    /// The label or the address of the cluster; empty in archives of earlier versions.
+    /// The label or the address of the cluster that was backed up. It is empty in archives of earlier releases.
     pub cluster: String,
-    /// False if it lacks objects that it should hold.
+    /// False if the archive lacks objects that its backup should have saved.
     pub is_complete: bool,
-    /// The user's tags, and `replicas:unproven` or `replicas:not-compared` if the archive has that mark.
+    /// The tags that the user gave to the archive. They include `replicas:unproven` or `replicas:not-compared` if the
+    /// archive is marked as a read of replicas that may have missed objects.
     pub tags: Vec<String>,
-    /// The user's note.
+    /// The free-text note that the user attached to the archive.
     pub note: String,
-    /// The server's version.
+    /// The Weaviate version of the server that was backed up.
     pub weaviate_version: String,
-    /// Identifies the exact content.
+    /// The checksum over the whole archive, which identifies its exact content.
     pub seal: String,
 }
 
-/// Archives that can replace each other.
+/// Identifies a retention group: the archives with the same collection, cluster, kind of contents and selection. They
+/// can replace each other, so retention judges them together.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs)]
 pub struct Group {
@@ -71,7 +85,8 @@ pub struct Group {
 }
 
 impl Entry {
-    /// Its group.
+    /// The retention group of this archive. Archives that list their left-out tenants share a group even if those
+    /// tenants differ.
     pub fn group(&self) -> Group {
         Group {
             collection: self.collection.clone(),
@@ -86,7 +101,8 @@ impl Entry {
         }
     }
 
-    /// What the user has limited the backup to: the selection without the tenants that were left out.
+    /// The part of the archive's selection text that the user has chosen, such as a filter or a list of tenants. The
+    /// remark about inactive or offloaded tenants that the backup has left out is cut off.
     pub(crate) fn chosen_part(&self) -> &str {
         let all = self.selection.as_str();
         let (start, last) = all.rsplit_once("; ").unwrap_or(("", all));
@@ -97,17 +113,18 @@ impl Entry {
         }
     }
 
-    /// True if the backup has left out inactive or offloaded tenants.
+    /// True if the backup that made this archive has left out inactive or offloaded tenants.
     pub(crate) fn lacks_tenants(&self) -> bool {
         self.chosen_part().len() < self.selection.len()
     }
 
-    /// True if both have the same selection, and have left out the same tenants.
+    /// True if this archive and `other` were made with the same selection, and have left out the same tenants.
     pub(crate) fn selects_like(&self, other: &Entry) -> bool {
         self.selection.trim_end_matches(NOT_ACTIVE) == other.selection.trim_end_matches(NOT_ACTIVE)
     }
 
-    /// False if somebody has renamed or copied the archive: a backup puts its start into the name.
+    /// True if the archive still has the name that its backup gave it, which contains the start time of the backup.
+    /// False if somebody has renamed the archive or copied it to another name.
     pub fn has_given_name(&self) -> bool {
         let start = self.timestamp.strftime("_%Y%m%d_%H%M%S").to_string();
         let contents = if is_differential(&self.file) {
@@ -121,19 +138,20 @@ impl Entry {
         ending.is_some_and(|(_, ending)| ending.is_empty() || ending.starts_with(['.', '_']))
     }
 
-    /// The alias by which the backup has named the collection.
+    /// The alias by which the backup has named the collection, if the archive was made by `col backup ALIAS`.
     pub(crate) fn alias(&self) -> Option<&str> {
         self.tags.iter().find_map(|it| it.strip_prefix(ALIAS_TAG))
     }
 
-    /// The job that was still filling the collection during the backup.
+    /// The job that was still filling the collection while the backup read it, if the archive's tags name one.
     pub(crate) fn half_filled_by(&self) -> Option<&str> {
         let mut tags = self.tags.iter();
         tags.find_map(|it| it.strip_prefix(HALF_FILLED_TAG))
     }
 
-    /// What the name of an archive with objects says; `None` if no backup has given it. A long name of a collection is
-    /// shortened there.
+    /// Builds an entry from nothing but the name of an archive with objects. Only the collection, the start time and
+    /// the name are known, and a long collection name is shortened, as it is in the file name. Returns `None` if `file`
+    /// is not a name that a backup gives.
     pub(crate) fn of_name(file: &str) -> Option<Self> {
         let (collection, rest) = split_name(file)?;
         let start = jiff::civil::DateTime::strptime("%Y%m%d_%H%M%S", rest.get(..15)?).ok()?;
@@ -157,26 +175,27 @@ impl Entry {
         })
     }
 
-    /// True if it was made to hold the whole collection.
+    /// True if the archive was made to hold the whole collection: it has objects, and nothing was selected or left out.
     pub fn is_of_everything(&self) -> bool {
         self.contents == "full" && self.selection.is_empty()
     }
 }
 
-/// True if `time` is so far after `now` that one of the two clocks is wrong.
+/// True if `time` is more than an hour after `now`, which means that one of the two clocks is wrong.
 pub(crate) fn is_in_future(time: Timestamp, now: Timestamp) -> bool {
     time.duration_since(now) > SignedDuration::from_hours(1)
 }
 
-/// True for a name that a backup gives to a differential: `_diff_` and then only the numbers of its start.
+/// True if `file` is the name that a backup gives to a differential archive: it ends in `_diff_` and the digits of the
+/// start time.
 pub(crate) fn is_differential(file: &str) -> bool {
     let is_stamp = |it: &str| it.bytes().all(|byte| byte.is_ascii_digit() || byte == b'_');
     file.rsplit_once("_diff_")
         .is_some_and(|(_, rest)| is_stamp(rest))
 }
 
-/// The name that a differential would have as a full archive, and the other way round. A number counts for both, so
-/// that archives of the same second stay in order.
+/// Turns the name of a differential archive into the name that a full archive would have, and the other way round. The
+/// number that tells archives of the same second apart counts for both kinds, so that those archives stay in order.
 pub(crate) fn twin_of(file: &str) -> String {
     let words = if is_differential(file) {
         ["_diff_", "_full_"]
@@ -187,7 +206,8 @@ pub(crate) fn twin_of(file: &str) -> String {
     [start, words[1], end].concat()
 }
 
-/// The collection and the rest of the name that a backup has given to an archive with objects.
+/// Splits the name of an archive with objects at `_full_` or `_diff_`, into the collection and the rest, which begins
+/// with the start time. Returns `None` if the name has neither word.
 pub(crate) fn split_name(file: &str) -> Option<(&str, &str)> {
     let splits = ["_full_", "_diff_"].map(|word| file.rsplit_once(word));
     splits
@@ -200,7 +220,8 @@ pub(crate) fn split_name(file: &str) -> Option<(&str, &str)> {
 pub(super) mod tests {
     use super::*;
 
-    /// An archive of `collection` from `cluster`; `id` is also its start, in seconds.
+    /// Builds the entry of a complete archive of `collection` from `cluster`. `id` is also its start time, in Unix
+    /// seconds.
     pub fn entry(collection: &str, cluster: &str, id: u32) -> Entry {
         Entry {
             id: format!("{id:08x}"),

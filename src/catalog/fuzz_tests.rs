@@ -1,4 +1,7 @@
-//! Fuzzes the small files beside archives.
+//! Fuzzes the parsers of the small hidden files beside archives: the cache, the results of verifications and drills,
+//! deletion marks, the files of readers and prunes, and the records of runs.
+//!
+//! No content of these files may cause a panic, either when it is read or when archives are chosen from it.
 
 use std::time::Duration;
 
@@ -17,6 +20,7 @@ use crate::storage::Storage as _;
 
 const DRILL: &str = ".a.drilled.json";
 
+/// Valid examples of the hidden files, from which the fuzzer derives its inputs.
 fn files() -> [String; 4] {
     let entries = [entry("A", "x", 1), entry("A", "", 90_000)];
     [
@@ -28,7 +32,7 @@ fn files() -> [String; 4] {
     ]
 }
 
-/// Chooses among the entries, and applies a policy to them.
+/// Selects archives among the entries and applies a retention policy to them, to check that neither panics.
 fn judge(entries: &[Entry]) {
     let _ = (
         select(entries, "latest", |_| true),
@@ -49,7 +53,8 @@ fn judge(entries: &[Entry]) {
     policy.reasons(&Vec::from_iter(entries.iter().map(candidate)));
 }
 
-/// Reads the input as each of the files.
+/// Stores `input` as each kind of hidden file and reads it back. Returns true if it was valid as a cache, a run's
+/// record, a drill result or a reader's file.
 fn read_file(input: &[u8]) -> bool {
     let (storage, now) = (Memory::default(), Timestamp::UNIX_EPOCH);
     let (verified, deleted) = (Verification::key("a"), Mark::key("a"));

@@ -1,5 +1,9 @@
-//! What a destination holds: its archives with their marks, and the records of its runs. Every decision about them
-//! starts here, and needs no further reading.
+//! Describes what a destination holds: its archives with what the files beside them say, and the records of its backup
+//! runs.
+//!
+//! `commands::inventory` reads the destination and builds a [`Holdings`]. Every decision about which archive is
+//! restored or kept starts from that value, and needs no further reading. The order of the archives and the losses of
+//! objects between them are computed once, when it is built.
 
 pub(super) mod histories;
 
@@ -14,47 +18,56 @@ use super::runs::RunRecord;
 use super::tenants::{TenantHash, Tenants};
 use super::timeline::{Dated, Timeline};
 
-/// Whether an archive can be relied on.
+/// Whether an archive is sound enough to be restored, and if not, what is wrong with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Condition {
+    /// The archive is complete, and no damage is known.
     Good,
-    /// It lacks objects, or differed from its collection.
+    /// The archive lacks objects, or differed from its collection when the backup verified it.
     Incomplete,
-    /// A verification has found damage.
+    /// A verification has found damage in the archive.
     Damaged,
-    /// It is damaged so that only its name is known.
+    /// The archive is so damaged that it cannot be opened, and only its name is known.
     Unreadable,
-    /// Only its name is known, and it may be intact: the store refuses it, or a later release wrote it.
+    /// The archive cannot be opened but may be intact: the store refuses access to it, or a later release wrote it.
+    /// Only its name is known.
     Refused,
 }
 
-/// How the collection of an archive is tied to others.
+/// The aliases of an archived collection, and the other collections that it refers to.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Links {
+    /// The aliases that pointed to the collection at the time of the backup.
     pub aliases: Vec<String>,
-    /// The collections that its properties refer to.
+    /// The collections that the reference properties of the archived collection point to.
     pub references: Vec<String>,
 }
 
-/// One archive.
+/// One archive at a destination, with all that the rules for restore and retention need to know about it.
 #[derive(Clone, Debug)]
 pub(crate) struct Holding {
     pub entry: Entry,
     pub condition: Condition,
+    /// The time at which the backup finished, or its start if the archive does not say.
     pub finished: Timestamp,
-    /// What identifies its source; empty if nothing does.
+    /// The shard names of the archived collection, or hashes for a collection with tenants. They tell apart different
+    /// collections of the same name. The list is empty if the archive records none.
     pub traits: Vec<String>,
-    /// True if somebody has accepted the loss of what only this archive holds.
+    /// True if somebody has accepted the loss of the objects that only this archive still holds.
     pub is_accepted: bool,
+    /// True if the last verification of the archive was successful.
     pub is_verified: bool,
     pub tenants: Arc<Tenants>,
-    /// The tenants that it does not list, and that were restored from older archives afterwards.
+    /// The tenants that this archive does not list, and that a restore brought back from older archives after it was
+    /// made.
     pub restored: BTreeSet<TenantHash>,
-    /// `None` until an archive of version 2.0 is opened with its key.
+    /// The aliases and references of the archived collection. They are `None` until an encrypted archive of format
+    /// version 2.0 is opened with its key.
     pub links: Option<Links>,
 }
 
 impl Holding {
+    /// Describes an archive of which only the entry and the condition are known so far.
     pub fn new(entry: Entry, condition: Condition) -> Self {
         Holding {
             finished: entry.timestamp,
@@ -69,53 +82,67 @@ impl Holding {
         }
     }
 
+    /// True if the archive could be opened, so that more than its name is known.
     pub fn is_opened(&self) -> bool {
         !matches!(self.condition, Condition::Unreadable | Condition::Refused)
     }
 
-    /// True if it restores its collection with all objects.
+    /// True if the archive is in good condition and holds all objects of its collection, with no tenant left out.
     pub fn is_whole(&self) -> bool {
         self.condition == Condition::Good && self.entry.is_of_everything()
     }
 
-    /// True if it was made to hold everything that a backup can read without activating a tenant.
+    /// True if the archive was made to hold everything that a backup can read without activating a tenant: it has
+    /// objects, and the user has not limited it to a selection.
     pub fn is_of_collection(&self) -> bool {
         self.entry.contents == "full" && self.entry.chosen_part().is_empty()
     }
 
+    /// True if a restore of the collection may choose this archive: it is in good condition, has objects, and is not
+    /// limited to a selection. It may have left out inactive tenants.
     pub fn is_usable(&self) -> bool {
         self.condition == Condition::Good && self.is_of_collection()
     }
 
-    /// The aliases that led to its collection, as far as they are known.
+    /// The aliases that pointed to the archived collection. If the archive hides them, only the alias by which the
+    /// backup was made is known.
     pub fn aliases(&self) -> impl Iterator<Item = &str> {
         let listed = self.links.iter().flat_map(|it| &it.aliases);
         let tagged = self.entry.alias().filter(|_| self.links.is_none());
         listed.map(String::as_str).chain(tagged)
     }
 
+    /// The collections that the archived collection refers to. There are none if the archive hides them.
     pub fn references(&self) -> impl Iterator<Item = &str> {
         let all = self.links.iter().flat_map(|it| &it.references);
         all.map(String::as_str)
     }
 }
 
-/// Archives and runs are named by their places in these lists.
+/// Everything that a destination holds: its archives, the records of its backup runs, and what follows from them. The
+/// rest of `catalog` identifies an archive or a run by its index in `archives` or `runs`.
 pub(crate) struct Holdings {
     pub archives: Vec<Holding>,
-    /// Oldest first.
+    /// The records of the backup runs at the destination, oldest first.
     pub runs: Vec<RunRecord>,
+    /// The order in which the archives and the runs were made.
     pub timeline: Timeline,
+    /// The drops to half of a collection's objects or less that nobody has accepted.
     pub losses: Losses,
-    /// The losses that show if the holders of left-out tenants are not counted. Empty if no archive has left any out.
+    /// The unaccepted losses that show if each archive counts only the tenants that it has read itself, without those
+    /// in its holders. There are none if no archive has left out a tenant.
     pub losses_in_read_tenants: Losses,
-    /// For each archive: the number of objects in its restore point, if the counts of its holders are visible.
+    /// For each archive, the number of objects in its restore point. It is `None` if a holder hides its counts.
     point_objects: Vec<Option<u64>>,
     now: Timestamp,
 }
 
 impl Holdings {
-    /// Archives of one collection from the same second must be in the order of their numbers.
+    /// Puts the archives and runs of a destination in order of time, and finds the losses of objects between the
+    /// archives.
+    ///
+    /// `runs` must be oldest first. Archives of one collection from the same second must be in the order of the numbers
+    /// in their names.
     pub fn new(archives: Vec<Holding>, runs: Vec<RunRecord>, now: Timestamp) -> Self {
         let dated = Vec::from_iter(archives.iter().map(|it| Dated {
             entry: &it.entry,
@@ -154,7 +181,8 @@ impl Holdings {
         }
     }
 
-    /// What the destination held at this time, by the clocks of the backups.
+    /// What the destination held at `time`, by the clocks of the backups: the archives that were finished and the runs
+    /// that had started. A run that ended later appears as not ended.
     pub fn as_of(&self, time: Timestamp) -> Self {
         let (mut archives, mut runs) = (self.archives.clone(), self.runs.clone());
         archives.retain(|it| it.finished < time);
@@ -166,21 +194,24 @@ impl Holdings {
         Holdings::new(archives, runs, self.now)
     }
 
+    /// The entry of the archive with the index `place`.
     pub fn entry(&self, place: usize) -> &Entry {
         &self.archives[place].entry
     }
 
-    /// The number of objects in the restore point of an archive. If its holders hide their counts, only its own count.
+    /// The number of objects in the restore point of the archive with the index `place`. If its holders hide their
+    /// counts, only the archive's own objects are counted.
     pub fn objects(&self, place: usize) -> u64 {
         self.point_objects[place].unwrap_or(self.entry(place).object_count)
     }
 
-    /// False if [`Holdings::objects`] lacks the objects in the holders of this archive.
+    /// True if the number of objects in the whole restore point of an archive is known. If not, `restore_point_objects`
+    /// lacks the objects in the archive's holders.
     pub fn knows_objects(&self, place: usize) -> bool {
         self.point_objects[place].is_some()
     }
 
-    /// The entry of an archive, with the number of objects in its restore point.
+    /// A copy of the entry of an archive, whose object count is that of the archive's whole restore point.
     pub fn entry_of_point(&self, place: usize) -> Entry {
         Entry {
             object_count: self.objects(place),
@@ -188,7 +219,8 @@ impl Holdings {
         }
     }
 
-    /// The labels or addresses of the servers that have archives. If no archive names its server, that is "".
+    /// The labels or addresses of the servers that have archives at the destination, sorted. If no archive names its
+    /// server, they are taken from the records of the runs. Without those, the only server is the empty string.
     pub fn servers(&self) -> Vec<&str> {
         let mut all = BTreeSet::from_iter(self.archives.iter().map(|it| it.entry.cluster.as_str()));
         all.remove("");

@@ -1,6 +1,8 @@
-//! Finds the losses of half the objects in the history of a collection.
+//! Finds losses in the archives of a collection: drops to half of its objects or less from one backup to a later one.
 //!
-//! No file records a loss. It is found again for as long as two archives stay: the one before it, and one after it.
+//! A loss is *open* until somebody accepts it. Until then retention keeps the last archive before it, and a restore of
+//! all collections asks for a decision. No file records a loss. It is found again for as long as two archives stay: the
+//! one before it, and one after it.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -8,27 +10,29 @@ use super::entry::Entry;
 use super::sources::Sources;
 use super::tenants::Tenants;
 
-/// True if half of the objects are gone, or more.
+/// True if a drop from `before` objects to `after` objects is a loss: half of the objects are gone, or more.
 pub(crate) fn is_loss(before: u64, after: u64) -> bool {
     before > 0 && after <= before / 2
 }
 
-/// An archive in a history.
+/// The facts about one archive that the search for losses of objects needs.
 #[derive(Clone, Copy)]
 pub(super) struct Step<'a> {
+    /// The index of the archive in `Holdings::archives`.
     pub place: usize,
     pub entry: &'a Entry,
+    /// The shard names or hashes that tell apart different collections of the same name.
     pub traits: &'a [String],
     pub tenants: &'a Tenants,
-    /// The number of objects in its restore point, if that is known.
+    /// The number of objects in the archive's restore point, if that is known.
     pub point_objects: Option<u64>,
     pub is_good: bool,
     pub is_accepted: bool,
 }
 
 impl Step<'_> {
-    /// Compares the restore points. Without their counts, a tenant that the `later` archive has left out is taken to have
-    /// kept its objects.
+    /// True if at least half of this archive's objects are gone in the `later` archive. The two restore points are
+    /// compared. If their counts are unknown, a tenant that `later` has left out is taken to have kept its objects.
     fn is_lost_in(&self, later: &Step<'_>) -> bool {
         if let Some((before, after)) = self.point_objects.zip(later.point_objects) {
             return is_loss(before, after);
@@ -45,22 +49,30 @@ impl Step<'_> {
     }
 }
 
-/// A loss that nobody has accepted, as places of archives.
+/// A loss of at least half of a collection's objects that nobody has accepted, given as indexes into
+/// `Holdings::archives`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct OpenLoss {
+    /// The index of the last archive before the loss.
     pub before: usize,
-    /// The archive that must stay to show it.
+    /// The index of an archive after the loss, which retention must keep so that the loss can be found again.
     pub proof: usize,
 }
 
-/// The good archives of one source that can replace each other, oldest first, with its open losses.
+/// The good archives of one collection that can replace each other, oldest first, and the unaccepted losses between
+/// them.
 struct History {
+    /// The index of each archive in `Holdings::archives`.
     places: Vec<usize>,
+    /// The number of objects in the restore point of each archive, or in the archive alone if that is unknown.
     counts: Vec<u64>,
+    /// The losses that nobody has accepted, oldest first.
     open: Vec<Loss>,
 }
 
 impl History {
+    /// Finds the unaccepted losses among these archives of one collection, which must be oldest first. Archives that
+    /// are not in good condition are ignored.
     fn of(steps: &[Step<'_>]) -> Self {
         let good = Vec::from_iter(steps.iter().filter(|it| it.is_good));
         let count = |it: &&Step<'_>| it.point_objects.unwrap_or(it.entry.object_count);
@@ -77,7 +89,9 @@ impl History {
         }
     }
 
-    /// The first, the largest and the last one. A collection may be emptied every other day.
+    /// Picks from the losses in `open` those for which archives are kept: the first one, the one that began with the
+    /// most objects, and the last one. Keeping all would be too much, since a collection may be emptied every other
+    /// day.
     fn that_count(&self, open: &[Loss]) -> Vec<OpenLoss> {
         let largest = open.iter().max_by_key(|it| self.counts[it.before]);
         let mut all = Vec::from_iter([open.first(), largest, open.last()].into_iter().flatten());
@@ -89,23 +103,27 @@ impl History {
         all.into_iter().map(named).collect()
     }
 
-    /// Those that this archive comes after.
+    /// The unaccepted losses of this history that had happened by the time of the archive `place`.
     fn up_to(&self, place: usize) -> &[Loss] {
         let at = self.places.iter().position(|it| *it == place);
         &self.open[..self.open.partition_point(|it| Some(it.after) <= at)]
     }
 }
 
-/// The open losses at a destination.
+/// The losses of at least half of a collection's objects that the archives at a destination show, and that nobody has
+/// accepted.
 #[derive(Default)]
 pub(crate) struct Losses {
+    /// The histories of archives that have at least one unaccepted loss.
     histories: Vec<History>,
-    /// The histories that have each archive: that of its collection, and that of the alias by which it was saved.
+    /// For each archive, the indexes of the histories that contain it: that of its collection, and that of the alias by
+    /// which it was saved.
     of_archive: HashMap<usize, Vec<usize>>,
 }
 
 impl Losses {
-    /// `steps` has the oldest archive first.
+    /// Finds the unaccepted losses among the archives of a destination, which `steps` must yield oldest first. Renamed
+    /// and schema-only archives are ignored.
     pub(super) fn among<'a>(steps: impl Iterator<Item = Step<'a>>) -> Self {
         let mut groups: BTreeMap<[&str; 3], Vec<Step<'a>>> = BTreeMap::new();
         for step in steps.filter(|it| it.entry.contents == "full" && it.entry.has_given_name()) {
@@ -134,6 +152,7 @@ impl Losses {
         found
     }
 
+    /// Stores a history of archives if it has an unaccepted loss.
     fn add(&mut self, history: History) {
         if !history.open.is_empty() {
             for place in &history.places {
@@ -144,18 +163,21 @@ impl Losses {
         }
     }
 
+    /// The histories with unaccepted losses that contain the archive `place`.
     fn with(&self, place: usize) -> impl Iterator<Item = &History> {
         let own = self.of_archive.get(&place).into_iter().flatten();
         own.map(|at| &self.histories[*at])
     }
 
-    /// Those that hold archives. One loss may come twice, with two proofs.
+    /// The unaccepted losses for which retention keeps archives: the first, the largest and the last one of each
+    /// history. One loss may appear twice, with two different archives as its proof.
     pub fn all(&self) -> BTreeSet<OpenLoss> {
         let each = self.histories.iter().map(|it| it.that_count(&it.open));
         each.flatten().collect()
     }
 
-    /// Those that this archive comes after.
+    /// The unaccepted losses that had happened by the time of the archive `place`: the first, the largest and the last
+    /// one of each history that contains it.
     pub fn before(&self, place: usize) -> Vec<OpenLoss> {
         let each = self.with(place).map(|it| it.that_count(it.up_to(place)));
         let mut all = Vec::from_iter(each.flatten());
@@ -164,7 +186,8 @@ impl Losses {
         all
     }
 
-    /// The archive to restore in the place of this one: the last one before the loss, and before all steps of it.
+    /// If the archive `place` follows an unaccepted loss: the archive to restore instead. That is the last one before
+    /// the loss, or before its first step if the objects were lost in several steps.
     pub fn last_intact(&self, place: usize) -> Option<usize> {
         let intact = |history: &History| {
             let mut earlier = history.up_to(place).iter().rev().map(|it| it.before);
@@ -180,7 +203,8 @@ impl Losses {
         self.with(place).filter_map(intact).max().map(|it| it.1)
     }
 
-    /// The archives that would be held in the place of this one if it alone were accepted.
+    /// If the archive `place` is the last one before an unaccepted loss: the archives since the previous loss,
+    /// including `place`. Retention would keep one of the others instead if only `place` were accepted.
     pub fn substitutes(&self, place: usize) -> Vec<usize> {
         let of = |history: &History| {
             let mut open = history.open.iter();
@@ -191,20 +215,23 @@ impl Losses {
     }
 }
 
-/// A loss, as places in one history.
+/// A drop to half of a collection's objects or less, given as positions of archives in one history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Loss {
-    /// The first archive since the previous loss.
+    /// The position of the archive that first showed the previous loss, or 0. The search for `before` goes back no
+    /// further.
     since: usize,
-    /// The last archive with at least twice the objects of `after`.
+    /// The position of the last archive before the loss, which has at least twice the objects of the archive `after`.
     before: usize,
-    /// The first archive that shows the loss.
+    /// The position of the first archive that shows the loss.
     after: usize,
-    /// The archive that must stay to show it. Until the collection has grown again, this is usually the newest one.
+    /// The position of the archive that must stay so that the loss can be found again. Until the collection has grown
+    /// again, this is usually the newest archive.
     proof: usize,
 }
 
-/// The losses in a history of this length, oldest first. `is_loss` compares two of its places.
+/// Finds the losses in a history of `length` archives, oldest first. `is_loss` is given the positions of an earlier and
+/// a later archive, and says whether half of the objects are gone between them.
 fn losses(length: usize, is_loss: impl Fn(usize, usize) -> bool) -> Vec<Loss> {
     let mut found: Vec<Loss> = Vec::new();
     for after in 0..length {

@@ -1,4 +1,7 @@
-//! The mark of an archive that is being deleted: `.ARCHIVE.deleted`.
+//! The deletion mark: the hidden file `.ARCHIVE.deleted`, which says that the deletion of an archive has begun.
+//!
+//! A prune writes the mark before it deletes any file of the archive, and removes the mark last. So a later prune can
+//! find and finish a deletion that was postponed or interrupted. `removal.rs` has the steps of the deletion.
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -7,12 +10,14 @@ use crate::error::Result;
 use crate::storage::small_file::{read, rfc3339, to_bytes};
 use crate::storage::{MANIFEST, Storage};
 
-/// A prune deletes an archive within this time after it has announced it. An older mark is left over from a killed one.
+/// The time within which a prune deletes an archive after it has announced the deletion. An older announcement, or an
+/// older deletion mark beside an intact archive, is left over from a prune that was killed.
 pub(super) const STALE: SignedDuration = SignedDuration::from_mins(10);
 
+/// The suffix of the file name of a deletion mark.
 const ENDING: &str = ".deleted";
 
-/// When the deletion of an archive began.
+/// The content of the file `.ARCHIVE.deleted`, which records when the deletion of an archive began.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Mark {
     version: u32,
@@ -25,11 +30,12 @@ impl Mark {
         Mark { version: 1, time }
     }
 
-    /// The name of the file.
+    /// The name of the file that holds the deletion mark of `archive`.
     pub fn key(archive: &str) -> String {
         format!(".{archive}{ENDING}")
     }
 
+    /// Reads the deletion mark of `archive`. Returns `None` if there is no mark that this release understands.
     pub fn of(storage: &dyn Storage, archive: &str) -> Result<Option<Self>> {
         let mark: Option<Mark> = read(storage, &Mark::key(archive))?;
         Ok(mark.filter(|mark| mark.version == 1))
@@ -39,13 +45,15 @@ impl Mark {
         storage.put(&Mark::key(archive), &to_bytes(self)?)
     }
 
-    /// Because of the absolute value, a clock that was wrong does not make a mark last for ever.
+    /// The time between the start of the deletion and `now`. The value is absolute, so that a mark which a wrong clock
+    /// has dated in the future does not last for ever.
     pub fn age(&self, now: Timestamp) -> SignedDuration {
         now.duration_since(self.time).abs()
     }
 }
 
-/// True if the archive can be opened.
+/// True if `archive` exists at the destination as something that can be opened: a single file, or a folder with a
+/// manifest.
 pub(crate) fn is_there(storage: &dyn Storage, archive: &str) -> Result<bool> {
     match storage.is_folder(archive)? {
         true => storage.exists(&format!("{archive}/{MANIFEST}")),
@@ -53,7 +61,8 @@ pub(crate) fn is_there(storage: &dyn Storage, archive: &str) -> Result<bool> {
     }
 }
 
-/// The archives whose deletion has begun, among the `names` at the destination.
+/// The names of the archives whose deletion has begun and not finished. They are recognised by their deletion marks
+/// among `names`, the file names at a destination.
 pub fn leftovers<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<String> {
     let archive = |name: &'a str| name.strip_prefix('.')?.strip_suffix(ENDING);
     // No archive has a hidden name; an empty one or `..` would be another folder.

@@ -1,10 +1,12 @@
-//! The archives at a destination: their entries, which of them are kept, and the small files beside them.
+//! The rules for all archives at a destination: which archive is restored, which are kept, and how one is deleted
+//! safely. This module also owns the small hidden files beside the archives, in whose names `NAME` stands for an
+//! archive:
 //!
-//! | file | says |
+//! | file | content |
 //! |---|---|
 //! | `.backup_catalog.json` | the entries of all archives; only a cache |
 //! | `.NAME.verified.json` | when an archive was verified, and the result |
-//! | `.NAME.drilled.json` | when an archive was drilled, and the result |
+//! | `.NAME.drilled.json` | when an archive was drilled (restored as a test), and the result |
 //! | `.NAME.accepted` | that somebody has accepted the loss of what only this archive holds |
 //! | `.NAME.awaited` | which tenants a restore of this archive has left missing |
 //! | `.readers/NAME/READER` | that a run reads an archive, which must not be deleted |
@@ -14,9 +16,8 @@
 //!
 //! At an append-only destination, a listing still shows such a file after it was removed; it then reads as missing.
 //!
-//! One function, `choose`, decides which archive is restored for each collection.
-//!
-//! This module opens no archives. Nothing here decides by the cache.
+//! One function, `choose`, decides which archive is restored for each collection. No decision relies on the cache. This
+//! module opens no archives: `commands::inventory` does that, and describes them in a `Holdings`.
 
 mod awaited;
 mod cache;

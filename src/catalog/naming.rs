@@ -1,4 +1,7 @@
-//! How users name an archive: by its file, by the start of its id, or as the latest one.
+//! Finds the archive that a user names on the command line: by its file name, by the start of its id, or as `latest`.
+//!
+//! A name that matches no archive or several is an error, with a hint on how to name one archive. Which archive is the
+//! latest one of a collection is decided by `choice`, as for a restore.
 
 use jiff::Timestamp;
 
@@ -7,9 +10,10 @@ use super::entry::Entry;
 use super::holdings::{Condition, Holding, Holdings};
 use crate::error::{Error, Kind, Result};
 
-/// The archive that a user names: `latest`, `latest:COLLECTION`, the start of an id, or the name of a file.
+/// Finds the entry of the archive that a user names with `wanted`: `latest`, `latest:COLLECTION`, the start of an id,
+/// or the name of a file.
 ///
-/// `is_good` says whether an archive may be the last one of its collection.
+/// `is_good` says whether an archive is sound enough to count as the latest one of its collection.
 pub fn select<'a>(
     entries: &'a [Entry],
     wanted: &str,
@@ -24,7 +28,8 @@ pub fn select<'a>(
     find(&holdings, wanted).map(|place| &entries[place])
 }
 
-/// Like [`select`], with the place of the archive.
+/// The index in `holdings.archives` of the archive that a user names with `wanted`, in any form that [`select`]
+/// accepts. Archives that could not be opened are not found.
 pub(crate) fn find(holdings: &Holdings, wanted: &str) -> Result<usize> {
     let mut opened = Vec::from_iter(0..holdings.archives.len());
     opened.retain(|at| holdings.archives[*at].is_opened());
@@ -54,6 +59,8 @@ pub(crate) fn find(holdings: &Holdings, wanted: &str) -> Result<usize> {
     }
 }
 
+/// The collection that all `entries` belong to, which a plain `latest` refers to. Fails if there is no entry, or if
+/// they belong to several collections.
 fn only_collection<'a>(mut entries: impl Iterator<Item = &'a Entry>) -> Result<&'a str> {
     let first = entries.next();
     let first = first.ok_or_else(|| missing("there is no archive".to_owned()))?;
@@ -68,7 +75,8 @@ fn only_collection<'a>(mut entries: impl Iterator<Item = &'a Entry>) -> Result<&
     }
 }
 
-/// The latest archive of a collection or an alias. Only one of the servers may have such an archive.
+/// Finds the newest usable archive of the collection or alias `name`. Returns the choice for its server, the choice for
+/// its collection, and the index of the archive. Fails if there is no such archive, or if several servers have one.
 pub(crate) fn latest<'c, 'a>(
     choices: &'c [Choice<'a>],
     name: &str,
@@ -89,7 +97,7 @@ pub(crate) fn latest<'c, 'a>(
         .map(|at| &holdings.archives[*at])
         .filter(|it| it.is_usable());
     let mut others = others.map(|it| &it.entry);
-    // Archives of earlier versions do not name their cluster.
+    // Archives of earlier releases do not name their cluster, so they cause no ambiguity.
     match others.rfind(|it| !it.cluster.is_empty() && !own.cluster.is_empty()) {
         None => Ok(last),
         Some(other) => Err(Error::new(
@@ -106,6 +114,7 @@ pub(crate) fn latest<'c, 'a>(
     }
 }
 
+/// An error of kind `NotFound` with this message, and the hint to list the archives.
 fn missing(message: String) -> Error {
     Error::new(Kind::NotFound, message)
         .with_hint("run `elysiactl backups ls` for a list of archives")

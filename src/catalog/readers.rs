@@ -1,8 +1,9 @@
-//! Who uses an archive: `.readers/ARCHIVE/NAME`, small files of runs that read it and of prunes that may delete it.
+//! Keeps a prune from deleting an archive that a run is reading. Readers and prunes each announce themselves with a
+//! small file in `.readers/ARCHIVE/` at the destination.
 //!
 //! A reader writes its file first, renews it while it runs, and then looks for files of prunes. A prune writes its file
-//! first and then looks for readers. So at least one of them notices the other, in whatever order they run. Every run has
-//! a file of its own, because one that gives up deletes its file.
+//! first and then looks for readers. So at least one of them notices the other, in whatever order they run. Every run
+//! has a file of its own, because one that gives up deletes its file.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -18,36 +19,46 @@ use crate::storage::Storage;
 use crate::storage::small_file::{read, rfc3339, to_bytes};
 use crate::sync::Heartbeat;
 
-/// How often a reader renews its file; much shorter than it is valid.
+/// How often the reader of an archive rewrites the file that protects the archive from a prune. The interval is much
+/// shorter than the time for which the file is valid.
 const RENEWAL: Duration = Duration::from_hours(1);
 
-/// Of the tries to write a file while others remove its empty folder. A prune deletes several archives at a time.
+/// How often the file of a reader or a prune is tried to be written while others keep removing its empty folder. The
+/// number is high because a prune deletes several archives at a time.
 const TRIES: u32 = 100;
 
-/// How long a reader waits for a prune that may keep the archive.
+/// How many times a new reader pauses for a prune that has announced the deletion of the archive, but may still decide
+/// to keep it.
 const PATIENCE: u32 = 20;
+/// The pause between two checks whether a prune still announces the deletion of an archive.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The names of files of prunes begin with this. Those of readers are hexadecimal.
+/// The prefix of the name of the file by which a prune announces a deletion. The names of readers' files are
+/// hexadecimal.
 const PRUNE: &str = "prune-";
 
-/// A prune that may not delete its file writes a second one, whose name has this ending.
+/// The suffix of the name of a file that cancels a prune's announcement. A prune writes it if it may not delete the
+/// announcement itself.
 const WITHDRAWN: &str = "-withdrawn";
 
-/// A prune whose file is valid for longer has a wrong clock, and its file would last for ever.
+/// The longest remaining validity that is believed of a prune's announcement. A longer one comes from a wrong clock,
+/// and would keep readers out for ever.
 const LONGEST_PRUNE: SignedDuration = SignedDuration::from_hours(24);
 
+/// The content of a file in `.readers/ARCHIVE/`: who reads the archive or is about to delete it, and until when that
+/// holds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Note {
     version: u32,
-    /// For people, such as "restore into `Article` on host a".
+    /// A description of the reader or the prune for the user, such as "restore into `Article` on host a".
     reader: String,
-    /// The archive is kept until then.
+    /// The time at which the file expires. A reader's file protects the archive from deletion until then.
     #[serde(with = "rfc3339")]
     until: Timestamp,
 }
 
-/// Says that an archive is being read; renewed until it is dropped.
+/// A run's registration as the reader of an archive, which keeps prunes from deleting that archive. Its file at the
+/// destination is renewed until this value is dropped, and removed by [`Reading::end`].
 pub struct Reading {
     storage: Arc<dyn Storage>,
     folder: String,
@@ -55,13 +66,17 @@ pub struct Reading {
     heart: Option<Heartbeat>,
 }
 
+/// The folder at the destination that holds the files of the readers and prunes of `archive`.
 fn folder(archive: &str) -> String {
     format!(".readers/{archive}")
 }
 
 impl Reading {
-    /// Records that `reader` reads `archive`. If the run is killed, the archive is kept for the time `kept`. `id` tells the
-    /// readers of an archive apart. An archive that is being deleted is [`Kind::NotFound`].
+    /// Registers a reader of `archive`, so that no prune deletes it. `id` tells the readers of an archive apart, and
+    /// `reader` describes this one for the user. If the run is killed, the archive stays protected for the duration
+    /// `kept`.
+    ///
+    /// Fails with [`Kind::NotFound`] if the archive is gone or is being deleted.
     pub fn begin(
         storage: &Arc<dyn Storage>,
         archive: &str,
@@ -77,14 +92,14 @@ impl Reading {
             key,
             heart: None,
         };
-        // A prune that finds this file keeps the archive, and deletes its own file.
+        // A prune that finds the reader's file keeps the archive, and withdraws its announcement.
         for _ in 0..PATIENCE {
             if !is_announced(&**storage, archive, Timestamp::now())? {
                 break;
             }
             std::thread::sleep(PAUSE);
         }
-        // In this order: the file of a prune is deleted after the archive.
+        // The announcement is checked before the archive, because a prune withdraws it only after deleting the archive.
         let is_free = !is_announced(&**storage, archive, Timestamp::now())?;
         if !is_free || !is_there(&**storage, archive)? {
             reading.end()?;
@@ -99,6 +114,7 @@ impl Reading {
         Ok(reading)
     }
 
+    /// Starts the thread that regularly rewrites the reader's file, each time valid for the duration `kept`.
     fn beat(&self, reader: String, kept: SignedDuration) -> Result<Heartbeat> {
         let (storage, folder, key) = (self.storage.clone(), self.folder.clone(), self.key.clone());
         let heart = Heartbeat::start("reader", RENEWAL, move || {
@@ -109,25 +125,27 @@ impl Reading {
         heart.doing(|| "cannot start the thread of a reader".to_owned())
     }
 
-    /// The archive is no longer needed.
+    /// Ends the registration as a reader and removes its file, so that a prune may delete the archive.
     pub fn end(mut self) -> Result<()> {
         self.heart = None;
         remove(&*self.storage, &self.folder, &self.key)
     }
 
-    /// Removes what a killed reader has left.
+    /// Removes the registration that the killed reader with this `id` has left for `archive`.
     pub fn forget(storage: &dyn Storage, archive: &str, id: &str) -> Result<()> {
         let folder = folder(archive);
         remove(storage, &folder, &format!("{folder}/{id}"))
     }
 }
 
+/// Removes the file of a reader or a prune, and then its folder and `.readers` if they are empty.
 fn remove(storage: &dyn Storage, folder: &str, key: &str) -> Result<()> {
     storage.remove(key)?;
     storage.remove_empty(folder)?;
     storage.remove_empty(".readers")
 }
 
+/// Writes the file `key` of a reader or a prune, valid until `until`, and creates its `folder` if necessary.
 pub(super) fn write(
     storage: &dyn Storage,
     folder: &str,
@@ -154,41 +172,43 @@ pub(super) fn write(
     }
 }
 
-/// The archives that may have readers.
+/// The names of the archives that have a folder in `.readers`, and so may have readers.
 pub fn used(storage: &dyn Storage) -> Result<BTreeSet<String>> {
     let folders = storage.list(".readers")?.into_iter();
     Ok(folders.map(|(archive, _)| archive).collect())
 }
 
-/// A run that reads the archive or can still continue to read it, for people.
+/// Describes, for the user, a run that reads `archive` or may still resume reading it. Returns `None` if no reader's
+/// registration is valid at `now`.
 pub fn reader_of(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<Option<String>> {
     let folder = folder(archive);
     for (name, _) in storage.list(&folder)? {
-        // A hidden file is one that is being written: its run has not looked at the others yet.
+        // A hidden file is one that is still being written, so its run has yet to look for prunes.
         if name.starts_with(PRUNE) || name.starts_with('.') {
             continue;
         }
-        // The file of a write that is not complete yet, or is gone by now.
+        // `None` if the file is not completely written yet, or is gone by now.
         let note: Option<Note> = read(storage, &format!("{folder}/{name}"))?;
         match note {
             Some(note) if note.until < now => {}
             Some(note) => return Ok(Some(note.reader)),
             None if !storage.exists(&format!("{folder}/{name}"))? => {}
-            // A newer version may have written it.
+            // A later release may have written the file.
             None => return Ok(Some("an unknown process".to_owned())),
         }
     }
     Ok(None)
 }
 
-/// Says that a prune is about to delete an archive.
+/// A prune's announcement that it is about to delete an archive: a file at the destination that keeps new readers away.
 pub(super) struct Announcement {
     folder: String,
     key: String,
 }
 
 impl Announcement {
-    /// The announcement of one prune for one archive; writes nothing.
+    /// Prepares the announcement that one prune will delete `archive`, under a unique file name. Nothing is written
+    /// yet.
     pub fn new(archive: &str) -> Self {
         let folder = folder(archive);
         let key = format!("{folder}/{PRUNE}{}", uuid::Uuid::new_v4().simple());
@@ -199,6 +219,8 @@ impl Announcement {
         write(storage, &self.folder, &self.key, "a prune", now + STALE)
     }
 
+    /// Takes back the announcement of the deletion by removing its file. If the storage refuses that, a second file is
+    /// written that cancels the first.
     pub fn withdraw(&self, storage: &dyn Storage) -> Result<()> {
         remove(storage, &self.folder, &self.key).or_else(|error| {
             let key = format!("{}{WITHDRAWN}", self.key);
@@ -211,7 +233,8 @@ impl Announcement {
     }
 }
 
-/// True if a prune is about to delete the archive. The file of a killed prune counts for a short time only.
+/// True if a prune has announced that it is about to delete `archive`. The announcement of a killed prune counts for a
+/// short time only.
 pub(super) fn is_announced(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<bool> {
     let folder = folder(archive);
     let files = storage.list(&folder)?.into_iter();
@@ -229,7 +252,7 @@ pub(super) fn is_announced(storage: &dyn Storage, archive: &str, now: Timestamp)
     Ok(false)
 }
 
-/// Removes all files about the use of an archive that is deleted.
+/// Removes the files of all readers and prunes of an archive that is deleted.
 pub(super) fn forget_all(storage: &dyn Storage, archive: &str) -> Result<()> {
     storage.remove(&folder(archive))?;
     storage.remove_empty(".readers")

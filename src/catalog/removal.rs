@@ -1,11 +1,12 @@
 //! Deletes an archive, so that a run which reads it or starts to read it at the same time loses nothing.
 //!
-//! A document is one file and goes at once. Of a folder only the manifest goes at first, so that nobody opens the archive
-//! any more. Its other files follow an hour later, with the next prune: until then a run that could not say that it
-//! reads the archive has a chance to end.
+//! A single-file archive is deleted at once. Of a folder archive only the manifest is deleted at first, so that nobody
+//! opens the archive any more. Its other files follow with the first prune that runs at least an hour later: until
+//! then, a run that could not register as a reader has a chance to end.
 //!
-//! On a full disk, neither the announcement nor the mark can be written. Known readers are respected there, too, and any
-//! other archive is deleted at once: nothing else would free the space.
+//! On a full disk, neither the announcement of the deletion (`readers.rs`) nor the deletion mark (`deletion_mark.rs`)
+//! can be written. Registered readers are respected there, too, and any other archive is deleted at once: nothing else
+//! would free the space.
 
 use std::time::Instant;
 
@@ -18,35 +19,39 @@ use super::verification::Verification;
 use crate::error::{Error, Kind, Result};
 use crate::storage::{MANIFEST, Staging, Storage};
 
-/// How long the files of a folder stay after its manifest.
+/// How long the other files of a folder archive stay after its manifest was deleted, so that a reader which could not
+/// register itself can finish.
 const REST: SignedDuration = SignedDuration::from_hours(1);
 
-/// What became of [`remove`].
+/// The outcome of an attempt to delete an archive with [`remove`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Removal {
-    /// The archive is gone.
+    /// The archive and all of its files are deleted.
     Done,
-    /// The archive is gone, and a later prune frees its space.
+    /// The manifest of the folder archive is deleted, so it can no longer be opened. A later prune deletes its other
+    /// files and frees the space.
     Begun,
-    /// It is kept, because this run reads it.
+    /// The archive is kept, because a run is reading it. The text describes that run for the user.
     Read(String),
-    /// Another run has deleted it.
+    /// Nothing was deleted, because another run has already deleted the archive.
     Gone,
 }
 
-/// Deletes an archive, unless somebody reads it.
+/// Deletes `archive` from the destination, unless a run is registered as its reader. Of a folder archive usually only
+/// the manifest is deleted now, and [`remove_rest`] deletes the other files later.
 pub fn remove(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<Removal> {
     let mut deletion = Deletion::new(storage, archive, now);
     loop {
         match deletion.step() {
             Ok(None) => {}
             Ok(Some(removal)) => return Ok(removal),
-            // Nobody knows whether the storage still deletes the archive: the announcement stays until it is out of date.
+            // The storage may still carry out the deletion, so the announcement stays until it expires.
             Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
                 return Err(error);
             }
             Err(error) => {
-                // The refusal is the error to report. What remains expires by itself.
+                // The storage's refusal is the error to report. An announcement or a mark that remains expires by
+                // itself.
                 let _ = deletion.give_up();
                 return Err(error);
             }
@@ -54,7 +59,7 @@ pub fn remove(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<Re
     }
 }
 
-/// A deletion in steps. Those of other runs may come between them.
+/// The deletion of one archive, as a sequence of steps. The steps of other prunes and of readers may come between them.
 struct Deletion<'a> {
     storage: &'a dyn Storage,
     archive: &'a str,
@@ -64,10 +69,15 @@ struct Deletion<'a> {
     next: Step,
 }
 
+/// The steps of the deletion of an archive, in their order.
 enum Step {
+    /// Write the file that tells readers about the coming deletion.
     Announce,
+    /// Check that no run reads the archive, and that it still exists.
     LookForReaders,
+    /// Write the deletion mark, and delete the archive or its manifest.
     Delete,
+    /// Remove the announcement of the deletion, and return this outcome.
     Withdraw(Removal),
 }
 
@@ -83,7 +93,7 @@ impl<'a> Deletion<'a> {
         }
     }
 
-    /// Takes the next step; returns the result after the last one.
+    /// Performs the next step of the deletion. Returns the outcome after the last step, and `None` before.
     fn step(&mut self) -> Result<Option<Removal>> {
         self.next = match &self.next {
             Step::Announce => {
@@ -104,7 +114,8 @@ impl<'a> Deletion<'a> {
         Ok(None)
     }
 
-    /// Lets others read an archive that the storage has refused to delete.
+    /// Withdraws the announcement after the storage has refused the deletion, so that others can read the archive
+    /// again. The deletion mark is removed too, if the archive still exists.
     fn give_up(&self) -> Result<()> {
         self.announcement.withdraw(self.storage)?;
         if is_there(self.storage, self.archive)? {
@@ -113,6 +124,8 @@ impl<'a> Deletion<'a> {
         Ok(())
     }
 
+    /// Writes the deletion mark, and deletes a single-file archive or the manifest of a folder archive. If the disk is
+    /// too full for the mark, the whole folder is deleted at once. Fails if the announcement is close to expiring.
     fn delete(&self) -> Result<Removal> {
         let (storage, archive) = (self.storage, self.archive);
         if self.began.elapsed() > STALE.unsigned_abs() / 2 {
@@ -127,7 +140,7 @@ impl<'a> Deletion<'a> {
             )
             .with_hint("run `elysiactl backups prune` again later"));
         }
-        // From here on the next prune deletes what is left.
+        // Once the mark is written, the next prune deletes whatever remains of the archive.
         let is_marked = fits(Mark::at(self.now).save(storage, archive))?;
         if storage.is_folder(archive)? {
             storage.remove_file(&format!("{archive}/{MANIFEST}"))?;
@@ -142,7 +155,8 @@ impl<'a> Deletion<'a> {
     }
 }
 
-/// Leaves an unfinished append-only archive to a later prune, as if its deletion had begun.
+/// Writes a deletion mark for an unfinished folder archive at an append-only destination, so that a later prune deletes
+/// its files. Does nothing if the archive has a manifest, or its backup has finished.
 pub(crate) fn abandon(storage: &dyn Storage, archive: &str) -> Result<()> {
     let staging = Staging::of(storage, archive);
     if staging.lacks_manifest()? && !staging.was_finished()? {
@@ -151,12 +165,13 @@ pub(crate) fn abandon(storage: &dyn Storage, archive: &str) -> Result<()> {
     Ok(())
 }
 
-/// The time until which the store has locked an archive that is a folder. Its manifest is its newest file.
+/// The time until which the object store forbids the deletion of a folder archive, if it has locked it. Only the
+/// manifest is checked, because it is the archive's newest file.
 pub(crate) fn locked_until(storage: &dyn Storage, archive: &str) -> Result<Option<Timestamp>> {
     storage.locked_until(&format!("{archive}/{MANIFEST}"))
 }
 
-/// False if the file was not written because the disk is full.
+/// Turns the result of a write into true if it succeeded, and false if the disk is full. Other errors are passed on.
 fn fits(written: Result<()>) -> Result<bool> {
     match written {
         Err(error) if error.is_disk_full() => Ok(false),
@@ -164,15 +179,18 @@ fn fits(written: Result<()>) -> Result<bool> {
     }
 }
 
-/// The ending of a hidden file beside an archive whose run has made an earlier one of the same collection.
+/// The suffix of the hidden file `.ARCHIVE.repeated`. That file marks an archive as a repetition: its backup run had
+/// already made an archive of the same collection.
 pub(crate) const REPEATED: &str = "repeated";
 
-/// The name of the file which says that somebody has accepted the loss of what only this archive holds.
+/// The name of the hidden file which says that somebody has accepted the loss of the objects that only `archive` still
+/// holds.
 pub(crate) fn accepted_key(archive: &str) -> String {
     format!(".{archive}.accepted")
 }
 
-/// The mark goes last, so that a crash leaves a trace of what is left.
+/// Deletes all files of an archive and the hidden files beside it, except the result of a drill. The deletion mark goes
+/// last, so that after a crash the next prune finds what remains.
 fn remove_all(storage: &dyn Storage, archive: &str) -> Result<()> {
     storage.remove(archive)?;
     for paper in ["report.json", "report.html", "rejects.jsonl", REPEATED] {
@@ -188,9 +206,13 @@ fn remove_all(storage: &dyn Storage, archive: &str) -> Result<()> {
     storage.remove_file(&Mark::key(archive))
 }
 
-/// Deletes what an earlier prune has left of an archive, if it is time. Returns true if it is gone.
+/// Finishes the deletion of an archive that an earlier prune has begun. Returns true if the remaining files are now
+/// deleted.
+///
+/// The files stay while a run reads them, and those of a folder archive for an hour after the deletion began. An
+/// archive that can still be opened is never deleted here; only its outdated deletion mark is.
 pub fn remove_rest(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<bool> {
-    // Another prune may have removed it. A file that is no mark was written by somebody else.
+    // Another prune may have removed the mark. A file of that name that is no valid mark was written by somebody else.
     let Some(mark) = Mark::of(storage, archive)? else {
         return Ok(false);
     };
@@ -222,7 +244,7 @@ mod tests {
     const DAY: SignedDuration = SignedDuration::from_hours(24);
     const MINUTE: SignedDuration = SignedDuration::from_mins(1);
 
-    /// A destination with the document `a` and the folder `b`.
+    /// Creates a temporary destination with the single-file archive `a` and the folder archive `b`.
     fn destination() -> (tempfile::TempDir, Arc<dyn Storage>) {
         let folder = tempfile::tempdir().unwrap();
         let storage = Local::at(folder.path());
@@ -340,7 +362,8 @@ mod tests {
         assert_eq!(names(&*storage), [""; 0]);
     }
 
-    /// Every order in which several runs can take their steps; each of them has this number left.
+    /// Every order in which the steps of three runs can be interleaved. `left` has the number of steps that each run
+    /// still has to take, and an order lists the run of each step.
     fn orders(left: [usize; 3]) -> Vec<Vec<usize>> {
         let mut all = Vec::new();
         for run in (0..3).filter(|run| left[*run] > 0) {

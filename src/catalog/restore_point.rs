@@ -1,11 +1,12 @@
-//! Finds the archives that together hold the state of one backup.
+//! Finds the archives that together hold the state of one backup, so that retention keeps them and a restore reads
+//! them.
 //!
-//! A backup leaves out offloaded tenants, and with `--skip-inactive` all inactive ones. The *holder* of such a tenant is the
-//! newest earlier good archive of the same collection, cluster and selection that has read it. An archive and its holders
-//! are a *restore point*.
+//! A backup leaves out offloaded tenants, and with `--skip-inactive` all inactive ones. The *holder* of such a tenant
+//! is the newest earlier good archive of the same collection, cluster and selection that has read it. An archive and
+//! its holders are a *restore point*.
 //!
-//! The search for a holder ends at an archive that does not list the tenant, because older archives can only have a deleted
-//! tenant of that name. It continues if a restore has brought that tenant back.
+//! The search for a holder ends at an archive that does not list the tenant, because older archives can only have a
+//! deleted tenant of that name. It continues if a restore has brought that tenant back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,17 +18,19 @@ use super::losses::is_loss;
 use super::sources::Sources;
 use super::tenants::{TenantHash, TenantSearch};
 
-/// Why the restore point of a kept archive needs an older archive.
+/// The reason why the restore point of a kept archive needs an older archive, which retention must therefore keep too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum PointRole {
-    /// It shows that a tenant of a still older archive was deleted.
+    /// The archive does not list a left-out tenant, and so shows that the tenant of that name in a still older archive
+    /// was deleted.
     EndsSearch,
-    /// It has read a tenant that the kept archive has left out. A damaged one shows that older copies are outdated.
+    /// The archive has read a tenant that the kept archive has left out. Even a damaged holder is needed, because it
+    /// shows that older copies of the tenant are outdated.
     Holder,
 }
 
 impl Holdings {
-    /// The archives in which the holders of this one are searched, newest first.
+    /// The indexes of the earlier archives in which the holders of the archive `place` are searched, newest first.
     pub fn searched_before(&self, place: usize) -> Vec<usize> {
         let mut all = Vec::from_iter(0..self.archives.len());
         all.retain(|at| is_searched(&self.archives[*at]) && self.precedes(*at, place));
@@ -35,7 +38,8 @@ impl Holdings {
         all
     }
 
-    /// The archives that a search for a holder may visit before it reaches this one, oldest first.
+    /// The indexes of the later archives that a search for a holder may visit before it reaches the archive `place`,
+    /// oldest first.
     pub fn searched_after(&self, place: usize) -> Vec<usize> {
         let mut all = Vec::from_iter(0..self.archives.len());
         all.retain(|at| is_searched(&self.archives[*at]) && self.precedes(place, *at));
@@ -43,7 +47,8 @@ impl Holdings {
         all
     }
 
-    /// True if the first archive is an earlier one of the same collection, cluster and selection.
+    /// True if the archive `earlier` is older than the archive `later`, and has the same collection, cluster and
+    /// selection.
     fn precedes(&self, earlier: usize, later: usize) -> bool {
         let (one, two) = (self.entry(earlier), self.entry(later));
         one.collection == two.collection
@@ -52,10 +57,11 @@ impl Holdings {
             && self.timeline.order(earlier) < self.timeline.order(later)
     }
 
-    /// The archives that the restore points of the `kept` ones need. What a holder has left out itself does not count.
+    /// The older archives that the restore points of the `kept` archives need, each with the reason. Tenants that a
+    /// holder has left out itself are not followed up.
     ///
-    /// A renamed holder may be deleted as a mere copy, and an unverified one may be damaged. So the holder that would take
-    /// the place of each is needed, too.
+    /// A renamed holder may be deleted as a mere copy, and an unverified one may be damaged. So the holder that would
+    /// take the place of each is needed, too.
     pub fn parts_of_points(&self, kept: &BTreeSet<usize>) -> BTreeMap<usize, PointRole> {
         let filters: [fn(&Holding) -> bool; 3] = [
             |_| true,
@@ -74,7 +80,9 @@ impl Holdings {
         parts
     }
 
-    /// Searches for the tenants of all `kept` archives in one walk. Only the archives that `counts` accepts can be parts.
+    /// The archives of one history that the restore points of its `kept` archives need. The left-out tenants of all
+    /// kept archives are searched in one walk from newest to oldest. Only archives that `counts` accepts can be
+    /// returned.
     fn parts_in(
         &self,
         history: &[usize],
@@ -106,7 +114,8 @@ impl Holdings {
         parts
     }
 
-    /// The objects that the holders of this archive add to it; `None` if a holder hides its counts.
+    /// For each tenant that the archive `place` has left out, the number of objects in its holder. Returns `None` if a
+    /// holder hides its counts.
     pub fn counts_in_holders(&self, place: usize) -> Option<TenantCounts> {
         let mut counter = HolderCounter::default();
         for earlier in self.searched_before(place).into_iter().rev() {
@@ -115,8 +124,9 @@ impl Holdings {
         counter.left_out_by(&self.archives[place])
     }
 
-    /// The archives after which half of the objects that they have read are gone, or may be. The restore point is no loss
-    /// then, or nobody can tell without the counts of the tenants. These archives are kept, and cause no alarm.
+    /// The archives after which half of the objects that they have read themselves are gone, or may be. Either the
+    /// restore point as a whole shows no loss, or nobody can tell without the counts of the tenants. Retention keeps
+    /// these archives, but they cause no alarm.
     pub fn before_possible_losses(&self) -> BTreeSet<usize> {
         let of_read_tenants = self.losses_in_read_tenants.all().into_iter();
         let mut kept = BTreeSet::from_iter(of_read_tenants.map(|it| it.before));
@@ -137,7 +147,8 @@ impl Holdings {
         kept
     }
 
-    /// The histories with left-out tenants. If two clusters seem to share a name, the archives of each are a further one.
+    /// The histories in which some archive has left tenants out. If two clusters seem to share a name, the archives of
+    /// each cluster form a further history.
     fn histories_of_each_source(&self) -> BTreeSet<History> {
         let mut histories = BTreeSet::new();
         for whole in histories_with_gaps(&self.archives, &self.timeline) {
@@ -154,6 +165,7 @@ impl Holdings {
     }
 }
 
+/// True if the archive is in good condition and still has the name that its backup gave it.
 fn is_regular(archive: &Holding) -> bool {
     archive.condition == Condition::Good && archive.entry.has_given_name()
 }

@@ -1,71 +1,79 @@
-//! The retention rule: which archives of a group are kept.
+//! The retention rule: decides which archives of a group a prune keeps, and for which reasons.
 //!
-//! The function knows neither files nor the current time. Days, weeks, months and years are those of UTC, and
-//! `within` counts back from the newest archive, so that a group without new archives loses none. The semantics are
-//! those of restic's `forget`.
+//! The rule knows neither files nor the current time. Days, weeks, months and years are those of UTC, and `within`
+//! counts back from the newest archive, so that a group without new archives loses none. The semantics are those of
+//! restic's `forget`. `commands::inventory` keeps further archives that a restore needs, and deletes the rest.
 
 use std::time::Duration;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-/// What to keep. An archive is kept if any part of the policy keeps it.
+/// A retention policy, which says which archives of a group to keep. An archive is kept if any part of the policy keeps
+/// it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// The last archives.
+    /// How many of the newest archives are kept.
     pub last: u32,
-    /// The last archive of each of the last days that have one.
+    /// For how many days the last archive of the day is kept. Only the most recent days that have an archive count.
     pub daily: u32,
-    /// The same for ISO weeks.
+    /// For how many ISO weeks the last archive of the week is kept. Only the most recent weeks that have an archive
+    /// count.
     pub weekly: u32,
-    /// The same for months.
+    /// For how many months the last archive of the month is kept. Only the most recent months that have an archive
+    /// count.
     pub monthly: u32,
-    /// The same for years.
+    /// For how many years the last archive of the year is kept. Only the most recent years that have an archive count.
     pub yearly: u32,
-    /// All archives that are at most this much older than the newest one.
+    /// Keeps all archives that are at most this much older than the newest archive of their group. Zero turns the rule
+    /// off.
     pub within: Duration,
-    /// All archives with one of these tags.
+    /// Keeps all archives that have one of these tags.
     pub tags: Vec<String>,
 }
 
-/// An archive as the rule sees it.
+/// The facts about one archive from which a retention policy decides whether to keep it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// The start of its backup.
+    /// The time at which the archive's backup started.
     pub started: Timestamp,
-    /// Its tags.
+    /// The tags of the archive, which the policy compares with the tags to keep.
     pub tags: Vec<String>,
-    /// False if it lacks objects.
+    /// False if the archive lacks objects. Such an archive never displaces a complete one.
     pub is_complete: bool,
-    /// True if its last verification was successful.
+    /// True if the last verification of the archive was successful.
     pub is_verified: bool,
 }
 
-/// Why an archive is kept.
+/// A reason for which the retention policy keeps an archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
-    /// It is among the last ones.
+    /// The archive is among the newest ones, of which the policy keeps a fixed number.
     Last,
-    /// It is the last one of a day.
+    /// The daily rule keeps the archive: it is the last one of its day, or the oldest one while the rule has days to
+    /// spare.
     Daily,
-    /// It is the last one of a week.
+    /// The weekly rule keeps the archive: it is the last one of its week, or the oldest one while the rule has weeks to
+    /// spare.
     Weekly,
-    /// It is the last one of a month.
+    /// The monthly rule keeps the archive: it is the last one of its month, or the oldest one while the rule has months
+    /// to spare.
     Monthly,
-    /// It is the last one of a year.
+    /// The yearly rule keeps the archive: it is the last one of its year, or the oldest one while the rule has years to
+    /// spare.
     Yearly,
-    /// It is not much older than the newest one.
+    /// The archive is older than the newest one by no more than the policy's `within`.
     Within,
-    /// It has a tag that is kept.
+    /// The archive has one of the tags that the policy keeps.
     Tag,
-    /// It is the last complete archive, which is always kept.
+    /// The archive is the newest complete one of its group, which is always kept.
     Newest,
-    /// It is the last verified archive, which is always kept.
+    /// The archive is the newest verified one of its group, which is always kept.
     Verified,
 }
 
 impl Reason {
-    /// The reason for people.
+    /// The short name by which the output shows this reason for keeping an archive, such as `daily`.
     pub fn name(self) -> &'static str {
         match self {
             Reason::Last => "last",
@@ -82,10 +90,11 @@ impl Reason {
 }
 
 impl Policy {
-    /// Why each archive of a group is kept, in the order of `group`; one without a reason is to be deleted.
+    /// The reasons for which the policy keeps each archive of `group`, in the same order. An archive without a reason
+    /// is to be deleted.
     ///
-    /// An incomplete archive never takes the place of a complete one: it is kept as long as the rule would keep it if it
-    /// were complete, and the others are judged without it.
+    /// An incomplete archive never displaces a complete one: it is kept as long as the rule would keep it if it were
+    /// complete, and the others are judged without it.
     pub fn reasons(&self, group: &[Candidate]) -> Vec<Vec<Reason>> {
         let complete = (0..group.len()).filter(|at| group[*at].is_complete);
         let complete: Vec<usize> = complete.collect();
@@ -104,7 +113,8 @@ impl Policy {
         reasons
     }
 
-    /// The places in `group` that are judged, newest first, each with the reasons to keep it.
+    /// Applies the policy to only those archives of `group` whose indexes are in `places`. Returns these indexes,
+    /// newest archive first, each with the reasons to keep that archive.
     fn judge(&self, group: &[Candidate], mut places: Vec<usize>) -> Vec<(usize, Vec<Reason>)> {
         places.sort_by_key(|at| std::cmp::Reverse((group[*at].started, *at)));
         let mut periods = [
@@ -141,10 +151,13 @@ impl Policy {
     }
 }
 
-/// Keeps the last archive of each of some days, weeks, months or years.
+/// The state of one daily, weekly, monthly or yearly retention rule, which keeps the last archive of each of a number
+/// of such periods.
 struct Period {
     reason: Reason,
+    /// How many more archives the rule may keep.
     left: u32,
+    /// The period of the archive that the rule has kept last, as the year and the number of the period in it.
     last: Option<(i16, i16)>,
 }
 
@@ -157,8 +170,9 @@ impl Period {
         }
     }
 
-    /// Archives come newest first. While some periods are left, the oldest archive is kept, too: it shows the longest
-    /// history.
+    /// True if this rule keeps the archive that started at `started`, which uses up one of its periods. It must be
+    /// called for each archive, newest first. While the rule has periods to spare, it also keeps the oldest archive,
+    /// which reaches furthest back.
     fn keeps(&mut self, started: Timestamp, is_oldest: bool) -> bool {
         let period = self.of(started);
         if self.left == 0 || self.last == Some(period) && !is_oldest {
@@ -169,7 +183,8 @@ impl Period {
         true
     }
 
-    /// The year, and the number of the period in it.
+    /// The day, week, month or year in which `started` falls, as the year and the number of the period in that year, in
+    /// UTC.
     fn of(&self, started: Timestamp) -> (i16, i16) {
         let date = started.to_zoned(TimeZone::UTC).date();
         match self.reason {
@@ -199,7 +214,8 @@ mod tests {
         }
     }
 
-    /// `*` marks a verified archive, `-` an incomplete one, `#` a tagged one.
+    /// Parses a group of archives from their start times, separated by spaces. `*` marks a verified archive, `-` an
+    /// incomplete one, and `#` a tagged one.
     fn group(text: &str) -> Vec<Candidate> {
         let marked = |word: &str| Candidate {
             tags: word
@@ -216,6 +232,7 @@ mod tests {
 
     const HOURS: u64 = 3600;
 
+    /// The test cases: a policy, the archives of a group, and an `x` at the position of each archive that is kept.
     fn table() -> Vec<(Policy, &'static str, &'static str)> {
         let none = Policy::default;
         vec![

@@ -1,9 +1,11 @@
-//! `.runs/START_ID.N.KIND`: what a backup of several collections was to save, and what it has saved.
+//! Records at the destination what a backup of several collections (a run) was to save, and what it has saved. The
+//! files are named `.runs/START_ID.N.KIND`.
 //!
-//! A run writes a `start.json` before its first job and an `end.json` after its last one. Each holds the whole record. No
-//! file is written twice: a resumed run adds files with higher numbers, and the last one counts.
+//! A run writes a `start.json` before its first job and an `end.json` after its last one. Each holds the whole record.
+//! No file is written twice: a resumed run adds files with higher numbers, and the last one counts.
 //!
-//! A record names no tenant and no property, and quotes no server, because it is readable beside encrypted archives.
+//! A record names no tenant and no property, and quotes no reply of a server, because it is readable beside encrypted
+//! archives.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -21,55 +23,60 @@ const START: &str = "start.json";
 const END: &str = "end.json";
 const VERSION: u32 = 1;
 
-/// Enough for 100,000 collections.
+/// The largest size, in bytes, of a run's file that is read. It is enough for a record of 100,000 collections.
 const LONGEST: u64 = 64 << 20;
 
-/// A run as its destination knows it.
+/// The record of a backup run that is stored at the destination: which collections the run was to save, which archives
+/// it made, and how it ended.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RunRecord {
     version: u32,
-    /// The same as in the state directory.
+    /// The id of the run, which is the same as in the state directory.
     pub id: String,
     #[serde(with = "rfc3339")]
     pub started: Timestamp,
-    /// Its start in Unix microseconds, or more if a run before it had a later start by its clock.
+    /// The number by which runs are sorted: the run's start in Unix microseconds, or more if an earlier run had a later
+    /// start by its own clock. It is set when the record is first saved.
     #[serde(default)]
     order: Option<i64>,
-    /// The label or the address of the cluster.
+    /// The label or the address of the cluster that the run backs up.
     pub cluster: String,
+    /// The names, patterns and exclusions by which the user has selected the collections.
     pub selector: Selector,
-    /// True if it saves only some tenants, objects or properties, no vectors, or only definitions.
+    /// True if the run saves only some tenants, objects or properties, no vectors, or only schemas.
     pub is_partial: bool,
-    /// The collections that are meant.
+    /// The collections that the run is to save, each with its result so far.
     pub collections: Vec<RunMember>,
-    /// `None` while the run works, and after a kill.
+    /// When and how the run ended. It is `None` while the run works, and after it was killed.
     pub end: Option<RunEnd>,
-    /// Further files of the run, by their kinds.
+    /// The further files that the run has stored beside its record, such as roles and users, by their kind.
     #[serde(default)]
     attachments: BTreeMap<String, Attachment>,
 }
 
-/// One collection of a run.
+/// One collection that a backup run is to save, with the result of its job.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RunMember {
+    /// The name by which the run has selected the collection. It may be an alias.
     pub name: String,
-    /// How its job has ended; `None` if it has not started or not ended.
+    /// The exit code of the collection's backup job, or `None` if the job has not started or not ended.
     pub exit_code: Option<u8>,
     pub archive: Option<SavedArchive>,
 }
 
-/// The archive that a run has made of a collection.
+/// What the record of a run says about the archive that the run has made of one collection.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SavedArchive {
     pub file: String,
-    /// Identifies the exact content.
+    /// The checksum over the whole archive, which identifies it even after it was renamed.
     pub seal: String,
     pub objects: u64,
-    /// True if inactive or offloaded tenants are not among these objects.
+    /// True if the backup has left out inactive or offloaded tenants, so that `objects` does not count them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_tenants: bool,
 }
 
+/// The time at which a backup run ended, and its exit code.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct RunEnd {
     #[serde(with = "rfc3339")]
@@ -77,6 +84,7 @@ pub(crate) struct RunEnd {
     pub exit_code: u8,
 }
 
+/// The name and the checksum of a further file that a run has stored beside its record, such as its roles and users.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Attachment {
     file: String,
@@ -84,12 +92,14 @@ struct Attachment {
 }
 
 impl RunMember {
-    /// False if the server had no such collection.
+    /// False if the backup job found that the server had no such collection. True otherwise, also if the job has not
+    /// ended.
     pub fn existed(&self) -> bool {
         self.exit_code != Some(Kind::NotFound.exit_code())
     }
 
-    /// Its name as it was typed, and that of the collection that was saved. They differ for an alias.
+    /// The name by which the run selected this collection, followed by the name of the collection that was saved if
+    /// that differs, as it does for an alias.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let saved = self.archive.as_ref().and_then(|it| split_name(&it.file));
         let saved = saved.map(|it| it.0).filter(|it| *it != self.name);
@@ -109,7 +119,7 @@ impl From<Entry> for SavedArchive {
 }
 
 impl RunRecord {
-    /// A run without collections that has not ended.
+    /// Creates the record of a run that has no collections yet and has not ended. Nothing is written.
     pub fn new(id: &str, started: Timestamp, cluster: &str, mut selector: Selector) -> Self {
         // The order of the names is no part of the selection.
         selector.names.sort();
@@ -128,6 +138,7 @@ impl RunRecord {
         }
     }
 
+    /// The run's entry for the collection or alias that it selected by this name.
     pub fn member(&self, collection: &str) -> Option<&RunMember> {
         self.collections.iter().find(|it| it.name == collection)
     }
@@ -138,7 +149,9 @@ impl RunRecord {
         saved.any(|it| it.seal == seal)
     }
 
-    /// True if it was to save all `is_wanted` collections of `other`, under whichever name, or has found them gone.
+    /// True if this run makes the run `other` unnecessary: it was to save each collection of `other` that `is_wanted`
+    /// accepts, under whichever name, or has found that collection gone. Collections that did not exist for `other` are
+    /// ignored.
     pub fn covers(&self, other: &RunRecord, is_wanted: impl Fn(&RunMember) -> bool) -> bool {
         let own: HashSet<&str> = self.collections.iter().flat_map(RunMember::names).collect();
         let is_later = self.order() > other.order();
@@ -147,7 +160,7 @@ impl RunRecord {
         wanted.all(|it| !it.existed() || it.names().any(is_meant) || !is_wanted(it))
     }
 
-    /// Sorts runs as they followed each other, also if a clock was wrong.
+    /// A key that sorts runs in the order in which they followed each other, even if a clock was wrong.
     pub fn order(&self) -> (i64, Timestamp) {
         let order = match self.order {
             Some(order) => order,
@@ -157,7 +170,8 @@ impl RunRecord {
         (order, self.started)
     }
 
-    /// A resumed run keeps its place. A new one follows the run with the latest start.
+    /// Computes the number by which this run is sorted, from the records at the destination. A resumed run keeps its
+    /// number. A new run gets a higher one than the run with the latest start.
     fn new_order(&self, storage: &dyn Storage) -> Result<i64> {
         let all = RunFiles::all(storage)?;
         let known = all
@@ -173,7 +187,8 @@ impl RunRecord {
         }
     }
 
-    /// Writes the record as a new file: the commit mark if it has an end.
+    /// Writes the record to the destination as a new file: an `end.json`, which marks the run as finished, if the
+    /// record has an end, and otherwise a `start.json`.
     pub fn save(&mut self, storage: &dyn Storage) -> Result<()> {
         if self.order.is_none() {
             self.order = Some(self.new_order(storage)?);
@@ -182,7 +197,8 @@ impl RunRecord {
         self.add_file(storage, kind, &to_bytes(self)?).map(drop)
     }
 
-    /// Writes a further file of the run, and reads it back. It counts once the record is saved.
+    /// Stores `bytes` as a further file of the run, such as its roles and users, and reads the file back to check it.
+    /// The file belongs to the run only once the record is saved.
     pub fn attach(&mut self, storage: &dyn Storage, kind: &str, bytes: &[u8]) -> Result<()> {
         let attachment = Attachment {
             file: self.add_file(storage, kind, bytes)?,
@@ -192,7 +208,8 @@ impl RunRecord {
         self.check_attachments(storage)
     }
 
-    /// Compares its further files with their checksums.
+    /// Reads all further files that the run has attached to its record, and fails if one is missing or does not match
+    /// its checksum.
     pub fn check_attachments(&self, storage: &dyn Storage) -> Result<()> {
         let mut kinds = self.attachments.keys();
         let checked = kinds.try_for_each(|kind| self.attachment(storage, kind).map(drop));
@@ -200,7 +217,8 @@ impl RunRecord {
             .map_err(|error| error.within(format_args!("the roles and users of run {}", self.id)))
     }
 
-    /// The content of a further file; `None` if the run has none of this kind.
+    /// Reads the file of this kind that the run has attached to its record, or returns `None` if it has none. A missing
+    /// or damaged file is an error of kind `Difference`.
     pub fn attachment(&self, storage: &dyn Storage, kind: &str) -> Result<Option<Vec<u8>>> {
         let Some(Attachment { file, blake3: hash }) = self.attachments.get(kind) else {
             return Ok(None);
@@ -221,7 +239,7 @@ impl RunRecord {
         }
     }
 
-    /// Returns the name of the file.
+    /// Writes `bytes` as a new file of this run, with the next free number. Returns the name of the file.
     fn add_file(&self, storage: &dyn Storage, kind: &str, bytes: &[u8]) -> Result<String> {
         let own = RunFiles::all(storage)?.into_iter();
         let own = own
@@ -236,8 +254,8 @@ impl RunRecord {
     }
 }
 
-/// The runs whose place no later one has taken, in the order of `newest_first`. An ended run takes the place of earlier
-/// ones of its cluster with the same selection, and of those that it covers.
+/// The backup runs that no later run has superseded, in the order of `newest_first`. An ended run supersedes the
+/// earlier runs of its cluster that have the same selection, and those whose `is_wanted` collections it covers.
 pub(crate) fn current<'a>(
     newest_first: impl Iterator<Item = &'a RunRecord>,
     is_wanted: impl Fn(&RunMember) -> bool,
@@ -256,24 +274,27 @@ pub(crate) fn current<'a>(
     found
 }
 
+/// The storage key of a file in the `.runs` folder.
 fn key(file: &str) -> String {
     format!("{FOLDER}/{file}")
 }
 
-/// The files of one run, oldest first.
+/// The names of the files that one run has in the `.runs` folder of a destination, oldest first.
 pub(crate) struct RunFiles {
     id: String,
     files: Vec<RunFile>,
 }
 
+/// One file of a run in the `.runs` folder.
 struct RunFile {
     number: u32,
     name: String,
+    /// True for a `start.json` or an `end.json`, and false for an attached file.
     is_record: bool,
 }
 
 impl RunFiles {
-    /// Those of all runs at a destination. Other files in their folder are ignored.
+    /// Lists the files of all runs at a destination, grouped by run. Other files in the `.runs` folder are ignored.
     pub fn all(storage: &dyn Storage) -> Result<Vec<RunFiles>> {
         let parse = |name: &str| {
             let (stem, rest) = name.split_once('.')?;
@@ -296,14 +317,16 @@ impl RunFiles {
         Ok(by_id.into_iter().map(sorted).collect())
     }
 
-    /// False if the run has only written a start and an end.
+    /// True if the run's file names suggest attached files, such as roles and users. False if the run has only written
+    /// a start record and an end record.
     pub fn may_have_attachments(&self) -> bool {
         self.files
             .iter()
             .any(|file| !file.is_record || file.number > 2)
     }
 
-    /// The last record that can be read. `ignore` gets the key of each later one.
+    /// Reads the newest valid record of the run. `ignore` is called with the key of each newer record that is skipped
+    /// because it is damaged or of another version.
     pub fn read(&self, storage: &dyn Storage, ignore: impl Fn(&str)) -> Result<Option<RunRecord>> {
         for file in self.files.iter().rev().filter(|file| file.is_record) {
             let key = key(&file.name);
@@ -320,7 +343,8 @@ impl RunFiles {
         Ok(None)
     }
 
-    /// Deletes the files of the runs with these ids. The last file of a run goes last, so that a crash changes no record.
+    /// Deletes all files of the runs with these ids. The last file of a run is deleted last, so that a crash cannot
+    /// bring back an older version of its record.
     pub fn remove(storage: &dyn Storage, ids: &[&str]) -> Result<()> {
         let all = RunFiles::all(storage)?;
         let chosen = all.iter().filter(|run| ids.contains(&run.id.as_str()));

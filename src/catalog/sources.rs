@@ -1,15 +1,20 @@
-//! Tells apart the collections whose archives are in one group, such as those of two clusters at `localhost:8080`.
+//! Tells apart different collections whose archives are in one retention group, such as those of two clusters that are
+//! both reached at `localhost:8080`. Each such collection is a *source*.
 //!
-//! Archives that share a trait, such as the name of a shard, have the same source. Sources that follow each other may be
-//! one collection that was created again. Sources whose archives alternate exist at the same time.
+//! Archives that share a *trait*, such as the name of a shard, have the same source. Sources that follow each other may
+//! be one collection that was created again, so their archives can replace each other. Sources whose archives alternate
+//! exist at the same time, and are judged separately.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// For each source the places of its archives, in order. The source that began first comes first.
+/// The archives of one retention group, divided by the actual collection (the source) that each was made of. Each
+/// source has the rising indexes of its archives, and the source that began first comes first.
 pub(crate) struct Sources(Vec<Vec<usize>>);
 
 impl Sources {
-    /// `archives` are places in rising order, each with its traits. One without traits belongs to its neighbour.
+    /// Divides archives into sources: archives that share a trait, such as a shard name, have the same source.
+    /// `archives` yields rising indexes, each with the traits of that archive. An archive without traits joins the
+    /// source of its neighbour.
     pub fn of<'a>(archives: impl Iterator<Item = (usize, &'a [String])>) -> Self {
         let (mut sources, mut last) = (vec![Vec::new()], 0);
         let mut source_of: BTreeMap<&String, usize> = BTreeMap::new();
@@ -38,16 +43,17 @@ impl Sources {
         Sources(sources)
     }
 
-    /// True if an alias has moved between the sources, perhaps back and forth. `by_alias` gives the collection of an
-    /// archive that was saved by an alias.
+    /// True if there are several sources because an alias has moved between collections, perhaps back and forth.
+    /// `by_alias` gives the collection of an archive that was saved by an alias, and `None` for other archives.
     pub fn is_switched<'a>(&self, by_alias: impl Fn(usize) -> Option<&'a str>) -> bool {
         let ends = self.ends();
         let names = BTreeSet::from_iter(ends.iter().filter_map(|at| by_alias(*at)));
         ends.len() > 1 && names.len() == ends.len()
     }
 
-    /// The archives that can replace each other, oldest first: one list for each of the sources that exist at the same
-    /// time.
+    /// Lists the archives that can replace each other, oldest first: one list for each of the sources that exist at the
+    /// same time. Sources between which an alias has moved share one list. `by_alias` gives the collection of an
+    /// archive that was saved by an alias.
     pub fn histories<'a>(&self, by_alias: impl Fn(usize) -> Option<&'a str>) -> Vec<Vec<usize>> {
         if self.is_switched(by_alias) {
             return vec![Vec::from_iter(BTreeSet::from_iter(self.0.concat()))];
@@ -55,6 +61,8 @@ impl Sources {
         self.overlapping()
     }
 
+    /// Joins the archives of sources that follow each other in time. Sources that overlap in time stay in separate
+    /// lists.
     fn overlapping(&self) -> Vec<Vec<usize>> {
         let mut histories: Vec<Vec<usize>> = Vec::new();
         for source in &self.0 {
@@ -67,7 +75,8 @@ impl Sources {
         histories
     }
 
-    /// The archives that must stay to show that the histories overlap.
+    /// The archives that retention must keep to show that two sources existed at the same time. For each history that
+    /// ends while another source goes on, these are that source's last archive before the end, and its newest one.
     pub fn proofs(&self) -> Vec<usize> {
         let around = |history: &Vec<usize>| {
             let end = history.last()?;
@@ -83,14 +92,14 @@ impl Sources {
             .collect()
     }
 
-    /// The last archive of each source, newest first.
+    /// The index of the newest archive of each source, newest first.
     pub fn ends(&self) -> Vec<usize> {
         let mut ends: Vec<usize> = self.0.iter().filter_map(|it| it.last().copied()).collect();
         ends.sort_unstable_by_key(|end| std::cmp::Reverse(*end));
         ends
     }
 
-    /// The archives with the same source as this one.
+    /// The indexes of all archives that have the same source as the archive `place`, including that archive.
     pub fn of_archive(&self, place: usize) -> &[usize] {
         let source = self.0.iter().find(|it| it.contains(&place));
         source.map_or(&[], Vec::as_slice)

@@ -1,11 +1,15 @@
-//! What an archive shows of its tenants, and the search for the tenants that a backup has left out.
+//! Describes which tenants an archive has read or left out, and searches older archives for the left-out ones.
+//!
+//! Tenants are identified by hashes of their names, so that retention can follow them through encrypted archives
+//! without a key. The search opens no archives: its caller shows it one archive after the other, and decides which can
+//! be a holder.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The start of the hash of a tenant's name. An encrypted archive shows no names.
+/// Identifies a tenant by the first eight bytes of the hash of its name, because an encrypted archive shows no names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TenantHash(u64);
 
@@ -16,6 +20,7 @@ impl TenantHash {
         TenantHash(start.fold(0, |all, byte| (all << 8) | u64::from(*byte)))
     }
 
+    /// Parses the hexadecimal form of a tenant's hash, as it is displayed and stored.
     pub fn parse(text: &str) -> Option<Self> {
         u64::from_str_radix(text, 16).ok().map(TenantHash)
     }
@@ -40,19 +45,22 @@ impl<'de> Deserialize<'de> for TenantHash {
     }
 }
 
-/// What an archive shows of its tenants. The default shows nothing.
+/// Which tenants an archive has read, and which its backup has left out, as far as the archive shows that. In the
+/// default value, both are unknown.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tenants {
-    /// The tenants that the backup has not read. Encrypted archives of earlier releases hide them.
+    /// The tenants that existed, but that the backup has not read. It is `None` for encrypted archives of earlier
+    /// releases, which hide them.
     pub left_out: Option<BTreeSet<TenantHash>>,
-    /// The other tenants, with their numbers of objects. An archive of version 2.0 may hide both until it is opened.
+    /// The tenants that the backup has read, with their numbers of objects. An archive of format version 2.0 may hide
+    /// both the tenants and the numbers (`None`) until it is opened with its key.
     pub held: Option<BTreeMap<TenantHash, Option<u64>>>,
-    /// True if it lacks offloaded tenants that its backup was not told to skip.
+    /// True if the archive lacks offloaded tenants that its backup was not told to skip.
     pub lacks_offloaded: bool,
 }
 
 impl Tenants {
-    /// False if the archive is known not to have read this tenant.
+    /// True if the archive has read this tenant, or may have. False only if it is known not to have read it.
     pub fn may_hold(&self, tenant: &TenantHash) -> bool {
         match &self.held {
             Some(held) => held.contains_key(tenant),
@@ -65,8 +73,9 @@ impl Tenants {
         self.left_out.as_ref().is_some_and(|it| it.contains(tenant))
     }
 
-    /// The number of objects by which its tenants have shrunk in the `later` archive, if that is known. The growth of one
-    /// tenant does not make up for the loss in another.
+    /// The number of objects by which the tenants of this archive have shrunk in the `later` archive, if that is known.
+    /// The growth of one tenant does not make up for the loss in another, and tenants that `later` has left out do not
+    /// count.
     pub fn shrinkage_in(&self, later: &Tenants) -> Option<u64> {
         let (now, left_out) = (later.held.as_ref()?, later.left_out.as_ref()?);
         let held = self.held.as_ref().filter(|it| !it.is_empty())?;
@@ -79,7 +88,8 @@ impl Tenants {
         )
     }
 
-    /// The number of its objects in the tenants that the `later` archive has left out, if that is known.
+    /// The number of objects that this archive has in the tenants which the `later` archive has left out, if that is
+    /// known.
     pub(super) fn objects_left_out_by(&self, later: &Tenants) -> Option<u64> {
         let mut newly = later.left_out.as_ref()?.difference(self.left_out.as_ref()?);
         newly.try_fold(0_u64, |sum, tenant| {
@@ -89,29 +99,34 @@ impl Tenants {
     }
 }
 
-/// The tenants whose holders are still wanted. The search is shown the earlier archives, newest first.
+/// A search for the older archives (holders) that have read some left-out tenants. It holds the tenants that are still
+/// wanted, and its caller shows it the earlier archives, newest first.
 #[derive(Default)]
 pub(crate) struct TenantSearch(BTreeSet<TenantHash>);
 
-/// The wanted tenants that an archive has not left out.
+/// The result of looking for wanted tenants in one archive: those that the archive has not left out, divided by whether
+/// it may have read them.
 pub(crate) struct MetTenants {
-    /// The archive may have read these. The caller decides whether it can be their holder.
+    /// The wanted tenants that the archive may have read. The caller decides whether the archive can be their holder.
     pub held: Vec<TenantHash>,
-    /// These did not exist at the time of the archive, so their search is over.
+    /// The wanted tenants that did not exist at the time of the archive, so that the search for them is over.
     pub unlisted: Vec<TenantHash>,
 }
 
 impl TenantSearch {
+    /// Adds tenants whose holders are to be searched.
     pub fn add(&mut self, tenants: impl IntoIterator<Item = TenantHash>) {
         self.0.extend(tenants);
     }
 
-    /// True if the archive is known to have left out every tenant that is still wanted.
+    /// True if the search can skip this archive, because it is known to have left out every tenant that is still
+    /// wanted.
     pub fn passes(&self, archive: &Tenants) -> bool {
         self.0.iter().all(|it| archive.leaves_out(it))
     }
 
-    /// Looks for the wanted tenants in the next older archive. The search continues for those that were `restored` after it.
+    /// Looks for the wanted tenants in the next older archive, and stops searching for those that did not exist at its
+    /// time. The search continues for the tenants in `restored`, which a restore brought back after that archive.
     pub fn visit(&mut self, archive: &Tenants, restored: &BTreeSet<TenantHash>) -> MetTenants {
         let met = self.0.difference(restored);
         let met = met.filter(|it| !archive.leaves_out(it));
@@ -120,6 +135,7 @@ impl TenantSearch {
         MetTenants { held, unlisted }
     }
 
+    /// Ends the search for these tenants.
     pub fn end_for(&mut self, tenants: &[TenantHash]) {
         for tenant in tenants {
             self.0.remove(tenant);

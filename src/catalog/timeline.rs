@@ -1,6 +1,8 @@
-//! The order in which archives and runs were made, also if a clock was wrong.
+//! Works out the order in which the archives and backup runs at a destination were made, even if a clock was wrong.
 //!
-//! The records of runs know their order. An archive takes the place of its run. One without a run has only its date.
+//! The records of runs store their order, so an archive is sorted with the run that made it. An archive without a run
+//! has only its date. If that date lies in the future, the archive counts as the oldest one, so that it cannot hide
+//! newer backups.
 
 use std::collections::HashMap;
 
@@ -9,44 +11,55 @@ use jiff::Timestamp;
 use super::entry::{Entry, is_in_future};
 use super::runs::RunRecord;
 
-/// Runs that start at about the same time may record their order the other way round.
+/// By how many seconds a run may be dated before its predecessor without its clock counting as wrong. Runs that start
+/// at about the same time may record their order the other way round.
 const TOLERATED_SECONDS: i64 = 60;
 
-/// A second, and the number of runs with a wrong clock before it. Such a run has the second of what it follows.
+/// A sortable position in time: a Unix second, and the number of the server's runs so far whose clock was wrong. A run
+/// with a wrong clock gets the second of the run or archive that it follows.
 type Moment = (i64, u32);
 
-/// Before everything else.
+/// The position in time of an archive whose true date is unknown. It sorts before every other position.
 const UNKNOWN: Moment = (i64::MIN, 0);
 
+/// The input of the timeline for one archive: its entry, and the time at which its backup finished.
 pub(super) struct Dated<'a> {
     pub entry: &'a Entry,
     pub finished: Timestamp,
 }
 
+/// The order in which the archives and runs of a destination were made, corrected for wrong clocks. Archives and runs
+/// have the same indexes as in `Holdings`.
 pub(crate) struct Timeline {
     archives: Vec<Placed>,
     runs: Vec<Moment>,
 }
 
+/// The position of one archive in the timeline.
 struct Placed {
     moment: Moment,
     finished: Timestamp,
+    /// The index of the run that made the archive, if a record names it.
     run: Option<usize>,
-    /// Its run, or else the last one that had started by its second.
+    /// The index of the run that made the archive, or else of the server's last run that had started by the archive's
+    /// date. It orders archives of the same second.
     follows: Option<usize>,
 }
 
-/// The runs of one server so far.
+/// The backup runs of one server that have been put on the timeline so far.
 #[derive(Default)]
 struct Clock {
+    /// The corrected start and the index of each run, oldest first.
     starts: Vec<(Moment, usize)>,
-    /// Their latest start or archive.
+    /// The latest Unix second at which one of the server's runs started or began an archive.
     latest: i64,
 }
 
 impl Timeline {
+    /// Puts archives and runs in order of time. `runs` must be oldest first. A run's clock counts as wrong if its start
+    /// lies in the future, or well before that of the server's previous run.
     pub(super) fn of(archives: &[Dated<'_>], runs: &[RunRecord], now: Timestamp) -> Self {
-        // If everything lies in the future, the clock of this machine is the wrong one.
+        // If all archives are dated in the future, it is the local clock that is wrong.
         let has_present = archives
             .iter()
             .any(|it| !is_in_future(it.entry.timestamp, now));
@@ -102,35 +115,37 @@ impl Timeline {
         }
     }
 
-    /// Sorts the archives of one collection, oldest first.
+    /// A key that sorts the archives of one collection, oldest first.
     pub fn order(&self, archive: usize) -> impl Ord + Copy + use<> {
         let it = &self.archives[archive];
         (it.moment, it.follows, archive)
     }
 
-    /// Sorts archives of different collections.
+    /// A key that sorts archives of different collections, oldest first. Within one second and run, the end of the
+    /// backup decides.
     pub fn order_across(&self, archive: usize) -> impl Ord + Copy + use<> {
         let it = &self.archives[archive];
         (it.moment, it.follows, it.finished, archive)
     }
 
-    /// How long `later` was made after `earlier`.
+    /// The number of seconds between the starts of the archives `earlier` and `later`, corrected for wrong clocks.
     pub fn seconds_between(&self, earlier: usize, later: usize) -> i64 {
         let second = |at: usize| self.archives[at].moment.0;
         second(later).saturating_sub(second(earlier))
     }
 
-    /// True if it is dated in the future and no run says when it was made. It counts as the oldest one; otherwise it
-    /// would hide every new archive until its time has come.
+    /// True if the archive is dated in the future and no run says when it was made. Such an archive counts as the
+    /// oldest one; otherwise it would hide every new archive until its date has come.
     pub fn is_misdated(&self, archive: usize) -> bool {
         self.archives[archive].moment == UNKNOWN
     }
 
+    /// The index of the run that made the archive, if the record of a run names it.
     pub fn run_of(&self, archive: usize) -> Option<usize> {
         self.archives[archive].run
     }
 
-    /// True if the archive is known to be older than the run, and not made for it.
+    /// True if the archive is known to be older than the run, and was not made for that run.
     pub fn is_before(&self, archive: usize, run: usize) -> bool {
         let (it, start) = (&self.archives[archive], self.runs[run]);
         match it.run {
@@ -140,7 +155,8 @@ impl Timeline {
     }
 }
 
-/// The run that has made each archive. Its seal finds a renamed one, and its name one that cannot be opened.
+/// For each archive, the index of the run that has made it. An archive is matched by its seal, which also finds a
+/// renamed one, or by its name if it cannot be opened.
 fn runs_of(archives: &[Dated<'_>], runs: &[RunRecord]) -> Vec<Option<usize>> {
     let mut made = HashMap::new();
     for (rank, run) in runs.iter().enumerate() {

@@ -1,4 +1,7 @@
-//! The result of the last verification of an archive, in a hidden file beside it.
+//! Stores the result of the last verification of an archive in the hidden file `.ARCHIVE.verified.json` beside it.
+//!
+//! So other commands can know that an archive is sound or damaged without reading it again. A result is tied to the
+//! archive's seal, and does not count for other content under the same name. The verification itself is done elsewhere.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -7,30 +10,32 @@ use crate::error::Result;
 use crate::storage::Storage;
 use crate::storage::small_file::{read, rfc3339, to_bytes};
 
-/// When an archive was verified, and whether it was undamaged and complete.
+/// The stored result of the last verification of an archive: when it ended, and whether the archive was undamaged and
+/// complete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verification {
     version: u32,
-    /// Identifies the content that was verified.
+    /// The seal (overall checksum) of the archive that was verified. The result holds only for that content.
     pub seal: String,
-    /// The end of the verification.
+    /// The time at which the verification ended.
     #[serde(with = "rfc3339")]
     pub time: Timestamp,
-    /// False if damage or a difference was found.
+    /// False if the verification found damage in the archive, or a difference from its collection.
     pub is_good: bool,
     /// True if the backup found that the archive differs from its collection. Correct checksums do not change that.
     #[serde(default)]
     pub differs_from_source: bool,
-    /// True if this or an earlier verification has decrypted the archive.
+    /// True if this or an earlier verification has decrypted the archive's content.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_decrypted: bool,
-    /// True if it differs from its collection although its checksums are correct.
+    /// True if the archive's checksums are correct, although it differs from its collection.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_intact: bool,
 }
 
 impl Verification {
-    /// The result of a verification that has just ended.
+    /// Creates the result of a verification that ended at `time`, for the archive with this seal. Nothing is stored
+    /// until [`Verification::save`] is called.
     pub fn new(seal: &str, is_good: bool, time: Timestamp) -> Self {
         Verification {
             version: 1,
@@ -43,6 +48,7 @@ impl Verification {
         }
     }
 
+    /// Returns this result with a record of whether a verification has decrypted the archive.
     pub(crate) fn decrypted(self, is_decrypted: bool) -> Self {
         Verification {
             is_decrypted,
@@ -54,18 +60,19 @@ impl Verification {
         self.is_decrypted
     }
 
-    /// The name of the file for an archive.
+    /// The name of the hidden file that holds the result of the last verification of `archive`.
     pub fn key(archive: &str) -> String {
         format!(".{archive}.verified.json")
     }
 
-    /// The last verification of an archive with this seal. A result for other content does not count.
+    /// Reads the result of the last verification of `archive`. Returns `None` if there is none, or if it is for content
+    /// with another seal.
     pub fn of(storage: &dyn Storage, archive: &str, seal: &str) -> Result<Option<Self>> {
         let found: Option<Verification> = read(storage, &Verification::key(archive))?;
         Ok(found.filter(|found| found.version == 1 && found.seal == seal))
     }
 
-    /// Writes the file.
+    /// Writes this result to the hidden file beside `archive`, replacing an earlier result.
     pub fn save(&self, storage: &dyn Storage, archive: &str) -> Result<()> {
         storage.put(&Verification::key(archive), &to_bytes(self)?)
     }

@@ -1,10 +1,15 @@
-//! Each name belongs to the collection whose archive had it last, as an alias or as its own name.
+//! Decides which collection a name stands for, when aliases have moved between the backups at a destination.
+//!
+//! Each name belongs to the collection whose archive had it last, as an alias or as its own name. A collection counts
+//! as replaced if it was only ever saved by an alias that has moved on, or if its own name has become an alias.
 
 use std::collections::BTreeMap;
 
 use super::{Absence, Choice, Chosen};
 
 impl<'a> Choice<'a> {
+    /// Fills `aliases` from the chosen archives: each name goes to the collection whose archive is the newest one to
+    /// have that name.
     pub(super) fn assign_aliases(&mut self) {
         let holdings = self.holdings;
         let mut claims = Vec::new();
@@ -22,15 +27,16 @@ impl<'a> Choice<'a> {
         self.aliases.retain(|name, owner| name != owner);
     }
 
-    /// The collection that a user means by this name. An alias hides an earlier collection of its name only if backups
-    /// were made by it.
+    /// The decision for the collection that a user means by `name`, which may be an alias. An alias hides an earlier
+    /// collection of the same name only if backups were made by that alias.
     pub fn named(&self, name: &str) -> Option<&Chosen<'a>> {
         let own = self.collections.get(name).filter(|it| it.archive.is_some());
         own.filter(|_| !self.series.contains_key(name))
             .or_else(|| self.owner(name))
     }
 
-    /// The archives of the collection with this name and those that were saved by this alias, oldest first.
+    /// The indexes of the archives of the collection that `name` means, and of those that were saved by an alias of
+    /// that name, oldest first.
     pub fn archives_named(&self, name: &str) -> Vec<usize> {
         let own = self.named(name).into_iter().flat_map(|it| &it.archives);
         let mut all = Vec::from_iter(
@@ -41,7 +47,7 @@ impl<'a> Choice<'a> {
         all
     }
 
-    /// The collection that had this name last.
+    /// The decision for the collection that had `name` last, as an alias or as its own name.
     fn owner(&self, name: &str) -> Option<&Chosen<'a>> {
         if let Some(owner) = self.aliases.get(name) {
             return self.collections.get(owner);
@@ -57,7 +63,9 @@ impl<'a> Choice<'a> {
         own.filter(|it| it.archive.is_some()).or(behind).or(own)
     }
 
-    /// A collection that was ever saved under its own name is not replaced by a switch: somebody has asked for it.
+    /// Marks the collections that another collection has replaced, and those that have lost an alias. The switch of an
+    /// alias does not replace a collection that was ever saved under its own name, because somebody has asked for that
+    /// collection itself.
     pub(super) fn find_replaced(&mut self) {
         let (holdings, mut found) = (self.holdings, Vec::new());
         for chosen in self.collections.values() {
@@ -81,7 +89,8 @@ impl<'a> Choice<'a> {
         }
     }
 
-    /// True if its last backup named it by an alias that has moved on, or if its own name has become an alias.
+    /// True if the last backup of this collection named it by an alias that now points to another collection, or if its
+    /// own name now means another collection.
     pub fn is_superseded(&self, chosen: &Chosen<'_>) -> bool {
         let last = chosen.newest.or(chosen.archives.last().copied());
         let alias = last.and_then(|at| self.holdings.entry(at).alias());
@@ -92,7 +101,8 @@ impl<'a> Choice<'a> {
         })
     }
 
-    /// The aliases of this archive that belong to another collection by now, each with that collection.
+    /// The aliases in the archive with the index `place` that belong to another collection by now, each with the name
+    /// of that collection.
     pub fn moved_aliases(&self, place: usize) -> Vec<(&'a str, &'a str)> {
         let holding = &self.holdings.archives[place];
         let with_owner = |alias: &'a str| {

@@ -1,5 +1,9 @@
-//! A collection is deleted only if a later run would have saved it and found it gone. An exclusion, a shorter list and
-//! a run that has not ended say nothing about it.
+//! Finds the archived collections that were deleted on the server, so that a restore of all collections leaves them
+//! out.
+//!
+//! A collection counts as deleted only if a later backup run would have saved it and found it gone. An exclusion, a
+//! shorter list of names and a run that has not ended say nothing about it. If at least half of the server's objects
+//! were gone at that run, the deletion is a loss, which somebody must accept.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -8,6 +12,8 @@ use crate::catalog::losses::is_loss;
 use crate::model::Selector;
 
 impl Choice<'_> {
+    /// Marks each collection as deleted that an ended backup run after its last archive would have saved, by name or by
+    /// pattern, but found gone.
     pub(super) fn find_deletions(&mut self) {
         let mut by_pattern: BTreeMap<&Selector, Vec<usize>> = BTreeMap::new();
         let mut missed: HashSet<(usize, &str)> = HashSet::new();
@@ -46,7 +52,8 @@ impl Choice<'_> {
         }
     }
 
-    /// Compares what each run has found gone with what was left.
+    /// Decides which deletions of collections are losses. For each run, it compares the objects that the run has found
+    /// gone with those that the server still had.
     pub(super) fn weigh_deletions(&mut self) {
         let mut lost: BTreeMap<usize, u64> = BTreeMap::new();
         for chosen in self.collections.values() {
@@ -69,9 +76,11 @@ impl Choice<'_> {
         }
     }
 
-    /// The objects that the collections which exist today had lost at the time of this run. After the loss of a server, an
-    /// application or a restore may have created them again. The counts are from the records of this run and of the last one
-    /// that saved a deleted collection, because no prune deletes those. An earlier loss counts while it is open.
+    /// The number of objects that the collections which still exist had lost at the time of the run with the index
+    /// `rank`. After the loss of a server, an application or a restore may have created these collections again.
+    ///
+    /// The counts are from the records of this run and of the last one that saved a deleted collection, because no
+    /// prune deletes those records. An earlier loss counts as long as nobody has accepted it.
     fn lost_beside(&self, rank: usize) -> u64 {
         let (holdings, run) = (self.holdings, &self.holdings.runs[rank]);
         let is_gone = |it: &&Chosen<'_>| matches!(it.absence, Some(Absence::Deleted { run, .. }) if run == rank);
@@ -111,16 +120,20 @@ impl Choice<'_> {
         lost.fold(0, u64::saturating_add)
     }
 
-    /// The last archive before a loss of this collection that nobody has accepted.
+    /// The index of the collection's last archive before a loss of its objects that nobody has accepted, if there is
+    /// such a loss.
     pub fn before_loss(&self, chosen: &Chosen<'_>) -> Option<usize> {
         self.holdings.losses.last_intact(chosen.newest?)
     }
 
+    /// The number of objects in the restore point of the archive that is chosen for this collection, or 0 if none is
+    /// chosen.
     pub(super) fn objects(&self, chosen: &Chosen<'_>) -> u64 {
         chosen.archive.map_or(0, |at| self.holdings.objects(at))
     }
 
-    /// What the run has saved, and the collections that it has left out or failed to save.
+    /// Estimates the number of objects on the server at the time of the run with the index `rank`: those that the run
+    /// has saved, and those of the collections that it has left out or failed to save.
     fn objects_during(&self, rank: usize) -> u64 {
         let run = &self.holdings.runs[rank];
         let saved = run.collections.iter().filter(|it| it.archive.is_some());
@@ -145,7 +158,8 @@ impl Choice<'_> {
         all.fold(0, u64::saturating_add)
     }
 
-    /// The last archives of all collections that were lost together with the one whose last archive this is.
+    /// If the archive `place` is the chosen one of a collection that was deleted in a loss: the chosen archives of all
+    /// collections that the same run has found gone, including `place`. Otherwise the list is empty.
     pub fn lost_with(&self, place: usize) -> Vec<usize> {
         let mut all = self.collections.values();
         let own = all.find(|it| it.archive == Some(place));

@@ -1,11 +1,11 @@
 //! Decides what a destination can restore: the archive for each collection of a server, the aliases, and what is passed
-//! over. Restore, drill, `status`, `backups check`, prune and `backups rm` all ask [`choose`].
+//! over. Restore, drill, `status`, `backups check`, prune and `backups rm` all ask [`choose`], which does no I/O.
 //!
-//! It takes the newest complete archive of each collection, with these exceptions:
+//! The choice is the newest complete archive of each collection, with the exceptions that these submodules make:
 //!
-//! - `deletions`: a collection that a later run has found gone is left out.
+//! - `deletions`: a collection that a later backup run has found gone is left out.
 //! - `aliases`: each name belongs to the collection that had it last.
-//! - `together`: collections that refer to each other come from one run.
+//! - `together`: collections that refer to each other come from one backup run.
 
 mod aliases;
 mod deletions;
@@ -21,76 +21,95 @@ use super::holdings::{Condition, Holdings};
 use super::runs::{RunRecord, current};
 use crate::model::{Selector, is_meant};
 
-/// How much older an archive may be that is taken to keep references consistent: one night, even if the next one is late.
+/// How many seconds older than a collection's newest archive another archive may be, if it is restored instead to keep
+/// references between collections consistent. That allows for one nightly backup, even if the next one is late.
 pub(crate) const MOST_SECONDS_BACK: i64 = 36 * 3600;
 
-/// What can be restored of one server. Archives and runs are places in the `holdings`.
+/// The decision which archives restore the collections of one server, and where its aliases point. Archives and runs
+/// are given as indexes into `holdings`.
 pub(crate) struct Choice<'a> {
     pub holdings: &'a Holdings,
+    /// The label or the address of the server whose backups are considered.
     pub server: &'a str,
+    /// The decision for each collection, by its name.
     pub collections: BTreeMap<&'a str, Chosen<'a>>,
-    /// Each alias with its collection.
+    /// A map from each alias to the collection that it pointed to last.
     pub aliases: BTreeMap<&'a str, &'a str>,
-    /// Groups of collections that refer to each other, and whose archives are not from one run.
+    /// The groups of collections that refer to each other, but whose chosen archives are not from one backup run. Their
+    /// references may be inconsistent after a restore.
     pub mixed: Vec<Vec<&'a str>>,
-    /// The archives that were saved by each alias, oldest first.
+    /// For each alias, the indexes of the archives that `col backup ALIAS` has made, oldest first.
     series: BTreeMap<&'a str, Vec<usize>>,
-    /// What would be chosen if the references of encrypted archives were known, and what keeps older runs out of reach.
+    /// The indexes of archives that are not chosen, but that a prune must keep: those that might be chosen if the
+    /// references of encrypted archives were known, and those whose deletion would let the choice fall back to an older
+    /// run.
     possible: Vec<usize>,
 }
 
-/// One collection.
+/// The decision for one collection of a server: which of its archives is restored, or why it is not restored.
 #[derive(Debug, Default)]
 pub(crate) struct Chosen<'a> {
     pub collection: &'a str,
-    /// All of its archives, oldest first.
+    /// The indexes of all archives of the collection, oldest first.
     pub archives: Vec<usize>,
-    /// The one that a restore of everything takes.
+    /// The index of the archive that a restore of all collections takes for this collection. It may be older than
+    /// `newest`, to keep references consistent.
     pub archive: Option<usize>,
-    /// The newest good one. `latest` means it, and a restore of everything takes it if there are no other collections.
+    /// The index of the collection's newest usable archive. `latest` means this archive, and a restore of all
+    /// collections takes it unless references to other collections require an older one.
     pub newest: Option<usize>,
-    /// The runs of whole collections that were to save it, oldest first.
+    /// The indexes of the backup runs that were to save this collection, oldest first. Runs that save only parts of
+    /// collections do not count.
     pub meant_by: Vec<usize>,
-    /// Set if it has no archive, although this run, which still counts, was to save it.
+    /// If the collection has no archive at all: the index of a run that was to save it, and that no later run has
+    /// superseded.
     pub expected_by: Option<usize>,
+    /// Why the collection is no longer part of the server, if it was deleted or replaced.
     pub absence: Option<Absence<'a>>,
-    /// True if an alias of its newest archive belongs to another collection by now.
+    /// True if an alias that the collection had in its newest archive belongs to another collection by now.
     pub has_lost_alias: bool,
-    /// A collection that refers to it, so that it is restored despite its absence.
+    /// If this collection was deleted or replaced but is restored anyway: the name of a restored collection that refers
+    /// to it.
     pub needed_by: Option<&'a str>,
 }
 
-/// Why a collection does not belong to the last state of the server.
+/// Why an archived collection does not belong to the last state of the server that the backups show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Absence<'a> {
-    /// This run was the first to find it gone. It `is_loss` if half of the server's objects were gone with it.
+    /// The collection was deleted, and `run` is the index of the first backup run that found it gone. `is_loss` is true
+    /// if it had objects, and at least half of the server's objects were gone at that run.
     Deleted { run: usize, is_loss: bool },
-    /// It was only saved by an alias that has moved on, or its own name has become an alias.
+    /// The collection `by` has replaced this collection: this one was only saved by an alias that now points to `by`,
+    /// or its own name has become an alias of `by`.
     Replaced { by: &'a str },
 }
 
-/// Why a restore of everything stops for a collection.
+/// Why a restore of all collections stops at one collection, and needs a decision of the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
+    /// The collection should have a usable archive, but has none.
     NoArchive,
-    /// This newer archive may be intact, and cannot be read.
+    /// The archive with this index is newer than any usable one and may be intact, but it cannot be read.
     Refused(usize),
-    /// Nobody has accepted the loss between these archives.
+    /// The collection has lost at least half of its objects between the archives `intact` and `chosen`, and nobody has
+    /// accepted that loss.
     Shrunk {
         intact: usize,
         chosen: usize,
     },
-    /// Nobody has accepted its deletion, after this archive.
+    /// The collection was deleted in a loss that nobody has accepted. The value is the index of its last usable
+    /// archive.
     Deleted(usize),
 }
 
-/// The choice for each server of the destination.
+/// Decides which archives are restored, separately for each server that has backups at the destination.
 pub(crate) fn choose_each(holdings: &Holdings) -> Vec<Choice<'_>> {
     let servers = holdings.servers().into_iter();
     servers.map(|server| choose(holdings, server)).collect()
 }
 
-/// The choice for the server with this label or address. Archives of early versions name none, and count for each.
+/// Decides which archive is restored for each collection of the server with this label or address. Archives of early
+/// releases name no server, and count for every server.
 pub(crate) fn choose<'a>(holdings: &'a Holdings, server: &'a str) -> Choice<'a> {
     let mut choice = Choice {
         holdings,
@@ -114,13 +133,16 @@ pub(crate) fn choose<'a>(holdings: &'a Holdings, server: &'a str) -> Choice<'a> 
 }
 
 impl Chosen<'_> {
-    /// True if it belongs into a restore of everything.
+    /// True if a restore of all collections includes this collection: it was neither deleted nor replaced, or a
+    /// restored collection refers to it.
     pub fn is_restored(&self) -> bool {
         self.absence.is_none() || self.needed_by.is_some()
     }
 }
 
 impl<'a> Choice<'a> {
+    /// Groups the server's archives by collection and by the alias that they were saved by. The first choice for each
+    /// collection is its newest usable archive.
     fn file_archives(&mut self) {
         let Holdings {
             archives, timeline, ..
@@ -142,6 +164,7 @@ impl<'a> Choice<'a> {
         }
     }
 
+    /// The decision for `collection`, which is added as an empty one if there is none yet.
     fn add(&mut self, collection: &'a str) -> &mut Chosen<'a> {
         self.collections.entry(collection).or_insert(Chosen {
             collection,
@@ -149,12 +172,15 @@ impl<'a> Choice<'a> {
         })
     }
 
-    /// The runs of whole collections of this server, oldest first.
+    /// The backup runs of this server with their indexes, oldest first. Runs that save only parts of collections are
+    /// left out.
     pub fn runs(&self) -> impl DoubleEndedIterator<Item = (usize, &'a RunRecord)> + use<'a> {
         let (all, server) = (self.holdings.runs.iter().enumerate(), self.server);
         all.filter(move |(_, run)| !run.is_partial && run.cluster == server)
     }
 
+    /// Notes for each collection which runs were to save it. Also adds the collections that a current run was to save,
+    /// but that have no archive.
     fn file_runs(&mut self) {
         let counting = current(self.runs().rev().map(|it| it.1), |_| true);
         let counting = BTreeSet::from_iter(counting.iter().map(|run| &run.id));
@@ -183,7 +209,8 @@ impl<'a> Choice<'a> {
         }
     }
 
-    /// The collections that these names and patterns select, each under the name by which its backups know it.
+    /// The collections that the names and patterns of `selector` select, sorted by name. Each comes with the name by
+    /// which its backups know it, which may be an alias.
     pub fn selected(&self, selector: &Selector) -> Vec<(&'a str, &Chosen<'a>)> {
         let is_among = |words: &[String], name: &str| words.iter().any(|it| is_meant(it, name));
         let is_named = |name: &str| is_among(&selector.names, name);
@@ -204,7 +231,7 @@ impl<'a> Choice<'a> {
             };
             found.extend(name.map(|name| (own, (name, chosen))));
         }
-        // Any other name of an alias, as it is typed.
+        // An alias that the user has typed without wildcards selects its collection, even if no backup was made by it.
         for alias in self.aliases.keys().chain(self.series.keys()).copied() {
             let is_typed = |word: &String| !word.contains(['*', '?']) && is_meant(word, alias);
             if selector.names.iter().any(is_typed)
@@ -220,7 +247,8 @@ impl<'a> Choice<'a> {
         found
     }
 
-    /// Why a restore of everything needs a decision about this collection.
+    /// The reason why a restore of all collections needs a decision of the user about this collection, or `None` if it
+    /// can go ahead.
     pub fn obstacle(&self, chosen: &Chosen<'_>) -> Option<Obstacle> {
         let Holdings {
             archives, losses, ..
@@ -233,7 +261,8 @@ impl<'a> Choice<'a> {
             let last = chosen.archive.filter(|at| !archives[*at].is_accepted);
             return match chosen.absence {
                 Some(Absence::Deleted { is_loss: true, .. }) => last.map(Obstacle::Deleted),
-                // A collection that waits for a decision is missing on a restored server, too.
+                // A shrunken collection that a restore has skipped for want of a decision is missing on the restored
+                // server too, and so looks deleted.
                 Some(Absence::Deleted { .. }) => last.and_then(shrunk),
                 _ => None,
             };
@@ -250,7 +279,7 @@ impl<'a> Choice<'a> {
         shrunk(archive)
     }
 
-    /// True if the last word of the runs is that this collection without a usable archive should have one.
+    /// True if the records of the latest runs say that this collection, which has no usable archive, should have one.
     fn is_awaited(&self, chosen: &Chosen<'_>) -> bool {
         let (name, runs) = (chosen.collection, &self.holdings.runs);
         let Some(rank) = chosen.meant_by.last().copied() else {
@@ -259,14 +288,16 @@ impl<'a> Choice<'a> {
         let mut later = self.runs().filter(|it| it.0 > rank && it.1.end.is_some());
         let excludes = |run: &RunRecord| run.selector.exclude.iter().any(|it| is_meant(it, name));
         match runs[rank].member(name) {
-            // The archives of an earlier run may have been retired.
+            // If a later run has ended, the archives of this run may have been deleted on purpose.
             Some(member) if member.archive.is_some() => later.next().is_none(),
             Some(member) => member.existed() && !later.any(|it| excludes(it.1)),
             None => false,
         }
     }
 
-    /// The archives with objects that a restore of `taken` passes over, newest first. Those of its alias count, too.
+    /// The archives with objects that a restore of the archive `taken` passes over, newest first: those of the
+    /// collection, or of the alias that `taken` was saved by, that are newer or dated in the future. Copies of `taken`
+    /// do not count. Without `taken`, all of the collection's archives with objects are returned.
     pub fn newer(&self, chosen: &Chosen<'_>, taken: Option<usize>) -> Vec<usize> {
         let (holdings, timeline) = (self.holdings, &self.holdings.timeline);
         let alias = taken.and_then(|at| holdings.entry(at).alias());
@@ -288,7 +319,8 @@ impl<'a> Choice<'a> {
         all
     }
 
-    /// The name of the last archive that a run has made after all usable ones, and that is not at the destination.
+    /// The name of the last archive that a run has made of this collection after its newest usable one, but that is not
+    /// at the destination.
     pub fn missing(&self, chosen: &Chosen<'_>) -> Option<&'a str> {
         let (holdings, last) = (self.holdings, chosen.newest?);
         let later = chosen
@@ -305,20 +337,21 @@ impl<'a> Choice<'a> {
         missing.map(|it| it.file.as_str())
     }
 
-    /// The number of objects that a restore of everything writes.
+    /// The total number of objects that a restore of all collections of this server writes.
     pub fn object_count(&self) -> u64 {
         let all = self.collections.values().filter(|it| it.is_restored());
         all.map(|it| self.objects(it)).fold(0, u64::saturating_add)
     }
 
-    /// The newest of the chosen archives.
+    /// The index of the newest archive among those chosen for the collections of this server.
     pub fn last_archive(&self) -> Option<usize> {
         let all = self.collections.values().filter_map(|it| it.archive);
         all.max_by_key(|at| self.holdings.timeline.order_across(*at))
     }
 
-    /// The archives that some form of restore would take, or that decide what it takes, and the last one of each collection
-    /// that needs no holder. A prune keeps them.
+    /// The indexes of the archives that a prune must keep for this server, possibly with repetitions: those that some
+    /// form of restore would take, those that decide what it takes, and for each collection the newest good one that
+    /// has left out no tenant.
     pub fn held(&self) -> impl Iterator<Item = usize> {
         let is_replaced = |it: &&Chosen<'_>| matches!(it.absence, Some(Absence::Replaced { .. }));
         let all = self.collections.values();

@@ -1,5 +1,7 @@
-//! Generated weeks of a collection whose tenants wake, sleep, are deleted and are created again. A model that knows what each
-//! backup has read judges the restore points and retention.
+//! Tests restore points and retention against randomly generated weeks of backups of a multi-tenant collection.
+//!
+//! Its tenants are activated, deactivated, offloaded, deleted and created again. A model that knows what each backup
+//! has read says what a restore must bring back, also after a prune.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +25,8 @@ enum State {
     Offloaded,
 }
 
-/// An archive with these tenants and their numbers of objects. Its seal is its second.
+/// Builds an archive that has read the tenants in `read`, with these numbers of objects, and has left out those in
+/// `left_out`. `second` is both its start time and its seal.
 fn archive(second: i64, read: &[(&str, u64)], left_out: &[&str], is_encrypted: bool) -> Holding {
     let mut made = entry("A", "x", 0);
     made.timestamp = Timestamp::from_second(second).unwrap();
@@ -46,18 +49,21 @@ fn archive(second: i64, read: &[(&str, u64)], left_out: &[&str], is_encrypted: b
 /// For each tenant that a restore brings back, the seal of the archive that its objects come from.
 type Restored = BTreeMap<&'static str, String>;
 
+/// A simulated multi-tenant collection, its archives, and what a restore of each archive must bring back.
 #[derive(Default)]
 struct History {
     is_encrypted: bool,
     /// Each tenant with its state, and the seal of the last archive that has read it since it was created.
     tenants: BTreeMap<&'static str, (State, Option<String>)>,
     archives: Vec<Holding>,
-    /// For the seal of each archive, what was last saved of its tenants when it was made.
+    /// For the seal of each archive, what a restore of it must bring back: the last saved state of each tenant of that
+    /// time.
     expected: BTreeMap<String, Restored>,
 }
 
 impl History {
-    /// A tenant that is created again may be inactive at once, so that no backup reads it.
+    /// Randomly creates and deletes tenants, and changes their states. A tenant that is created again may be inactive
+    /// at once, so that no backup reads it.
     fn change_tenants(&mut self, dice: &mut fastrand::Rng) {
         for name in NAMES {
             let state = match dice.u8(..24) {
@@ -98,7 +104,8 @@ impl History {
         Holdings::new(self.archives.clone(), Vec::new(), Timestamp::MAX)
     }
 
-    /// Prunes the group of the newest archive, as a backup does. Returns the seals of its archives that the policy keeps.
+    /// Prunes the group of the newest archive, as a backup does. Returns the seals of the archives of that group which
+    /// the policy keeps.
     fn prune(&mut self, policy: &Policy) -> Vec<String> {
         let holdings = self.holdings();
         let group = self.archives.last().unwrap().entry.group();
@@ -124,7 +131,8 @@ impl History {
             .collect()
     }
 
-    /// What a restore with the key brings back of the archive with this seal.
+    /// Simulates a restore, with the decryption key, of the archive with this seal. Returns the archive that each
+    /// tenant comes from.
     fn restore(&self, seal: &str) -> Restored {
         let holdings = self.holdings();
         let place = self.archives.iter().position(|it| it.entry.seal == seal);
@@ -227,8 +235,8 @@ fn a_damaged_holder_stays_with_the_one_that_takes_its_place() {
 #[test]
 fn a_loss_compares_restore_points_or_else_its_archive_is_kept() {
     let all = ["a", "b", "c"];
-    // The objects of `a` and the tenants that are left out in the last archive; the archive before the loss; whether the
-    // second archive is kept without an alarm.
+    // Each case has: the objects of `a` and the tenants that are left out in the last archive; whether the archives are
+    // encrypted; the archive before the loss; whether the second archive is kept without an alarm.
     for (of_a, left_out, is_encrypted, intact, is_kept) in [
         (100, &all[1..], false, None, false),
         (100, &all[..0], false, Some(1), false),

@@ -1,4 +1,7 @@
-//! Generated histories of two servers. A model that knows what really happened, and in which order, judges the choice.
+//! Tests the choice of archives against randomly generated backup histories of two servers.
+//!
+//! The histories have deleted and shrunken collections, a moving alias, damaged archives, killed runs and wrong clocks.
+//! A model that knows what really happened, and in which order, says what the choice must be.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,23 +18,25 @@ const ALIAS: &str = "Shop";
 const START: i64 = 1_800_000_000;
 const SERVERS: [&str; 2] = ["production", "staging"];
 
+/// The true state of one simulated server.
 #[derive(Clone, Default)]
 struct Server {
     counts: BTreeMap<&'static str, u64>,
     behind_alias: Option<&'static str>,
-    /// The collections that a run has found gone since their last archive.
+    /// The collections that a backup run has found gone since their last archive.
     found_gone: BTreeSet<&'static str>,
-    /// True if the last backup was a run that has ended. Only then does a record tell where a wrong clock belongs.
+    /// True if the server's last backup was a run that has ended. Only then can the records place a following run whose
+    /// clock is wrong.
     follows_run: bool,
 }
 
-/// The archives are in the order in which they were really made.
+/// A randomly generated backup history of two servers. Its archives are in the order in which they were really made.
 struct History {
     dice: fastrand::Rng,
     second: i64,
     servers: [Server; 2],
     archives: Vec<Holding>,
-    /// The run of each archive.
+    /// For each archive, the index of the run whose record names it.
     made_by: Vec<Option<usize>>,
     runs: Vec<RunRecord>,
 }
@@ -41,6 +46,7 @@ fn time(second: i64) -> Timestamp {
 }
 
 impl History {
+    /// Generates a history of up to 29 random events from this seed.
     fn of(seed: u64) -> Self {
         let server = Server {
             counts: [("A", 100), ("B", 40), ("C", 3), ("V1", 60)].into(),
@@ -63,6 +69,7 @@ impl History {
         history
     }
 
+    /// Lets one random event happen on the server `number`, such as a change of its collections or a backup.
     fn step(&mut self, number: usize) {
         let name = self.dice.choice(NAMES).unwrap();
         let (server, some) = (
@@ -211,14 +218,15 @@ impl History {
         self.runs.push(record);
     }
 
-    /// As a listing has them: by collection and date. Their seals tell the true order.
+    /// The `Holdings` of the archives that `is_kept` accepts, sorted by collection and date as in a real listing. Their
+    /// seals tell the true order.
     fn holdings(&self, is_kept: impl Fn(&Holding) -> bool) -> Holdings {
         let mut archives = Vec::from_iter(self.archives.iter().filter(|it| is_kept(it)).cloned());
         archives.sort_by_key(|it| (it.entry.collection.clone(), it.entry.timestamp));
         Holdings::new(archives, self.runs.clone(), time(self.second + 10))
     }
 
-    /// The archives of a collection, oldest first.
+    /// The indexes of the archives of the collection `name` on the server `number`, oldest first.
     fn of_collection(&self, number: usize, name: &str) -> Vec<usize> {
         let is_own =
             |it: &Holding| it.entry.cluster == SERVERS[number] && it.entry.collection == name;
@@ -235,12 +243,13 @@ impl History {
     }
 }
 
-/// The place that an archive has in its history.
+/// Translates the index of an archive in `holdings` to its index in the generated history, which is the true order.
 fn truly(holdings: &Holdings, place: usize) -> usize {
     holdings.entry(place).seal["seal ".len()..].parse().unwrap()
 }
 
-/// Judges the choice for one server. Returns the kinds of cases that it has met.
+/// Asserts that the choice of archives for the server `number` agrees with the true history. Returns the names of the
+/// special cases that occurred.
 fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
     let (holdings, mut met) = (history.holdings(|_| true), BTreeSet::new());
     let choice = choose(&holdings, SERVERS[number]);
@@ -324,7 +333,8 @@ fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
     met
 }
 
-/// What a restore of everything would do, for each server and collection.
+/// What a restore of all collections would do for each server and collection: the archive that it takes, and whether an
+/// unaccepted loss stops it.
 fn outcome(holdings: &Holdings) -> BTreeMap<(&'static str, String), (Option<usize>, bool)> {
     let mut all = BTreeMap::new();
     for server in SERVERS {

@@ -1,11 +1,15 @@
-//! Collections that refer to each other are restored together, and from one run if that costs at most one backup of
-//! each. Going back further would lose more than it keeps consistent.
+//! Keeps the references between collections consistent when archives are chosen for a restore.
+//!
+//! Collections that refer to each other are restored together, and from one backup run if that means going back by at
+//! most one archive of each. Going back further would lose more than it keeps consistent, so the newest archives are
+//! then taken and the group is reported as mixed.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::{Choice, Chosen, MOST_SECONDS_BACK};
 
 impl<'a> Choice<'a> {
+    /// The other collections that the collection `name` refers to, according to its chosen archive.
     fn references(&self, name: &str) -> Vec<&'a str> {
         let archive = self.collections.get(name).and_then(|it| it.archive);
         let holding = archive.map(|at| &self.holdings.archives[at]);
@@ -13,7 +17,8 @@ impl<'a> Choice<'a> {
         all.filter(|it| *it != name).collect()
     }
 
-    /// The server refuses a definition that refers to a missing collection, so even a deleted one is needed.
+    /// Includes in the restore each deleted or replaced collection that a restored collection refers to, directly or
+    /// through others. The server refuses a schema that refers to a missing collection.
     pub(super) fn follow_references(&mut self) {
         let restored = self.collections.values().filter(|it| it.is_restored());
         let mut waiting = Vec::from_iter(restored.map(|it| it.collection));
@@ -30,6 +35,9 @@ impl<'a> Choice<'a> {
         }
     }
 
+    /// Chooses archives from one backup run for each group of collections that refer to each other, and lists the
+    /// groups for which that is impossible in `mixed`. Also notes which other archives a prune must keep so that this
+    /// choice stays the same.
     pub(super) fn keep_together(&mut self) {
         for group in self.groups() {
             let members = Vec::from_iter(group.iter().map(|name| &self.collections[name]));
@@ -49,7 +57,8 @@ impl<'a> Choice<'a> {
         self.possible.extend(Vec::from_iter(barriers));
     }
 
-    /// The collections that are tied by references, directly or through others. One that is deleted has no later run.
+    /// The groups of collections that are tied by references, directly or through others. Deleted and replaced
+    /// collections belong to no group, because no later run has saved them.
     fn groups(&self) -> Vec<Vec<&'a str>> {
         let is_present = |name: &&str| {
             let chosen = self.collections.get(name);
@@ -77,7 +86,7 @@ impl<'a> Choice<'a> {
         groups
     }
 
-    /// The usable archives that are not much older than the newest one, oldest first.
+    /// The collection's usable archives that precede its newest one by at most [`MAX_FALLBACK_SECONDS`], oldest first.
     fn within_reach(&self, chosen: &Chosen<'_>) -> Vec<usize> {
         let (holdings, Some(newest)) = (self.holdings, chosen.newest) else {
             return Vec::new();
@@ -90,12 +99,14 @@ impl<'a> Choice<'a> {
         all.take_while(|at| *at != newest).filter(is_near).collect()
     }
 
-    /// The archive before the newest one, if it may take its place.
+    /// The usable archive just before the collection's newest one, if it is recent enough to be restored instead for
+    /// the sake of consistent references.
     fn step_back(&self, chosen: &Chosen<'_>) -> Option<usize> {
         self.within_reach(chosen).pop()
     }
 
-    /// The archive before the newest one, if the choice could go back to an older run once that is deleted.
+    /// The usable archive just before the collection's newest one, if deleting it would let the choice fall back to the
+    /// archive of a still older run. A prune keeps it, so that pruning does not change what is restored.
     fn barrier(&self, chosen: &Chosen<'_>) -> Option<usize> {
         let timeline = &self.holdings.timeline;
         let mut earlier = self.within_reach(chosen);
@@ -104,7 +115,9 @@ impl<'a> Choice<'a> {
         has_run.then_some(previous)
     }
 
-    /// The archive of each member from the last run that has all of them.
+    /// One archive for each of `members`, all from the last backup run that has saved every member. Only the newest
+    /// archive of a member and its recent predecessor are considered. Returns `None` if there is no such run, or if a
+    /// later run was told to leave a member out.
     fn of_one_run(&self, members: &[&Chosen<'_>]) -> Option<Vec<usize>> {
         let timeline = &self.holdings.timeline;
         let options = Vec::from_iter(members.iter().map(|it| [it.newest, self.step_back(it)]));
@@ -124,7 +137,10 @@ impl<'a> Choice<'a> {
         later.iter().all(has_meant_all).then_some(archives)
     }
 
-    /// Without its key, an archive does not show its references. Any run that has more than one state is then needed.
+    /// The second-newest archives that might be chosen if the references of all collections were known. An encrypted
+    /// archive does not show its references without its key, so any collections of a run might belong together.
+    ///
+    /// A run's archives are needed if its collections do not all have their newest archives from one and the same run.
     fn possible_steps(&self) -> Vec<usize> {
         let (holdings, timeline) = (self.holdings, &self.holdings.timeline);
         let present = || self.collections.values().filter(|it| it.absence.is_none());

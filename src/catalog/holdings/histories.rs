@@ -1,4 +1,8 @@
-//! Puts the archives of one collection, cluster and selection in a row, and counts the objects of their restore points.
+//! Counts the objects of restore points, including the tenants that a backup has left out.
+//!
+//! The objects of such a tenant are in its holder, the last earlier archive that has read it. To find the holders, this
+//! module sorts the archives of one collection, cluster and selection by time, which gives a *history*.
+//! `restore_point.rs` uses the same histories to decide which holders retention must keep.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,20 +10,22 @@ use super::{Condition, Holding};
 use crate::catalog::tenants::TenantHash;
 use crate::catalog::timeline::Timeline;
 
-/// The number of objects in each of some tenants.
+/// A map from the hash of a tenant's name to the number of objects in that tenant.
 pub type TenantCounts = BTreeMap<TenantHash, u64>;
 
-/// The archives of one collection, cluster and selection, newest first.
+/// The indexes of the archives of one collection, cluster and selection, newest first.
 pub type History = Vec<usize>;
 
-/// False for an archive that says nothing about the tenants of its time. A restore that was still filling the collection had
-/// neither created all of them nor completed any.
+/// True if the search for the holders of left-out tenants considers this archive. It skips archives that say nothing
+/// about the tenants of their time: those that cannot be opened, have no objects, or were made while a restore was
+/// still filling the collection. Such a restore had neither created all tenants nor completed any.
 pub fn is_searched(archive: &Holding) -> bool {
     let entry = &archive.entry;
     archive.is_opened() && entry.contents == "full" && entry.half_filled_by().is_none()
 }
 
-/// The histories in which some archive has left tenants out. Archives of early versions name no cluster, and count for each.
+/// The histories (archives of one collection, cluster and selection) in which some archive has left tenants out.
+/// Archives of early releases name no cluster, and belong to the history of each cluster.
 pub fn histories_with_gaps(archives: &[Holding], timeline: &Timeline) -> Vec<History> {
     let mut groups: BTreeMap<[&str; 2], History> = BTreeMap::new();
     for (place, it) in archives.iter().enumerate() {
@@ -41,7 +47,8 @@ pub fn histories_with_gaps(archives: &[Holding], timeline: &Timeline) -> Vec<His
     histories
 }
 
-/// The number of objects in the restore point of each archive; `None` where a holder hides its counts.
+/// For each archive, the number of objects in its restore point: its own, and those that its holders have of the
+/// tenants which it has left out. The number is `None` where a holder hides its counts.
 pub fn objects_in_points(archives: &[Holding], timeline: &Timeline) -> Vec<Option<u64>> {
     let own = |it: &Holding| (!it.entry.lacks_tenants()).then_some(it.entry.object_count);
     let mut objects = Vec::from_iter(archives.iter().map(own));
@@ -58,16 +65,20 @@ pub fn objects_in_points(archives: &[Holding], timeline: &Timeline) -> Vec<Optio
     objects
 }
 
-/// Follows a history from its oldest archive on, and remembers what the holder of each tenant has counted.
+/// Tracks how many objects each tenant had in the last archive that has read it. The archives of one history are fed to
+/// the counter oldest first.
 #[derive(Default)]
 pub struct HolderCounter {
-    /// `None` for a tenant whose holder hides its counts.
+    /// For each tenant, its number of objects in the last archive that has read it, or `None` if that archive hides its
+    /// counts.
     last: BTreeMap<TenantHash, Option<u64>>,
-    /// True once an archive has hidden which tenants it holds.
+    /// True once the counter was given an archive that hides which tenants it has read.
     has_hidden_holder: bool,
 }
 
 impl HolderCounter {
+    /// Takes the counts of the tenants that the next archive of the history has read, and forgets the tenants that were
+    /// deleted before it. An archive that cannot be a holder, or is not in good condition, changes nothing.
     pub fn pass(&mut self, archive: &Holding) {
         if !is_searched(archive) || archive.condition != Condition::Good {
             return;
@@ -83,7 +94,8 @@ impl HolderCounter {
         }
     }
 
-    /// The counts of the tenants that the next archive has left out. A tenant without a holder has none.
+    /// The object counts, from earlier archives, of the tenants that `archive` has left out. A tenant without a holder
+    /// is omitted. Returns `None` if `archive` hides these tenants, or a holder may hide one of the counts.
     pub fn left_out_by(&self, archive: &Holding) -> Option<TenantCounts> {
         let mut counts = TenantCounts::new();
         for tenant in archive.tenants.left_out.as_ref()? {
