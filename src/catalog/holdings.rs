@@ -184,7 +184,8 @@ impl Holdings {
     /// What the destination held at `time`, by the clocks of the backups: the archives that were finished and the runs
     /// that had started. A run that ended later appears as not ended.
     pub fn as_of(&self, time: Timestamp) -> Self {
-        let (mut archives, mut runs) = (self.archives.clone(), self.runs.clone());
+        let mut archives = self.archives.clone();
+        let mut runs = self.runs.clone();
         archives.retain(|it| it.finished < time);
         runs.retain(|run| run.started < time);
         runs.sort_by_key(|run| run.started);

@@ -91,7 +91,8 @@ pub(crate) fn latest<'c, 'a>(
     let Some(last) = found.pop() else {
         return Err(missing(format!("there is no complete archive of `{name}`")));
     };
-    let (holdings, own) = (last.0.holdings, last.0.holdings.entry(last.2));
+    let holdings = last.0.holdings;
+    let own = holdings.entry(last.2);
     let others = found.iter().flat_map(|it| &it.1.archives);
     let others = others
         .map(|at| &holdings.archives[*at])

@@ -116,7 +116,9 @@ impl Reading {
 
     /// Starts the thread that regularly rewrites the reader's file, each time valid for the duration `kept`.
     fn beat(&self, reader: String, kept: SignedDuration) -> Result<Heartbeat> {
-        let (storage, folder, key) = (self.storage.clone(), self.folder.clone(), self.key.clone());
+        let storage = self.storage.clone();
+        let folder = self.folder.clone();
+        let key = self.key.clone();
         let heart = Heartbeat::start("reader", RENEWAL, move || {
             // A missed renewal does no harm: the file is valid for much longer.
             let _ = write(&*storage, &folder, &key, &reader, Timestamp::now() + kept);

@@ -127,7 +127,8 @@ impl<'a> Deletion<'a> {
     /// Writes the deletion mark, and deletes a single-file archive or the manifest of a folder archive. If the disk is
     /// too full for the mark, the whole folder is deleted at once. Fails if the announcement is close to expiring.
     fn delete(&self) -> Result<Removal> {
-        let (storage, archive) = (self.storage, self.archive);
+        let storage = self.storage;
+        let archive = self.archive;
         if self.began.elapsed() > STALE.unsigned_abs() / 2 {
             // Readers are about to ignore the announcement.
             let path = storage.path(archive);
@@ -193,10 +194,10 @@ pub(crate) fn accepted_key(archive: &str) -> String {
 /// last, so that after a crash the next prune finds what remains.
 fn remove_all(storage: &dyn Storage, archive: &str) -> Result<()> {
     storage.remove(archive)?;
-    for paper in ["report.json", "report.html", "rejects.jsonl", REPEATED] {
-        storage.remove_file(&format!(".{archive}.{paper}"))?;
-        if paper != REPEATED {
-            storage.remove_file(&format!(".{archive}.{paper}.age"))?;
+    for suffix in ["report.json", "report.html", "rejects.jsonl", REPEATED] {
+        storage.remove_file(&format!(".{archive}.{suffix}"))?;
+        if suffix != REPEATED {
+            storage.remove_file(&format!(".{archive}.{suffix}.age"))?;
         }
     }
     storage.remove_file(&Verification::key(archive))?;
@@ -266,7 +267,8 @@ mod tests {
         let (_folder, storage) = destination();
         std::thread::scope(|scope| {
             for archive in ["a", "b", "c", "d"] {
-                let (storage, announcement) = (&*storage, Announcement::new(archive));
+                let storage = &*storage;
+                let announcement = Announcement::new(archive);
                 scope.spawn(move || {
                     for _ in 0..150 {
                         announcement.write(storage, Timestamp::now()).unwrap();
@@ -387,12 +389,14 @@ mod tests {
         // A prune has at most four steps, and a reader has three.
         let orders = orders([4, 4, 3]);
         for archive in ["a", "a/manifest.json"] {
-            let (mut used, mut deleted) = (0, 0);
+            let mut used = 0;
+            let mut deleted = 0;
             for order in &orders {
                 let storage = Memory::default();
                 storage.put(archive, b"{}").unwrap();
                 let mut prunes = [(); 2].map(|()| Some(Deletion::new(&storage, "a", now)));
-                let (mut step, mut is_used) = (0, false);
+                let mut step = 0;
+                let mut is_used = false;
                 for run in order {
                     if let Some(prune) = prunes.get_mut(*run) {
                         prune.take_if(|prune| prune.step().unwrap().is_some());

@@ -383,7 +383,8 @@ mod tests {
         ) {
             let reasons = policy.reasons(&group);
             let is_kept = |at: usize| !reasons[at].is_empty();
-            let complete: Vec<usize> = (0..group.len()).filter(|at| group[*at].is_complete).collect();
+            let complete = (0..group.len()).filter(|at| group[*at].is_complete);
+            let complete: Vec<usize> = complete.collect();
             let newest = complete.iter().copied().max_by_key(|at| (group[*at].started, *at));
             prop_assert!(newest.is_none_or(is_kept));
             let verified = complete.iter().copied().filter(|at| group[*at].is_verified);
@@ -397,7 +398,8 @@ mod tests {
             prop_assert_eq!(policy.reasons(&alone), expected);
 
             // A second run deletes nothing more.
-            let left: Vec<Candidate> = (0..group.len()).filter(|at| is_kept(*at)).map(|at| group[at].clone()).collect();
+            let left = (0..group.len()).filter(|at| is_kept(*at));
+            let left: Vec<Candidate> = left.map(|at| group[at].clone()).collect();
             prop_assert!(policy.reasons(&left).iter().all(|why| !why.is_empty()));
         }
     }

@@ -260,7 +260,8 @@ pub(crate) fn current<'a>(
     newest_first: impl Iterator<Item = &'a RunRecord>,
     is_wanted: impl Fn(&RunMember) -> bool,
 ) -> Vec<&'a RunRecord> {
-    let (mut found, mut ended) = (Vec::<&RunRecord>::new(), BTreeSet::new());
+    let mut found = Vec::<&RunRecord>::new();
+    let mut ended = BTreeSet::new();
     for run in newest_first {
         let covers = |later: &&RunRecord| {
             later.end.is_some() && later.cluster == run.cluster && later.covers(run, &is_wanted)

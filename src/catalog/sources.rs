@@ -16,7 +16,8 @@ impl Sources {
     /// `archives` yields rising indexes, each with the traits of that archive. An archive without traits joins the
     /// source of its neighbour.
     pub fn of<'a>(archives: impl Iterator<Item = (usize, &'a [String])>) -> Self {
-        let (mut sources, mut last) = (vec![Vec::new()], 0);
+        let mut sources = vec![Vec::new()];
+        let mut last = 0;
         let mut source_of: BTreeMap<&String, usize> = BTreeMap::new();
         for (place, traits) in archives {
             let known = traits.iter().filter_map(|it| source_of.get(it).copied());

@@ -77,7 +77,8 @@ impl Tenants {
     /// The growth of one tenant does not make up for the loss in another, and tenants that `later` has left out do not
     /// count.
     pub fn shrinkage_in(&self, later: &Tenants) -> Option<u64> {
-        let (now, left_out) = (later.held.as_ref()?, later.left_out.as_ref()?);
+        let now = later.held.as_ref()?;
+        let left_out = later.left_out.as_ref()?;
         let held = self.held.as_ref().filter(|it| !it.is_empty())?;
         held.iter().filter(|it| !left_out.contains(it.0)).try_fold(
             0_u64,

@@ -76,7 +76,8 @@ impl Timeline {
         for (place, it) in placed.iter().enumerate() {
             it.run.inspect(|run| made[*run].push(place));
         }
-        let (mut clocks, mut starts) = (HashMap::<&str, Clock>::new(), Vec::new());
+        let mut clocks = HashMap::<&str, Clock>::new();
+        let mut starts = Vec::new();
         for (run, made) in runs.iter().zip(made) {
             let clock = clocks.entry(&run.cluster).or_default();
             let (previous, wrong) = clock.starts.last().map_or((0, 0), |it| it.0);
@@ -147,7 +148,8 @@ impl Timeline {
 
     /// True if the archive is known to be older than the run, and was not made for that run.
     pub fn is_before(&self, archive: usize, run: usize) -> bool {
-        let (it, start) = (&self.archives[archive], self.runs[run]);
+        let it = &self.archives[archive];
+        let start = self.runs[run];
         match it.run {
             Some(own) => own < run && it.moment.0 <= start.0.saturating_add(TOLERATED_SECONDS),
             None => it.moment != UNKNOWN && it.moment < start,

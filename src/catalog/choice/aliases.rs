@@ -67,7 +67,8 @@ impl<'a> Choice<'a> {
     /// alias does not replace a collection that was ever saved under its own name, because somebody has asked for that
     /// collection itself.
     pub(super) fn find_replaced(&mut self) {
-        let (holdings, mut found) = (self.holdings, Vec::new());
+        let holdings = self.holdings;
+        let mut found = Vec::new();
         for chosen in self.collections.values() {
             let own = chosen.collection;
             let other_owner =

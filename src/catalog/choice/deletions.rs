@@ -82,8 +82,12 @@ impl Choice<'_> {
     /// The counts are from the records of this run and of the last one that saved a deleted collection, because no
     /// prune deletes those records. An earlier loss counts as long as nobody has accepted it.
     fn lost_beside(&self, rank: usize) -> u64 {
-        let (holdings, run) = (self.holdings, &self.holdings.runs[rank]);
-        let is_gone = |it: &&Chosen<'_>| matches!(it.absence, Some(Absence::Deleted { run, .. }) if run == rank);
+        let holdings = self.holdings;
+        let run = &self.holdings.runs[rank];
+        let is_gone = |it: &&Chosen<'_>| match it.absence {
+            Some(Absence::Deleted { run, .. }) => run == rank,
+            _ => false,
+        };
         let gone = self.collections.values().filter(is_gone);
         let before = gone
             .filter_map(|it| {
@@ -166,7 +170,10 @@ impl Choice<'_> {
         let Some(Absence::Deleted { run, is_loss: true }) = own.and_then(|it| it.absence) else {
             return Vec::new();
         };
-        let is_same = |it: &&Chosen<'_>| matches!(it.absence, Some(Absence::Deleted { run: own, .. }) if own == run);
+        let is_same = |it: &&Chosen<'_>| match it.absence {
+            Some(Absence::Deleted { run: own, .. }) => own == run,
+            _ => false,
+        };
         let same = self.collections.values().filter(is_same);
         same.filter_map(|it| it.archive).collect()
     }

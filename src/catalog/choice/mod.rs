@@ -93,10 +93,7 @@ pub(crate) enum Obstacle {
     Refused(usize),
     /// The collection has lost at least half of its objects between the archives `intact` and `chosen`, and nobody has
     /// accepted that loss.
-    Shrunk {
-        intact: usize,
-        chosen: usize,
-    },
+    Shrunk { intact: usize, chosen: usize },
     /// The collection was deleted in a loss that nobody has accepted. The value is the index of its last usable
     /// archive.
     Deleted(usize),
@@ -175,7 +172,8 @@ impl<'a> Choice<'a> {
     /// The backup runs of this server with their indexes, oldest first. Runs that save only parts of collections are
     /// left out.
     pub fn runs(&self) -> impl DoubleEndedIterator<Item = (usize, &'a RunRecord)> + use<'a> {
-        let (all, server) = (self.holdings.runs.iter().enumerate(), self.server);
+        let all = self.holdings.runs.iter().enumerate();
+        let server = self.server;
         all.filter(move |(_, run)| !run.is_partial && run.cluster == server)
     }
 
@@ -281,7 +279,8 @@ impl<'a> Choice<'a> {
 
     /// True if the records of the latest runs say that this collection, which has no usable archive, should have one.
     fn is_awaited(&self, chosen: &Chosen<'_>) -> bool {
-        let (name, runs) = (chosen.collection, &self.holdings.runs);
+        let name = chosen.collection;
+        let runs = &self.holdings.runs;
         let Some(rank) = chosen.meant_by.last().copied() else {
             return false;
         };
@@ -299,7 +298,8 @@ impl<'a> Choice<'a> {
     /// collection, or of the alias that `taken` was saved by, that are newer or dated in the future. Copies of `taken`
     /// do not count. Without `taken`, all of the collection's archives with objects are returned.
     pub fn newer(&self, chosen: &Chosen<'_>, taken: Option<usize>) -> Vec<usize> {
-        let (holdings, timeline) = (self.holdings, &self.holdings.timeline);
+        let holdings = self.holdings;
+        let timeline = &self.holdings.timeline;
         let alias = taken.and_then(|at| holdings.entry(at).alias());
         let series = alias.and_then(|it| self.series.get(it));
         let is_newer = |at: &usize| {
@@ -322,7 +322,8 @@ impl<'a> Choice<'a> {
     /// The name of the last archive that a run has made of this collection after its newest usable one, but that is not
     /// at the destination.
     pub fn missing(&self, chosen: &Chosen<'_>) -> Option<&'a str> {
-        let (holdings, last) = (self.holdings, chosen.newest?);
+        let holdings = self.holdings;
+        let last = chosen.newest?;
         let later = chosen
             .meant_by
             .iter()

@@ -88,7 +88,8 @@ impl<'a> Choice<'a> {
 
     /// The collection's usable archives that precede its newest one by at most [`MAX_FALLBACK_SECONDS`], oldest first.
     fn within_reach(&self, chosen: &Chosen<'_>) -> Vec<usize> {
-        let (holdings, Some(newest)) = (self.holdings, chosen.newest) else {
+        let holdings = self.holdings;
+        let Some(newest) = chosen.newest else {
             return Vec::new();
         };
         let is_near = |at: &usize| {
@@ -142,7 +143,8 @@ impl<'a> Choice<'a> {
     ///
     /// A run's archives are needed if its collections do not all have their newest archives from one and the same run.
     fn possible_steps(&self) -> Vec<usize> {
-        let (holdings, timeline) = (self.holdings, &self.holdings.timeline);
+        let holdings = self.holdings;
+        let timeline = &self.holdings.timeline;
         let present = || self.collections.values().filter(|it| it.absence.is_none());
         let is_locked = |at: usize| holdings.archives[at].links.is_none();
         if !present().filter_map(|it| it.newest).any(is_locked) {
