@@ -35,7 +35,8 @@ impl Target<'_> {
             };
             self.with_active(&window, Box::pin(list)).await?;
         }
-        let (mut result, mut found) = (self.findability()?, Absent::default());
+        let mut result = self.findability()?;
+        let mut found = Absent::default();
         let mut keys = absent.between(None, None);
         while let Some((key, _)) = keys.next().await? {
             found.add(&[key]);
@@ -69,12 +70,11 @@ impl Target<'_> {
         let ends = [ObjectId::NIL, ObjectId::MAX].map(|id| Key::of(id).in_tenant(tenant));
         let live = self.handle(made);
         let source = live.source(Fields::Keys, [tenant.clone()]);
-        let (mut wanted, mut listed) = (
-            written.around(&ends),
-            Keys::of(&live.policy.apart(), &source),
-        );
+        let mut wanted = written.around(&ends);
+        let mut listed = Keys::of(&live.policy.apart(), &source);
         // The key that was last read from the listing: `None` before the first one, and `Some(None)` after the end.
-        let (mut last, mut missing) = (None::<Option<Key>>, Vec::new());
+        let mut last = None::<Option<Key>>;
+        let mut missing = Vec::new();
         while let Some((key, _)) = wanted.next().await? {
             if key.tenant != *tenant {
                 continue;

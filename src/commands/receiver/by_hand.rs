@@ -13,6 +13,7 @@ use crate::weaviate::Client;
 pub(in crate::commands) fn put_by_hand(client: &Client, path: &str, body: &Value) -> String {
     let url = quoted(&format!("{}/v1/{path}", client.address()));
     format!(
-        r#"`curl -X PUT {url} -H "Content-Type: application/json" -d '{body}'`, with -H "Authorization: Bearer KEY" if the server needs a key"#
+        "`curl -X PUT {url} -H \"Content-Type: application/json\" -d '{body}'`, \
+         with -H \"Authorization: Bearer KEY\" if the server needs a key"
     )
 }

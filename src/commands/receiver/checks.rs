@@ -45,7 +45,8 @@ impl TargetPlan {
         if !is_new {
             return Ok(());
         }
-        let (definition, verb) = (&self.fitted.definition, self.rules.words.verb);
+        let definition = &self.fitted.definition;
+        let verb = self.rules.words.verb;
         let by_patch = |patch| format!("pass --schema-patch <FILE> with a file that holds {patch}");
         if let Some(lacking) = lacking_modules(session, &self.client, definition).await? {
             let without = match lacking.has_vectorizer && !self.rules.merge {
@@ -96,9 +97,8 @@ impl TargetPlan {
     /// Adds a caution to the plan that names the inactive tenants of collection `name` that the job will activate for a
     /// while. Refuses the job if such a tenant is offloaded, or if the API key may not activate tenants.
     async fn plan_activation(&mut self, session: &Session, name: &CollectionName) -> Result<()> {
-        let (policy, list) = (session.context().policy, || {
-            visible_tenants(&self.client, name)
-        });
+        let policy = session.context().policy;
+        let list = || visible_tenants(&self.client, name);
         let mut needed = policy.run("list tenants", list).await?;
         needed.retain(|it| {
             it.status != TenantStatus::Hot && self.filled.contains(&Tenant::named(&it.name))
@@ -148,7 +148,9 @@ pub(in crate::commands) async fn lacking_nodes(
     if nodes >= replicas || nodes < 2 && !session.at(client).is_single_node().await? {
         return Ok(None);
     }
-    let (name, address, nodes) = (definition.name()?, client.address(), nodes.max(1));
+    let name = definition.name()?;
+    let address = client.address();
+    let nodes = nodes.max(1);
     let message = format!(
         "`{name}` has the replication factor {replicas}, and {address} has only {}",
         counted(nodes as u64, "node")
@@ -171,7 +173,8 @@ pub(in crate::commands) async fn plan_tenants(
         }
         let mut needed = target.fitted.definition.referred_collections()?;
         if target.rules.is_selection && !needed.is_disjoint(&created) {
-            let text = "with tenants, the server refuses references to objects that are not selected; the job reports them and exits with 3";
+            let text = "with tenants, the server refuses references to objects that are not \
+                selected; the job reports them and exits with 3";
             target
                 .cautions
                 .push(Caution::new("references", text.into()));
@@ -200,7 +203,8 @@ pub(in crate::commands) async fn bad_reference(
                 Some(it) => Collection::Found(it.1.clone()),
                 None => session.at(client).collection(other).await?,
             };
-            let (name, property) = (definition.name()?, &property.name);
+            let name = definition.name()?;
+            let property = &property.name;
             let why = match there {
                 Collection::Found(it) if definition.has_tenants()? || !it.has_tenants()? => {
                     continue;
@@ -223,7 +227,8 @@ pub(in crate::commands) async fn check_references(
 ) -> Result<()> {
     let all = Vec::from_iter(group.iter().map(|it| (&it.name, &it.fitted.definition)));
     for target in group {
-        let (client, definition) = (&target.client, &target.fitted.definition);
+        let client = &target.client;
+        let definition = &target.fitted.definition;
         if let Some((other, why)) = bad_reference(session, client, definition, &all).await? {
             let Wording { verb, together, .. } = target.rules.words;
             let rest = without_target(definition, &other)?;
@@ -263,7 +268,9 @@ pub(in crate::commands) fn check_cost(cost: Option<String>) -> Result<()> {
     let Some(cost) = cost else {
         return Ok(());
     };
+    let hint = "pass --revectorize to let the server compute them, \
+        or replace the vectorizer with --schema-patch";
     Err(Error::new(Kind::Declined, format!("not confirmed: {cost}"))
         .with_kept("nothing was changed")
-        .with_hint("pass --revectorize to let the server compute them, or replace the vectorizer with --schema-patch"))
+        .with_hint(hint))
 }

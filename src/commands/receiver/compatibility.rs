@@ -63,14 +63,17 @@ impl TargetPlan {
         }
         Err(incompatible(
             format!(
-                "{} runs Weaviate {}, which reserves the endings of these names and cannot create such properties in `{}`: `{}`",
+                "{} runs Weaviate {}, which reserves the endings of these names and cannot \
+                 create such properties in `{}`: `{}`",
                 self.client.address(),
                 self.version,
                 self.name,
                 names.join("`, `")
             ),
             format!(
-                "restores, drills and copies work here only once the properties are renamed, in applications too; to rename them, give a restore or a copy --schema-patch <FILE> with a file that holds {patch}"
+                "restores, drills and copies work here only once the properties are renamed, \
+                 in applications too; to rename them, give a restore or a copy --schema-patch \
+                 <FILE> with a file that holds {patch}"
             ),
         ))
     }
@@ -78,7 +81,8 @@ impl TargetPlan {
     /// Refuses the job if the target's schema has settings that the server's version does not support. With
     /// `--force-schema` the settings are dropped with a warning instead, unless that would lose data.
     pub(super) fn check_lacks(&self, session: &Session) -> Result<()> {
-        let (fitted, rules) = (&self.fitted, self.rules);
+        let fitted = &self.fitted;
+        let rules = self.rules;
         let lacks = &fitted.lacks;
         let loses_data = lacks.iter().any(|(loss, _)| *loss == Loss::Data) && rules.with_vectors;
         if lacks.is_empty() || (rules.force_schema && !loses_data) {
@@ -92,7 +96,8 @@ impl TargetPlan {
                 "into a newer server, or leave the vectors out with --skip-vectors --force-schema"
             }
             false => {
-                "into a newer server, remove the setting with --schema-patch, or pass --force-schema to drop it"
+                "into a newer server, remove the setting with --schema-patch, \
+                 or pass --force-schema to drop it"
             }
         };
         Err(incompatible(

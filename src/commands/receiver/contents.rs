@@ -128,7 +128,8 @@ impl Content {
         }
         // Only the ids are compared, because the referenced collections may have other names in the copy.
         let id = |beacon: &str| Beacon::parse(beacon).map(|it| it.id.to_owned());
-        let (mut lacking, mut copied) = (Vec::new(), copy.beacons()?.into_iter().peekable());
+        let mut lacking = Vec::new();
+        let mut copied = copy.beacons()?.into_iter().peekable();
         for (property, beacon) in self.beacons()? {
             if copied
                 .next_if(|it| it.0 == property && id(&it.1) == id(&beacon))

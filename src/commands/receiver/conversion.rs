@@ -51,11 +51,9 @@ impl Reshape {
         let (old, new) = (source.value()?, target.value()?);
         let patch = self.patch.as_ref().unwrap_or(&Value::Null);
         let removes = |owner: &Value, name: &str| owner.get(name).is_some_and(Value::is_null);
-        let (names, kept, mut all) = (
-            vector_names(source)?,
-            vector_names(target)?,
-            BTreeMap::new(),
-        );
+        let names = vector_names(source)?;
+        let kept = vector_names(target)?;
+        let mut all = BTreeMap::new();
         for name in names.iter().filter(|name| !kept.contains(name)) {
             let asks_for_unnamed =
                 patch["vectorizer"].is_string() || patch["vectorIndexType"].is_string();
@@ -87,7 +85,9 @@ impl Reshape {
         source: &Definition,
         conversion: Option<&Conversion>,
     ) -> Result<Vec<Caution>> {
-        let (mut converted, mut dropped, mut all) = (Vec::new(), Vec::new(), Vec::new());
+        let mut converted = Vec::new();
+        let mut dropped = Vec::new();
+        let mut all = Vec::new();
         if let Some(conversion) = conversion {
             describe(&conversion.properties, "", &mut converted, &mut dropped);
             for (old, new) in &conversion.vectors {
@@ -135,7 +135,8 @@ impl Reshape {
     /// unchanged. The user probably meant to change its type, but an unknown name with a `dataType` is a valid
     /// addition, so it cannot be refused.
     fn misspelt_properties(&self, source: &Definition) -> Result<Option<Caution>> {
-        let (known, patch) = (source.properties()?, self.by_name());
+        let known = source.properties()?;
+        let patch = self.by_name();
         let is_unchanged = |name: &&str| patch.names().all(|it| stored_name(it) != *name);
         let new = patch.names().filter(|name| find(&known, name).is_none());
         let sentences = Vec::from_iter(new.filter_map(|name| {
@@ -167,15 +168,19 @@ impl Reshape {
                 .new_name(&old.name)
                 .and_then(|name| find(&there, &name));
             if let Some(new) = new.filter(|new| new.is_reference() != old.is_reference()) {
-                let (name, from, to) = (&old.name, old.type_name(), new.type_name());
+                let name = &old.name;
+                let from = old.type_name();
+                let to = new.type_name();
                 let hint = match new.targets().first().and_then(DataType::meant_by) {
                     Some(hint) => hint,
                     None => format!(
-                        "keep the type of `{name}`, or drop it with null and add a property with another name"
+                        "keep the type of `{name}`, or drop it with null and add a property \
+                         with another name"
                     ),
                 };
                 let message = format!(
-                    "property `{name}` cannot change from {from} to {to}: a reference is not a value"
+                    "property `{name}` cannot change from {from} to {to}: \
+                     a reference is not a value"
                 );
                 return Err(incompatible(message, hint));
             }
@@ -191,10 +196,8 @@ impl Reshape {
         source: &Definition,
         omitted: &[String],
     ) -> Option<String> {
-        let (list, class) = (
-            self.patch.as_ref()?.get("properties")?,
-            source.value().ok()?,
-        );
+        let list = self.patch.as_ref()?.get("properties")?;
+        let class = source.value().ok()?;
         if list.is_object() {
             return None;
         }
@@ -216,7 +219,11 @@ impl Reshape {
         let with = |change: Value| {
             let mut names = path.rsplit('.');
             let inner = json!({names.next().unwrap_or_default(): change});
-            json!({"properties": names.fold(inner, |inner, name| json!({name: {"nestedProperties": inner}}))})
+            let properties = names.fold(
+                inner,
+                |inner, name| json!({name: {"nestedProperties": inner}}),
+            );
+            json!({"properties": properties})
         };
         // One property has gone and one is new, so it was probably renamed.
         let is_new = |name: &&String| known.iter().all(|it| it["name"] != **name);
@@ -228,7 +235,8 @@ impl Reshape {
             renamed["name"] = new.as_str().into();
             by_name.insert(old.clone(), renamed);
             return Some(format!(
-                "a list in a patch replaces the whole list, so change properties by name: {} renames `{old}`, and {} drops it",
+                "a list in a patch replaces the whole list, so change properties by name: \
+                 {} renames `{old}`, and {} drops it",
                 json!({"properties": by_name}),
                 with(Value::Null)
             ));
@@ -239,7 +247,8 @@ impl Reshape {
             format!("{} keeps the others, ", json!({"properties": by_name}))
         };
         Some(format!(
-            "a list in a patch replaces the whole list, so change properties by name: {keep}{} drops one, and {} renames it",
+            "a list in a patch replaces the whole list, so change properties by name: \
+             {keep}{} drops one, and {} renames it",
             with(Value::Null),
             with(json!({"name": "<NEW>"}))
         ))
@@ -269,7 +278,8 @@ fn changes(source: &[PropertyType], target: &[PropertyType], patch: ByName<'_>) 
             all.insert(old.name.clone(), PropertyChange::Dropped);
             continue;
         };
-        let (mut new_type, mut members) = (None, PropertyChanges::new());
+        let mut new_type = None;
+        let mut members = PropertyChanges::new();
         if let Some(new) = find(target, &name) {
             members = changes(&old.nested, &new.nested, patch.nested(&old.name));
             let is_same = (&old.data_type, old.is_list) == (&new.data_type, new.is_list);

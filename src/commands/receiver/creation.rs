@@ -105,7 +105,7 @@ impl Target<'_> {
         let mut counts = Vec::new();
         if self.rules.merge {
             counts = self.counts(&made).await?;
-            // Tenants that belong inactive are not counted, even if an earlier job has left them active.
+            // Tenants that the job activates only for a while are not counted; an earlier job may have left them active.
             counts.retain(|it| !self.inactive.has(&it.0));
             lookup::warn_of_slow_counts(self.session, &self.client);
         }
@@ -151,7 +151,9 @@ impl Target<'_> {
     /// a merge, some existing objects as witnesses. If there are no witnesses from active tenants, it activates the
     /// first of the `borrowed` inactive tenants for a while and takes them from there.
     async fn mark(&self, made: &Definition, borrowed: BTreeSet<Tenant>) -> Result<()> {
-        let (live, rules, mut marks) = (self.handle(made), self.rules, self.guard.marks());
+        let live = self.handle(made);
+        let rules = self.rules;
+        let mut marks = self.guard.marks();
         marks.shards = Incarnation::of(&self.client, &self.name, made)
             .await?
             .shards;
@@ -244,7 +246,7 @@ impl Target<'_> {
         }
         let is_maker = self.is_maker.load(Ordering::Relaxed);
         let of_archive = refused.kind() == Kind::Incompatible;
-        let look = async || {
+        let is_own_and_empty = async || {
             let Collection::Found(found) = self.client.collection(&self.name).await? else {
                 return Ok(false);
             };
@@ -261,7 +263,7 @@ impl Target<'_> {
             Ok(is_ours && self.count_all(&found).await? == 0)
         };
         let policy = self.session.context().policy;
-        if !policy.run("check the collection", look).await? {
+        if !policy.run("check the collection", is_own_and_empty).await? {
             return Ok(());
         }
         self.session.at(&self.client).delete(&self.name).await?;
@@ -275,7 +277,9 @@ impl Target<'_> {
     /// Cleans up the target after the job has stopped with the error `refused`: deletes the empty collection that the
     /// job created, or undoes its temporary changes to a collection that it has merged into.
     pub(super) async fn withdraw(&self, refused: &Error) -> Result<()> {
-        let (folder, client, state) = (&self.folder, &self.client, self.folder.state()?);
+        let folder = &self.folder;
+        let client = &self.client;
+        let state = self.folder.state()?;
         if self.rules.merge && (self.indexing.mender.has_stored() || RESUMED.is_in(&state)) {
             folder.update_state(|state| STORED.set(state))?;
         }
@@ -321,9 +325,17 @@ impl Target<'_> {
             return Err(made);
         };
         self.client.delete(&self.name).await?;
-        self.client.create(&creatable_as_it_is(&declining)?.create).await.map_err(|error| match session::is_refusal(&error) {
-            true => error.with_hint(format!("the server quantizes vectors by default, and {} does not; pass --force-schema to accept this", self.rules.words.origin)),
-            false => error,
+        let unquantized = creatable_as_it_is(&declining)?.create;
+        let origin = self.rules.words.origin;
+        let hint = format!(
+            "the server quantizes vectors by default, and {origin} does not; \
+             pass --force-schema to accept this"
+        );
+        self.client.create(&unquantized).await.map_err(|error| {
+            match session::is_refusal(&error) {
+                true => error.with_hint(hint),
+                false => error,
+            }
         })?;
         let made = self.complete(&declining).await?;
         self.session.warn(&format!(

@@ -102,10 +102,8 @@ impl<'a> Dangling<'a> {
         if !(self.is_whole)(&name, tenant) {
             return Ok(false);
         }
-        let (doing, asked) = (
-            "find a referenced object",
-            (name.to_string(), tenant.clone()),
-        );
+        let doing = "find a referenced object";
+        let asked = (name.to_string(), tenant.clone());
         if !self.places.contains_key(&asked) {
             let place = self
                 .policy

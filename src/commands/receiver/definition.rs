@@ -118,10 +118,8 @@ impl Reshape {
         if subset.properties.is_empty() {
             return Ok(changed);
         }
-        let (by_name, known) = (
-            self.by_name(),
-            self.schema.as_ref().unwrap_or(source).properties()?,
-        );
+        let by_name = self.by_name();
+        let known = self.schema.as_ref().unwrap_or(source).properties()?;
         let added = by_name
             .names()
             .filter(|name| known.iter().all(|it| it.name != **name));
@@ -234,7 +232,8 @@ impl Reshape {
             let stays_compressed = is_compressed(&settings) || patch["vectorIndexType"] == "hfresh";
             if is_compressed(&old["vectorIndexConfig"]) && !stays_compressed {
                 let text = format!(
-                    "the new type of index does not get the compression of the old one; to choose one, set it in `{place}` of the patch"
+                    "the new type of index does not get the compression of the old one; \
+                     to choose one, set it in `{place}` of the patch"
                 );
                 let topic = "compression";
                 wanted.cautions.push(Caution { topic, text });

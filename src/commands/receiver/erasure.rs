@@ -41,8 +41,8 @@ impl Rules {
         if !self.spares_other_properties() {
             return Ok(BTreeSet::new());
         }
-        let (differences, references) =
-            (definitions_match(wanted, found)?, found.reference_names()?);
+        let differences = definitions_match(wanted, found)?;
+        let references = found.reference_names()?;
         let all = differences.iter().filter_map(|it| it.added_property());
         Ok(all
             .filter(|it| !(self.skip_references && references.contains(it)))
@@ -66,11 +66,13 @@ impl TargetPlan {
         session: &Session,
         lacking: Vec<(String, String)>,
     ) -> Result<()> {
-        let (rules, mut lost) = (self.rules, Vec::new());
+        let rules = self.rules;
+        let mut lost = Vec::new();
         let Some(found) = self.merged_into().filter(|_| rules.replaces()) else {
             return Ok(());
         };
-        let (computed, origin) = (found.computed_vectors()?, rules.words.origin);
+        let computed = found.computed_vectors()?;
+        let origin = rules.words.origin;
         if !rules.with_vectors && vector_names(found)?.iter().any(|it| !computed.contains(it)) {
             lost.push("vectors, because of --skip-vectors".to_owned());
         }
@@ -87,7 +89,8 @@ impl TargetPlan {
             let name = &self.name;
             for what in lost {
                 let text = format!(
-                    "objects of `{name}` that are overwritten lose their {what}; --on-conflict skip keeps them"
+                    "objects of `{name}` that are overwritten lose their {what}; \
+                     --on-conflict skip keeps them"
                 );
                 self.cautions.push(Caution::new("erased", text));
             }
@@ -106,7 +109,8 @@ impl TargetPlan {
         source: Option<impl Source>,
         lacking: BTreeSet<String>,
     ) -> Result<()> {
-        let (name, rules) = (&self.name, self.rules);
+        let name = &self.name;
+        let rules = self.rules;
         let Some(found) = self
             .merged_into()
             .filter(|_| rules.is_narrowed && rules.replaces())
@@ -145,7 +149,8 @@ impl TargetPlan {
                 }
             }
         }
-        let (lost, or_new) = (lost.join(", "), rules.words.or_new);
+        let lost = lost.join(", ");
+        let or_new = rules.words.or_new;
         let message = format!(
             "existing objects of `{name}` would lose properties that are not selected: {lost}"
         );

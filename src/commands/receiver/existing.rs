@@ -41,7 +41,8 @@ impl TargetPlan {
     /// without a merge, or to a collection that cannot be merged into. `own` is the unfinished job that this command
     /// continues or starts over, which does not count as another writer.
     pub async fn check_writable(&self, session: &Session, own: Option<&JobId>) -> Result<()> {
-        let (name, words) = (&self.name, self.rules.words);
+        let name = &self.name;
+        let words = self.rules.words;
         match &self.there {
             Collection::Alias(real) => Err(Error::new(
                 Kind::TargetRefused,
@@ -60,7 +61,9 @@ impl TargetPlan {
                 );
                 Err(match self.unfinished_creator(session, own).await? {
                     Some(job) => error.with_hint(format!(
-                        "job {} created it from `{}` and is unfinished; run `elysiactl jobs resume {}`, or `elysiactl jobs cancel {} --remove-target`",
+                        "job {} created it from `{}` and is unfinished; \
+                         run `elysiactl jobs resume {}`, \
+                         or `elysiactl jobs cancel {} --remove-target`",
                         job.job, job.spec.identity.source, job.job, job.job
                     )),
                     None => error.with_hint(words.merge_or_new()),
@@ -87,9 +90,14 @@ impl TargetPlan {
     ) -> Result<()> {
         let name = &self.name;
         for state in unfinished_writers(session, &self.client, name, own).await? {
-            let (job, source) = (&state.job, &state.spec.identity.source);
+            let job = &state.job;
+            let source = &state.spec.identity.source;
             if !self.was_created_by(session, job)? {
-                session.warn(&format!("job {job} is unfinished and merges `{source}` into `{name}`, too; objects that both jobs write may end up in either version"));
+                let warning = format!(
+                    "job {job} is unfinished and merges `{source}` into `{name}`, too; \
+                     objects that both jobs write may end up in either version"
+                );
+                session.warn(&warning);
                 continue;
             }
             return Err(Error::new(
@@ -98,7 +106,8 @@ impl TargetPlan {
             )
             .with_kept("nothing was written")
             .with_hint(format!(
-                "finish it with `elysiactl jobs resume {job}`, or end it with `elysiactl jobs cancel {job}`, which keeps the collection"
+                "finish it with `elysiactl jobs resume {job}`, \
+                 or end it with `elysiactl jobs cancel {job}`, which keeps the collection"
             )));
         }
         Ok(())
@@ -156,7 +165,8 @@ impl TargetPlan {
     /// the job's `folder`.
     async fn identify(&self, session: &Session, folder: &JobFolder, marks: &Marks) -> Result<Same> {
         let policy = session.context().policy;
-        let (client, name) = (&self.client, &self.name);
+        let client = &self.client;
+        let name = &self.name;
         if !self.rules.merge || session.is_dry_run {
             return ask(&policy, client, name, marks).await;
         }
@@ -170,10 +180,9 @@ impl TargetPlan {
             return Ok(same);
         }
         let was_empty = matches!(doubt, Doubt::NoMarks(_)) && is_home(&folder.state()?, client);
-        let (live, look) = (self.handle(session, found), || {
-            Box::pin(age(client, name, folder, true))
-        });
-        let is_same = match policy.run("check the collection", look).await? {
+        let live = self.handle(session, found);
+        let read_age = || Box::pin(age(client, name, folder, true));
+        let is_same = match policy.run("check the collection", read_age).await? {
             Age::OlderThanJob => true,
             Age::Empty => was_empty,
             Age::Unknown => {
@@ -200,10 +209,10 @@ impl TargetPlan {
         &self,
         session: &Session,
         earlier: &Earlier,
-
         holds_nothing_of_others: impl AsyncFnOnce(&Definition) -> Result<bool>,
     ) -> Result<Fate> {
-        let (client, name) = (&*self.client, &self.name);
+        let client = &*self.client;
+        let name = &self.name;
         let (folder, state) = earlier.job();
         let mut marks = Marks::read(folder, state, name)?;
         let found = match &self.there {

@@ -16,10 +16,8 @@ const COMPRESSIONS: [&str; 4] = ["bq", "pq", "rq", "sq"];
 pub(super) fn kept_settings(old: &Value, patch: &Value) -> Option<Value> {
     let from = old["vectorIndexType"].as_str().unwrap_or("hnsw");
     let to = patch.get("vectorIndexType")?.as_str()?;
-    let (settings, asked) = (
-        old.get("vectorIndexConfig")?,
-        patch.get("vectorIndexConfig"),
-    );
+    let settings = old.get("vectorIndexConfig")?;
+    let asked = patch.get("vectorIndexConfig");
     if from == to || asked.is_some_and(Value::is_null) {
         return None;
     }

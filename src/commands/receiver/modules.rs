@@ -27,7 +27,8 @@ pub(in crate::commands) async fn lacking_modules(
     client: &Client,
     definition: &Definition,
 ) -> Result<Option<LackingModules>> {
-    let (named, mut others) = (definition.vectorizers()?, other_modules(definition)?);
+    let named = definition.vectorizers()?;
+    let mut others = other_modules(definition)?;
     // If a schema has neither a named vector nor a vectorizer, Weaviate 1.39 checks none of its modules.
     if named.is_empty() && (others.is_empty() || definition.vectors()?.named.is_empty()) {
         return Ok(None);
@@ -52,7 +53,9 @@ pub(in crate::commands) async fn lacking_modules(
         false => ("a module", others),
     };
     names.dedup();
-    let (address, name, names) = (client.address(), definition.name()?, names.join("`, `"));
+    let address = client.address();
+    let name = definition.name()?;
+    let names = names.join("`, `");
     Ok(Some(LackingModules {
         message: format!("{address} does not have {what} of `{name}`: `{names}`"),
         has_vectorizer,
@@ -63,7 +66,8 @@ pub(in crate::commands) async fn lacking_modules(
 /// The names of the modules that have settings in the schema but are not its vectorizers, such as generative modules
 /// and rerankers.
 pub(in crate::commands) fn other_modules(definition: &Definition) -> Result<Vec<String>> {
-    let (class, vectorizers) = (definition.value()?, definition.vectors()?.vectorizers);
+    let class = definition.value()?;
+    let vectorizers = definition.vectors()?.vectorizers;
     let names = class["moduleConfig"]
         .as_object()
         .into_iter()
@@ -77,7 +81,8 @@ pub(in crate::commands) fn other_modules(definition: &Definition) -> Result<Vec<
 
 /// A JSON merge patch that removes the settings of these modules from the `moduleConfig` of a schema.
 pub(in crate::commands) fn without_settings(modules: &[String]) -> Value {
-    json!({"moduleConfig": Value::from_iter(modules.iter().map(|name| (name.clone(), Value::Null)))})
+    let removals = Value::from_iter(modules.iter().map(|name| (name.clone(), Value::Null)));
+    json!({"moduleConfig": removals})
 }
 
 /// A JSON merge patch that replaces vectorizers in a schema with `none`. Each entry of `lacking` is the name of a
@@ -105,7 +110,8 @@ mod tests {
     #[test]
     fn the_patch_removes_each_module() {
         let of = |vector: &str| (vector.to_owned(), "text2vec-x".to_owned());
-        let (own, named) = (of(""), of("a"));
+        let own = of("");
+        let named = of("a");
         assert_eq!(
             without_modules(&[own]),
             json!({"vectorizer": "none", "moduleConfig": {"text2vec-x": null}})

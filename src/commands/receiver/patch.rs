@@ -53,7 +53,8 @@ impl<'a> ByName<'a> {
 
     /// The patch's entry for the property `name`. The case of the name's first letter does not matter.
     fn change_of(self, name: &str) -> Option<&'a Value> {
-        let (name, mut all) = (stored_name(name), self.0?.iter());
+        let name = stored_name(name);
+        let mut all = self.0?.iter();
         all.find(|it| stored_name(it.0) == name).map(|it| it.1)
     }
 
@@ -230,7 +231,8 @@ fn changed(list: &Value, changes: &Map<String, Value>, within: &str) -> Result<V
 /// Refuses a malformed change to the property at `path`, such as one with a misspelt setting that the server would
 /// silently ignore.
 fn check_change(path: &str, change: &Value) -> Result<()> {
-    let example = "write the settings that change, such as {\"name\": \"other\"} or {\"dataType\": [\"int\"]}, or null to drop the property";
+    let example = "write the settings that change, such as {\"name\": \"other\"} \
+        or {\"dataType\": [\"int\"]}, or null to drop the property";
     let settings = match change {
         Value::Null => return Ok(()),
         Value::Object(settings) => settings,

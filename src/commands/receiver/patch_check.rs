@@ -67,7 +67,8 @@ pub(super) fn check(source: &Value, patch: &Value, patched: &Definition) -> Resu
     }
     for (name, vector) in class["vectorConfig"].as_object().into_iter().flatten() {
         if source["vectorConfig"][name].is_null() && vector["vectorizer"].is_null() {
-            let new = r#"a new vector needs one, such as {"vectorizer": {"none": {}}, "vectorIndexType": "hnsw"}"#;
+            let new = "a new vector needs one, such as \
+                {\"vectorizer\": {\"none\": {}}, \"vectorIndexType\": \"hnsw\"}";
             let known = source["vectorConfig"].as_object().into_iter().flatten();
             let hint = match closest(name, known.map(|it| it.0.as_str())) {
                 Some(meant) => format!("did you mean `{meant}`? ({new})"),
@@ -182,7 +183,8 @@ fn check_members(source: &Value, patch: &Value) -> Result<()> {
 /// Refuses a patch that changes a vectorizer's settings in the collection's `moduleConfig` although no vector reads
 /// them there. A named vector has its own settings for its module, and ignores those of the collection.
 fn check_modules(source: &Value, patch: &Value, patched: &Definition) -> Result<()> {
-    let (all, class) = (Vectorizer::all(patched)?, patched.value()?);
+    let all = Vectorizer::all(patched)?;
+    let class = patched.value()?;
     for (module, settings) in patch["moduleConfig"].as_object().into_iter().flatten() {
         let is_changed = !is_same_setting(
             &class["moduleConfig"][module],
@@ -230,7 +232,8 @@ fn check_properties(list: &Value, within: &str, place: &str) -> Result<()> {
         if !PropertyType::is_valid_name(name, !within.is_empty()) {
             return Err(refusal(
                 format!("in the {place}, `{path}` is not a valid name of a property"),
-                "use letters, digits and `_`, and no digit first; `id`, `_id` and `_additional` are reserved",
+                "use letters, digits and `_`, and no digit first; `id`, \
+                 `_id` and `_additional` are reserved",
             ));
         }
         // In Weaviate 1.39, names that differ only in case are distinct for nested properties, but not at the top
@@ -318,10 +321,8 @@ fn check_settings(path: &str, property: &Value, kind: &PropertyType, place: &str
         }
     }
     if kind.data_type == DataType::Object && property["nestedProperties"][0].is_null() {
-        let (what, hint) = (
-            format!("the object `{path}` has no nested properties"),
-            "declare them in `nestedProperties`",
-        );
+        let what = format!("the object `{path}` has no nested properties");
+        let hint = "declare them in `nestedProperties`";
         return Err(match place {
             "patch" => refusal(
                 format!("after the patch, {what}"),

@@ -32,7 +32,9 @@ impl TargetPlan {
     /// Adds lines about the target's schema to the displayed plan: a summary, the user's changes, the settings that the
     /// server does not support, and how the collection to merge into differs.
     pub fn describe_definition(&self, plan: &mut Plan) {
-        let (wanted, fitted, rules) = (&self.wanted, &self.fitted, self.rules);
+        let wanted = &self.wanted;
+        let fitted = &self.fitted;
+        let rules = self.rules;
         lookup::describe_definition(plan, &wanted.definition);
         if !wanted.changes.is_empty() {
             let changes = wanted.changes.join("; ");
@@ -91,7 +93,8 @@ pub(in crate::commands) struct ConflictCounts {
 impl ConflictCounts {
     /// Fails with the same error as the real job if existing objects differ and the job has `--on-conflict fail`.
     pub fn check(&self, target: &TargetPlan) -> Result<()> {
-        let (name, rules) = (&target.name, target.rules);
+        let name = &target.name;
+        let rules = target.rules;
         if self.different > 0 && rules.on_conflict == ConflictPolicy::Fail {
             return Err(refuse_conflicts(name, rules.words, self.different, None));
         }

@@ -156,21 +156,22 @@ pub(super) fn check_definition(
         ));
         return Ok(());
     }
-    Err(Error::new(
-        Kind::Incompatible,
-        format!("the schema of collection `{name}` differs from {origin}: {list}"),
-    )
-    .with_hint(match rules.merge {
-true if differences.iter().all(|it| it.added_property().is_some()) => "pass --on-conflict newer or skip to keep the values of these properties, or --force-schema to let overwritten objects lose them".to_owned(),
-        true => format!(
+    let only_extra_properties = differences.iter().all(|it| it.added_property().is_some());
+    let hint = if !rules.merge {
+        "pass --force-schema to continue anyway, or change the schema with --schema-patch"
+            .to_owned()
+    } else if only_extra_properties {
+        "pass --on-conflict newer or skip to keep the values of these properties, \
+         or --force-schema to let overwritten objects lose them"
+            .to_owned()
+    } else {
+        format!(
             "pass --force-schema to continue anyway, or {}",
             rules.words.or_new
-        ),
-        false => {
-            "pass --force-schema to continue anyway, or change the schema with --schema-patch"
-                .to_owned()
-        }
-    }))
+        )
+    };
+    let message = format!("the schema of collection `{name}` differs from {origin}: {list}");
+    Err(Error::new(Kind::Incompatible, message).with_hint(hint))
 }
 
 /// Lists at most five differences between two schemas for a message, and counts the rest. If there are more, the least
@@ -222,7 +223,8 @@ impl Target<'_> {
         let definitions = (&self.definition, &found);
         let additions = check_merge(self.session, self.rules, &self.name, definitions)?;
         if let Some(settings) = kept_settings(&self.definition, &found)? {
-            let (name, origin) = (&self.name, self.rules.words.origin);
+            let name = &self.name;
+            let origin = self.rules.words.origin;
             self.session.reporter.event(&Event::Note(&format!(
                 "collection `{name}` keeps its settings, which differ from {origin}: {settings}"
             )));
@@ -319,7 +321,8 @@ impl Target<'_> {
     /// `what` says what has happened to the collection.
     fn interfered(&self, what: &str) -> Error {
         let words = format!(
-            "collection `{}` {what} while its missing properties were added: another program changes it",
+            "collection `{}` {what} while its missing properties were added: \
+             another program changes it",
             self.name
         );
         Error::new(Kind::TargetRefused, words)

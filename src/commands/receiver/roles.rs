@@ -28,7 +28,9 @@ pub(in crate::commands) async fn locked_out_roles(
                 return Ok(None);
             }
             format!(
-                "these roles have permissions on `{old}` that they lack on `{new}`, so their users get 403 once the alias has moved: {}; add the same permissions on `{new}` before that, with POST /v1/authz/roles/ROLE/add-permissions",
+                "these roles have permissions on `{old}` that they lack on `{new}`, so their \
+                 users get 403 once the alias has moved: {}; add the same permissions on \
+                 `{new}` before that, with POST /v1/authz/roles/ROLE/add-permissions",
                 roles.join(", ")
             )
         }
@@ -38,7 +40,8 @@ pub(in crate::commands) async fn locked_out_roles(
             return Err(error);
         }
         Err(error) => format!(
-            "cannot check whether the roles that may use `{old}` may also use `{new}`, as applications need once the alias has moved: {}",
+            "cannot check whether the roles that may use `{old}` may also use `{new}`, \
+             as applications need once the alias has moved: {}",
             error.message()
         ),
     };

@@ -53,7 +53,10 @@ pub(super) fn move_settings(source: &Value, target: &mut Value) -> Result<()> {
         }
     };
     let asked = target["vectorConfig"][&name].clone();
-    let mut index = json!({"vectorIndexType": old("vectorIndexType")["vectorIndexType"].as_str().unwrap_or("hnsw")});
+    let index_type = old("vectorIndexType")["vectorIndexType"]
+        .as_str()
+        .unwrap_or("hnsw");
+    let mut index = json!({"vectorIndexType": index_type});
     let settings = &old("vectorIndexConfig")["vectorIndexConfig"];
     if !settings.is_null() {
         index["vectorIndexConfig"] = settings.clone();

@@ -34,7 +34,8 @@ pub(super) struct Vectorizer {
 impl Vectorizer {
     /// All vectorizers of a schema, except the `ref2vec` modules, which read references instead of properties.
     pub fn all(definition: &Definition) -> Result<Vec<Self>> {
-        let (mut all, class) = (definition.vectorizers()?, definition.value()?);
+        let mut all = definition.vectorizers()?;
+        let class = definition.value()?;
         all.retain(|(_, module)| !reads_references(module));
         let one = |(vector, module): (String, String)| Vectorizer {
             settings: path_of(&vector, &module)
@@ -194,7 +195,8 @@ fn shapes_vectors(setting: &str) -> bool {
 /// `source` did, unless the schema explicitly says so. The settings of modules that are no longer used are removed,
 /// because the server would refuse them.
 pub(in crate::commands) fn inherit(source: &Definition, target: &Definition) -> Result<Definition> {
-    let (old, mut class) = (Vectorizer::all(source)?, target.value()?);
+    let old = Vectorizer::all(source)?;
+    let mut class = target.value()?;
     // A patch that names a new module for a named vector leaves the old one beside it.
     for it in &old {
         let modules = class.pointer_mut(&format!("/vectorConfig/{}/vectorizer", it.vector));
@@ -286,7 +288,8 @@ fn inherit_one(
     // A property's settings hold for all vectors of a module, so a further vector of that module gets its own list of
     // inputs instead.
     let takes_list = earlier.is_none() && all.iter().any(|it| it.module == new.module);
-    let (mut read, mut withholds) = (new.inputs(), false);
+    let mut read = new.inputs();
+    let mut withholds = false;
     let properties = class.get_mut("properties").and_then(Value::as_array_mut);
     for property in properties.into_iter().flatten() {
         let name = property["name"].as_str().unwrap_or_default().to_owned();

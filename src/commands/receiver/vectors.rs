@@ -74,7 +74,8 @@ impl Rules {
         Ok(found.map(|(vector, module)| Caution {
             topic: "erased",
             text: format!(
-                "with --skip-references the objects lose their {}, because `{module}` computes them from the references; --vectorizer none keeps them",
+                "with --skip-references the objects lose their {}, because `{module}` \
+                 computes them from the references; --vectorizer none keeps them",
                 words(&vector)
             ),
         }))
@@ -106,7 +107,8 @@ impl NewModel {
         there: Option<&Definition>,
         is_edited: bool,
     ) -> Result<Vec<Self>> {
-        let (target, mut all) = (there.unwrap_or(wanted), Vec::new());
+        let target = there.unwrap_or(wanted);
+        let mut all = Vec::new();
         for vector in vector_names(target)? {
             let (Some(new), Some(in_source)) = (
                 Vectorizer::of(target, &vector)?,
@@ -120,7 +122,8 @@ impl NewModel {
                     let change = old.change_to(&new, there.is_some());
                     match change.or_else(|| old.change_of_inputs(&new, inputs)) {
                         Some(it) => Some(format!(
-                            "the vectorizer changes ({it}), so searches by text will return wrong objects"
+                            "the vectorizer changes ({it}), \
+                             so searches by text will return wrong objects"
                         )),
                         None if is_edited => Some(EDITED.to_owned()),
                         None => continue,
@@ -174,10 +177,13 @@ impl NewModel {
         let vectors = words(&self.vector);
         let text = match &self.change {
             Some(change) => format!(
-                "the old {vectors} are kept although {change}; pass {flags} to let the server compute new ones"
+                "the old {vectors} are kept although {change}; \
+                 pass {flags} to let the server compute new ones"
             ),
             None => format!(
-                "the old {vectors} are kept, and the vectorizer is new; if they come from another model, pass --skip-vectors --revectorize to let the server compute new ones"
+                "the old {vectors} are kept, and the vectorizer is new; if they come from \
+                 another model, pass --skip-vectors --revectorize to let the server compute \
+                 new ones"
             ),
         };
         let topic = NewModel::TOPIC;
@@ -186,7 +192,8 @@ impl NewModel {
 }
 
 /// The reason, in a warning, why the vectors of an edited archive may be outdated.
-const EDITED: &str = "the archive was edited, so an object with a new text has the vector of its old one, and the server keeps that vector once it has stored the new text";
+const EDITED: &str = "the archive was edited, so an object with a new text has the vector of \
+    its old one, and the server keeps that vector once it has stored the new text";
 
 /// The end of a warning, which tells the user how to have all vectors computed again.
 const AGAIN: &str = "add --skip-vectors to compute all vectors again";
@@ -257,7 +264,8 @@ impl Computing<'_> {
             };
             let inputs = inputs_of(&new, self.wanted, self.target())?;
             self.check_skipped(&new, &inputs)?;
-            let (module, vectors) = (&new.module, words(&new.vector));
+            let module = &new.module;
+            let vectors = words(&new.vector);
             let mut said = format!("`{module}` {computes} the {vectors} of {objects}");
             if !inputs.is_empty() {
                 said += &format!(" from {}", listed(&inputs));
@@ -289,14 +297,17 @@ impl Computing<'_> {
         else {
             return Ok(());
         };
-        let (module, target) = (&new.module, self.target().name()?);
+        let module = &new.module;
+        let target = self.target().name()?;
         let message = format!(
-            "`{target}` would send `{name}` to `{module}`, although the vectorizer of the source skips it"
+            "`{target}` would send `{name}` to `{module}`, \
+             although the vectorizer of the source skips it"
         );
         Err(incompatible(
             message,
             format!(
-                "leave `{name}` out with --property, or write to a new collection, which inherits the setting"
+                "leave `{name}` out with --property, or write to a new collection, \
+                 which inherits the setting"
             ),
         ))
     }
@@ -318,11 +329,13 @@ impl Computing<'_> {
         if Vectorizer::all(self.target())?.is_empty() {
             let name = self.target().name()?;
             idle = Some(format!(
-                "--revectorize computes nothing, because `{name}` has no vectorizer; name one with --schema-patch"
+                "--revectorize computes nothing, because `{name}` has no vectorizer; \
+                 name one with --schema-patch"
             ));
         } else if computed.is_none() && idle.is_none() && models.is_empty() && keeps_vectors {
             idle = Some(format!(
-                "--revectorize replaces no vector, because neither a model nor its source properties change; {AGAIN}"
+                "--revectorize replaces no vector, because neither a model nor its source \
+                 properties change; {AGAIN}"
             ));
         }
         let computed = computed.map(|text| Caution::new(Caution::COMPUTED, text));
