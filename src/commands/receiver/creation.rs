@@ -105,7 +105,7 @@ impl Target<'_> {
         let mut counts = Vec::new();
         if self.rules.merge {
             counts = self.counts(&made).await?;
-            // Tenants that the job activates only for a while are not counted; an earlier job may have left them active.
+            // Temporarily activated tenants are not counted. An earlier job may have left them active.
             counts.retain(|it| !self.inactive.has(&it.0));
             lookup::warn_of_slow_counts(self.session, &self.client);
         }
