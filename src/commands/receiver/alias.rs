@@ -102,14 +102,17 @@ pub(super) async fn check_unused(
     (folder, state): (&JobFolder, &State),
     action: Action,
 ) -> Result<()> {
-    let (job, owed) = (&state.spec.identity, folder.obligations()?);
+    let job = &state.spec.identity;
+    let owed = folder.obligations()?;
     if job.is_drill() || SHARE.is_in(state) {
         return Ok(());
     }
     let aliases = visible_aliases(&session.context().policy, client).await?;
-    let (follows, mut refusal) = (CATCH_UP.is_in(state) || is_sync(state), None);
+    let follows = CATCH_UP.is_in(state) || is_sync(state);
+    let mut refusal = None;
     for (member, name) in (0..).zip(job.targets()) {
-        let (switch, name) = (Switch::of(state, member)?, CollectionName::parse(name)?);
+        let switch = Switch::of(state, member)?;
+        let name = CollectionName::parse(name)?;
         if let Some(it) = switch.as_ref().filter(|_| action == Action::Resume) {
             it.is_done(
                 &state.job,
@@ -171,7 +174,8 @@ fn has_passes_left(folder: &JobFolder, name: &CollectionName) -> Result<bool> {
 /// Builds the hint for an action that was refused because an alias leads to the target. The hint names the harm that
 /// the action would do, and the commands with which the user can go on.
 fn way_on(state: &State, action: Action, switch: Option<&Switch>, is_foreign: bool) -> String {
-    let (job, noun) = (&state.job, state.spec.identity.noun());
+    let job = &state.job;
+    let noun = state.spec.identity.noun();
     let harm = match action {
         Action::Resume => "a resume may undo their writes",
         Action::Restart => "a restart would delete it",
@@ -179,13 +183,15 @@ fn way_on(state: &State, action: Action, switch: Option<&Switch>, is_foreign: bo
     };
     if !is_foreign {
         return format!(
-            "{harm}; run `elysiactl jobs resume {job}` to finish the {noun}, or `elysiactl jobs cancel {job}` to keep everything as it is"
+            "{harm}; run `elysiactl jobs resume {job}` to finish the {noun}, or `elysiactl jobs \
+             cancel {job}` to keep everything as it is"
         );
     }
     let old = switch.and_then(|it| it.previous.as_ref().or(it.source.as_ref()));
     let place = old.map_or("elsewhere".to_owned(), |it| format!("back to `{it}`"));
     format!(
-        "{harm}; to keep their writes, run `elysiactl jobs cancel {job}`, which says how to add the missing objects; to give them up, point the alias {place} and run this command again"
+        "{harm}; to keep their writes, run `elysiactl jobs cancel {job}`, which says how to add \
+         the missing objects; to give them up, point the alias {place} and run this command again"
     )
 }
 

@@ -34,7 +34,8 @@ impl Target<'_> {
         (objects, references): (&CollectionSink, Option<&ReferenceSink>),
         page: &Page,
     ) -> Result<Unwritten> {
-        let (batch, mender) = (batch_of(objects, page)?, &self.indexing.mender);
+        let batch = batch_of(objects, page)?;
+        let mender = &self.indexing.mender;
         self.note_written(&page.keys)?;
         batch.doubt(mender.intend(&page.keys)?);
         let refused = apply(policy, objects, batch).await?;

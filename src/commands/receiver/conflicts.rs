@@ -34,7 +34,8 @@ use decision::{Decisions, Resolver};
 /// except during the request that writes the same object.
 pub(in crate::commands) const OTHER_WRITERS: (&str, &str) = (
     "other writers",
-    "what they change during the job is kept, except during the one request that writes the same object",
+    "what they change during the job is kept, except during the one request that writes the same \
+     object",
 );
 
 /// The path of the job's file that lists the objects which a merge has seen in its target. After a power failure, or on
@@ -96,10 +97,8 @@ impl ConflictSink {
         let unsent = decided
             .filter(|it| it.1 != Decision::Overwrite)
             .map(|it| it.0);
-        let (unsent, mut sent) = (
-            Arc::new(HashSet::from_iter(unsent)),
-            self.sink.begin(&batch.lane),
-        );
+        let unsent = Arc::new(HashSet::from_iter(unsent));
+        let mut sent = self.sink.begin(&batch.lane);
         for key in batch.keys.iter().filter(|key| unsent.contains(*key)) {
             count(&mut batch.unsent, &key.tenant, 1);
         }
@@ -157,7 +156,8 @@ pub(in crate::commands) fn refuse_conflicts(
     count: u64,
     first: Option<&Key>,
 ) -> Error {
-    let (origin, objects) = (words.origin, counted(count, "existing object"));
+    let origin = words.origin;
+    let objects = counted(count, "existing object");
     let mut message = format!("collection `{name}` and {origin} differ in {objects}");
     message.extend(first.map(|key| format!(", such as {key}")));
     Error::new(Kind::TargetRefused, message).with_hint(
@@ -204,7 +204,8 @@ impl FoundConflicts {
             let lane = job.lane(receipt.lane);
             lane.is_some_and(|lane| lane.member == member)
         };
-        let (mut found, mut written) = (FoundConflicts::default(), 0);
+        let mut found = FoundConflicts::default();
+        let mut written = 0;
         for receipt in job.receipts.iter().filter(is_its) {
             found.equal += u64::from(receipt.conflicts.equal);
             found.overwritten += u64::from(receipt.conflicts.overwritten);

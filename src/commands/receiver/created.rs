@@ -119,10 +119,8 @@ impl Created {
         folder: &JobFolder,
         found: &Definition,
     ) -> Result<bool> {
-        let (identity, live) = (
-            folder.state()?.spec.identity,
-            Handle::new(session, client, &self.name, found),
-        );
+        let identity = folder.state()?.spec.identity;
+        let live = Handle::new(session, client, &self.name, found);
         let Some((member, _)) = (0..)
             .zip(identity.targets())
             .find(|it| it.1 == self.name.as_str())
@@ -172,9 +170,11 @@ pub(super) async fn identify_own(
 /// Builds the hint for a job whose created collection may have been replaced by another one: cancel the job, then use
 /// another name or delete the collection by hand.
 pub(super) fn cancel_hint(state: &State) -> String {
-    let (job, server) = (&state.job, state.address.as_deref().unwrap_or("the target"));
+    let job = &state.job;
+    let server = state.address.as_deref().unwrap_or("the target");
     format!(
-        "run `elysiactl jobs cancel {job}`, then use another name or delete the collection at {server} yourself"
+        "run `elysiactl jobs cancel {job}`, then use another name or delete the collection at \
+         {server} yourself"
     )
 }
 
@@ -190,7 +190,8 @@ pub(super) async fn remove_all(
     (folder, state): (&JobFolder, &State),
     is_restart: bool,
 ) -> Result<bool> {
-    let (mut found, mut has_bare) = (Vec::new(), false);
+    let mut found = Vec::new();
+    let mut has_bare = false;
     for created in all {
         match created.find(session, client, folder).await? {
             Ownership::Missing => {}

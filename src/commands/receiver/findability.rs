@@ -104,10 +104,8 @@ impl Target<'_> {
     /// Saves the result of the target's search check in the job's state, if it has changed.
     pub(super) fn record_findability(&self, found: &Findability) -> Result<()> {
         if *found != self.findability()? {
-            let (note, text) = (
-                FINDABILITY.of_member(self.member),
-                serde_json::json!(found).to_string(),
-            );
+            let note = FINDABILITY.of_member(self.member);
+            let text = serde_json::json!(found).to_string();
             self.folder.update_state(|state| note.set(state, &text))?;
         }
         Ok(())
@@ -134,7 +132,8 @@ impl Target<'_> {
     /// Returns the target's verdict as far as the search check decides it: different if stored objects cannot be found,
     /// and incomplete if searches fail. Adds a sentence for each finding to `notes`.
     pub fn judge_searches(&self, notes: &mut Vec<String>) -> Result<Verdict> {
-        let (found, mut verdict) = (self.findability()?, Verdict::Complete);
+        let found = self.findability()?;
+        let mut verdict = Verdict::Complete;
         let check = format!(
             "`elysiactl col check {} --url {}`",
             self.name,
@@ -168,11 +167,13 @@ impl Target<'_> {
             ),
             (
                 found.lost,
-                "written again, because the server had lost them or another program had deleted them",
+                "written again, because the server had lost them or another program had deleted \
+                 them",
             ),
             (
                 found.unmended,
-                "without a vector and written twice, so filters may miss them if the server has crashed in between",
+                "without a vector and written twice, so filters may miss them if the server has \
+                 crashed in between",
             ),
         ] {
             notes.extend((count > 0).then(|| format!("{what}: {}", counted(count, "object"))));
@@ -184,11 +185,16 @@ impl Target<'_> {
                 "some".to_owned()
             };
             notes.push(format!(
-                "vectors that the server has not indexed yet: {count}; searches were not checked because of --no-wait-for-index; {check} waits and checks"
+                "vectors that the server has not indexed yet: {count}; searches were not checked \
+                 because of --no-wait-for-index; {check} waits and checks"
             ));
         }
         if self.client.degraded().is_some() {
-            notes.push(format!("once every node is up and has the objects, {check} with a --node-url for each node shows whether searches find them"));
+            let note = format!(
+                "once every node is up and has the objects, {check} with a --node-url for each \
+                 node shows whether searches find them"
+            );
+            notes.push(note);
         }
         let gaps = found.gaps;
         notes.extend(

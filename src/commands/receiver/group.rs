@@ -226,9 +226,11 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         member: &M,
         facts: &mut M::Facts,
     ) -> Result<()> {
-        let (target, group) = (member.target(), &self.members[..]);
+        let target = member.target();
+        let group = &self.members[..];
         if matches!(stage, Stage::Count | Stage::Compare | Stage::Verify) && target.rules.merge {
-            let (tenants, filled) = (member.tenants(facts)?, member.filled(facts)?);
+            let tenants = member.tenants(facts)?;
+            let filled = member.filled(facts)?;
             facts.shared_mut().deleted_tenants = target.deleted_tenants(tenants, filled).await?;
         }
         match stage {
@@ -270,7 +272,8 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     /// Combines the verdicts and notes of the [finished](Receiver::finished) collections into the result of the job.
     /// The worst verdict counts.
     pub fn summary(&self, tally: Tally) -> Summary {
-        let (mut verdict, mut notes) = (Verdict::Complete, Vec::new());
+        let mut verdict = Verdict::Complete;
+        let mut notes = Vec::new();
         for one in &*self.finished.lock() {
             verdict = verdict.max(one.verdict);
             notes.extend(one.notes.iter().map(|note| match self.members.len() {
@@ -322,7 +325,8 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         let Some(state) = self.folder.state().ok().filter(|it| !it.is_done) else {
             return error;
         };
-        let (verb, job) = (state.spec.identity.noun(), &state.job);
+        let verb = state.spec.identity.noun();
+        let job = &state.job;
         let (complete, others): (Vec<_>, Vec<_>) = finished
             .iter()
             .partition(|it| it.verdict == Verdict::Complete);

@@ -26,7 +26,8 @@ impl Target<'_> {
     pub async fn count_what_is_left(&self) -> Result<Vec<(Tenant, u64)>> {
         let counts = self.counts(&self.definition).await?;
         self.guard.change(|marks| {
-            let (tenants, counts) = (Vec::new(), counts.clone());
+            let tenants = Vec::new();
+            let counts = counts.clone();
             marks.left = Some(Left { tenants, counts });
         })?;
         Ok(counts)
@@ -71,7 +72,8 @@ impl TargetPlan {
         state: &State,
         may_grow: bool,
     ) -> Result<Option<String>> {
-        let (client, name) = (&self.client, &self.name);
+        let client = &self.client;
+        let name = &self.name;
         let key = Marks::key(&state.spec.identity, name);
         let Some(text) = session.state.identity_of(&state.job, key.as_deref())? else {
             let why = "the job was run by an earlier release and cannot identify it";
@@ -90,7 +92,8 @@ impl TargetPlan {
         let Some(left) = marks.left else {
             return Ok(Some("the job has no record of the counts".to_owned()));
         };
-        let (mut tenants, mut readable) = (Vec::new(), vec![Tenant::NONE]);
+        let mut tenants = Vec::new();
+        let mut readable = vec![Tenant::NONE];
         if self.wanted.definition.has_tenants()? {
             tenants = session.at(client).tenants(name).await?;
             readable = active(&tenants);
@@ -103,7 +106,9 @@ impl TargetPlan {
     /// Builds the error that refuses to repeat a finished job, because its target or its server is no longer the same.
     /// `why` says what has changed.
     pub fn changed(&self, state: &State, why: &str) -> Error {
-        let (job, name, words) = (&state.job, &self.name, self.rules.words);
+        let job = &state.job;
+        let name = &self.name;
+        let words = self.rules.words;
         let message = format!(
             "job {job} already wrote {} to `{name}`, but {why}",
             words.origin

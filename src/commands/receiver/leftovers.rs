@@ -48,11 +48,13 @@ pub(in crate::commands) async fn tidy(
 /// Has the objects of a cancelled job's interrupted batches indexed again, and warns if references may be missing.
 /// Touches only active tenants of collections that are proven to be the job's.
 async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>) -> Result<()> {
-    let (state, client) = (folder.state()?, server.client(Role::Target)?);
+    let state = folder.state()?;
+    let client = server.client(Role::Target)?;
     if state.address.as_deref() != Some(client.address()) {
         return Ok(());
     }
-    let (Opened { job, ids, .. }, policy) = (folder.open_store()?, session.first_contact());
+    let Opened { job, ids, .. } = folder.open_store()?;
+    let policy = session.first_contact();
     for (member, name) in (0..).zip(state.spec.identity.targets()) {
         let lanes = Vec::from_iter(job.lanes.iter().filter(|it| it.member == member));
         let mut keys = Doubts::parse(&folder.doubts(name)?)?.unfinished().clone();
@@ -75,7 +77,8 @@ async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>
                 _ => "a restore of the same archive with --merge or --replace",
             };
             session.warn(&format!(
-                "objects that the job has written to `{name}` may lack their references; {remedy} adds them, or names them if it has --on-conflict skip or newer"
+                "objects that the job has written to `{name}` may lack their references; {remedy} \
+                 adds them, or names them if it has --on-conflict skip or newer"
             ));
         }
         let marks = Marks::read(folder, &state, &name)?;

@@ -65,9 +65,12 @@ pub(in crate::commands) async fn restart_questions(
     client: &Arc<Client>,
     earlier: &Earlier,
 ) -> Result<Vec<Question>> {
-    let ((folder, state), version) = (earlier.job(), lookup::version(session, client).await?);
+    let (folder, state) = earlier.job();
+    let version = lookup::version(session, client).await?;
     check_earlier(session, client, Some(earlier)).await?;
-    let (job, noun, mut questions) = (&state.job, state.spec.identity.noun(), Vec::new());
+    let job = &state.job;
+    let noun = state.spec.identity.noun();
+    let mut questions = Vec::new();
     for created in Created::all(folder, state)? {
         let definition = match created.find(session, client, folder).await? {
             Ownership::Missing | Ownership::Bare => continue,
@@ -194,7 +197,8 @@ impl<'a> Target<'a> {
         for target in &mut all {
             for name in target.definition.referred_collections()? {
                 if name != target.name && target.definition.has_tenants()? {
-                    let (client, folder) = (target.client.clone(), target.folder.clone());
+                    let client = target.client.clone();
+                    let folder = target.folder.clone();
                     let outside = InactiveTenants::open(client, &name, folder, None, None)?;
                     target
                         .referred
@@ -206,9 +210,12 @@ impl<'a> Target<'a> {
     }
 
     fn open(session: &'a Session, plan: &TargetPlan, claimed: &Claimed) -> Result<Self> {
-        let (client, name, folder) = (&plan.client, &plan.name, &claimed.folder);
+        let client = &plan.client;
+        let name = &plan.name;
+        let folder = &claimed.folder;
         let guard = Guard::new(client.clone(), name.clone(), folder.clone(), &claimed.state)?;
-        let (guard, definition) = (Arc::new(guard), plan.fitted.definition.clone());
+        let guard = Arc::new(guard);
+        let definition = plan.fitted.definition.clone();
         let mut own = None;
         if plan.rules.merge && (definition.has_tenants()? || !definition.references()?.is_empty()) {
             if claimed.is_resumed && !OwnWrites::exists(folder, name)? {
@@ -261,7 +268,8 @@ pub(in crate::commands) async fn check_cancel(
     folder: &JobFolder,
     remove_target: bool,
 ) -> Result<Arc<Client>> {
-    let (client, state) = (server.client(Role::Target)?, &folder.state()?);
+    let client = server.client(Role::Target)?;
+    let state = &folder.state()?;
     check_address(session, state, &client)?;
     if remove_target {
         lookup::version(session, &client).await?;
@@ -278,7 +286,9 @@ pub(in crate::commands) async fn cancel(
     folder: JobFolder,
     remove_target: bool,
 ) -> Result<()> {
-    let (state, folder, mut missing) = (&folder.state()?, Arc::new(folder), Vec::new());
+    let state = &folder.state()?;
+    let folder = Arc::new(folder);
+    let mut missing = Vec::new();
     if !remove_target {
         tidy(session, server, &folder).await?;
     }
@@ -328,6 +338,7 @@ async fn kept(client: &Client, state: &State, name: &CollectionName) -> String {
         _ => format!("the partly {done} collection `{name}` is kept"),
     };
     format!(
-        "{kept}; to add the objects that it lacks, {again} into it with --merge --on-conflict skip, and without flags that switch an alias"
+        "{kept}; to add the objects that it lacks, {again} into it with --merge --on-conflict \
+         skip, and without flags that switch an alias"
     )
 }

@@ -55,8 +55,10 @@ impl Target<'_> {
             .other_properties(&self.definition, &made.definition)?;
         let differs = self.rules.force_schema || !others.is_empty();
         let force = if differs { " --force-schema" } else { "" };
-        let (mut keys, mut ids, mut count, mut commands) =
-            (file.between(None, None), String::new(), 0, Vec::new());
+        let mut keys = file.between(None, None);
+        let mut ids = String::new();
+        let mut count = 0;
+        let mut commands = Vec::new();
         let mut next = keys.next().await?;
         while let Some((Key { tenant, id }, _)) = next {
             (ids, count, next) = (ids + &format!("{id}\n"), count + 1, keys.next().await?);
@@ -80,9 +82,15 @@ impl Target<'_> {
             commands.push("the same with the list of each other tenant".to_owned());
         }
         if count > 0 {
-            let (name, objects, commands) =
-                (&self.name, counted(count, "object"), commands.join(" and "));
-            self.session.warn(&format!("kept in `{name}`: {objects} without some references. An interrupted job may have left them so, or an application may have rewritten them; unless that was intended, add the references with {commands}"));
+            let name = &self.name;
+            let objects = counted(count, "object");
+            let commands = commands.join(" and ");
+            let warning = format!(
+                "kept in `{name}`: {objects} without some references. An interrupted job may have \
+                 left them so, or an application may have rewritten them; unless that was \
+                 intended, add the references with {commands}"
+            );
+            self.session.warn(&warning);
         }
         Ok(())
     }

@@ -36,7 +36,8 @@ impl Target<'_> {
         lookup::incarnation(self.session, &self.client, &self.name, &self.definition).await?;
         // Tenants that others have deactivated or deleted are skipped here; the job reports them elsewhere.
         let tenants: BTreeSet<Tenant> = self.windows().await?.into_iter().flatten().collect();
-        let (mut keys, mut done) = (Vec::new(), 0);
+        let mut keys = Vec::new();
+        let mut done = 0;
         while let Some((key, _)) = written.next().await? {
             keys.extend(tenants.contains(&key.tenant).then_some(key));
             if keys.len() == GROUP {

@@ -193,7 +193,8 @@ impl<'a> IndexStage<'a> {
     /// Makes the written objects of these active tenants searchable. Resolves the doubts and waits for the indexing
     /// queues; then searches and repairs in rounds, until a round repairs nothing or the rounds stop converging.
     async fn run(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
-        let (target, mender) = (self.target, &self.target.indexing.mender);
+        let target = self.target;
+        let mender = &self.target.indexing.mender;
         let mut doubted = mender.doubted();
         doubted.retain(|key| tenants.contains(&key.tenant));
         if !doubted.is_empty() {
@@ -216,12 +217,16 @@ impl<'a> IndexStage<'a> {
             // In a later run of the stage, writes may be blocked, and the job only repeats those of applications.
             self.check.note_writes();
         }
-        let (before, progress) = (self.result.clone(), &target.session.policy.progress);
-        let (mut may_repeat, mut rounds, done) = (true, Rounds::default(), self.done);
+        let before = self.result.clone();
+        let progress = &target.session.policy.progress;
+        let mut may_repeat = true;
+        let mut rounds = Rounds::default();
+        let done = self.done;
         // A repair can make other objects unreachable in a graph index, so only a round without repairs counts.
         for round in 0.. {
-            let (retries, mended, refilled) =
-                (progress.retries(), self.result.mended, self.refilled);
+            let retries = progress.retries();
+            let mended = self.result.mended;
+            let refilled = self.refilled;
             self.result.unfindable.clone_from(&before.unfindable);
             (self.result.cut_off, self.done) = (before.cut_off, done);
             self.result.absent.clone_from(&before.absent);
@@ -262,7 +267,9 @@ impl<'a> IndexStage<'a> {
         let Some(trainer) = trainer.filter(|_| self.recent.is_none()) else {
             return Ok(false);
         };
-        let (Some(source), true) = (self.writer.training()?, target.is_created()?) else {
+        let source = self.writer.training()?;
+        let is_created = target.is_created()?;
+        let Some(source) = source.filter(|_| is_created) else {
             return Ok(false);
         };
         let outcome = trainer
@@ -279,7 +286,8 @@ impl<'a> IndexStage<'a> {
     /// repeated until it passes without an outage. If an outage may have left gaps in a replica that cannot be
     /// searched, all written objects are indexed again.
     async fn drain_every_replica(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
-        let (check, mender) = (&self.check, &self.target.indexing.mender);
+        let check = &self.check;
+        let mender = &self.target.indexing.mender;
         let Some(tenant) = tenants.first() else {
             return Ok(());
         };
@@ -289,7 +297,8 @@ impl<'a> IndexStage<'a> {
                 .policy
                 .run("check the nodes", || mender.look_at_nodes(tenant))
         };
-        let (mut outages, mut mended) = (look().await?, 0);
+        let mut outages = look().await?;
+        let mut mended = 0;
         loop {
             let is_flushed = check.drain_queue(tenants).await?;
             let now = look().await?;
@@ -308,9 +317,12 @@ impl<'a> IndexStage<'a> {
     /// Has every object that the job has written to these tenants indexed again. This is the remedy if any of them may
     /// be missing from the indexes of a replica that cannot be searched.
     async fn index_all_again(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
-        let (target, policy) = (self.target, &self.check.live.policy);
+        let target = self.target;
+        let policy = &self.check.live.policy;
         target.session.reporter.event(&Event::Note(&format!(
-            "a node may have restarted before its indexes of `{}` were flushed, so every written object is indexed again; with the address of each node (--node-url; --target-node-url for a copy), only the missing ones would be",
+            "a node may have restarted before its indexes of `{}` were flushed, so every written \
+             object is indexed again; with the address of each node (--node-url; --target-node-url \
+             for a copy), only the missing ones would be",
             target.name
         )));
         let mut keys = InTenants::of(self.written().await?, tenants);
@@ -364,7 +376,8 @@ impl<'a> IndexStage<'a> {
 
     /// True if the job has created the target collection, and nothing shows that applications use it.
     async fn is_unused(&self) -> Result<bool> {
-        let (target, server) = (self.target, self.check.live.server());
+        let target = self.target;
+        let server = self.check.live.server();
         Ok(self.writer.is_alone()
             && target.is_created()?
             && !server.is_behind_alias(&target.name).await?)
@@ -373,17 +386,20 @@ impl<'a> IndexStage<'a> {
     /// Searches once for every written object of these tenants that has not been found yet, and repairs those that are
     /// missed. `is_first` is true in the first round. Returns true if any object needed a repair.
     async fn check_all(&mut self, tenants: &BTreeSet<Tenant>, is_first: bool) -> Result<bool> {
-        let (target, written) = (self.target, self.written().await?);
+        let target = self.target;
+        let written = self.written().await?;
         if !target.client.has_grpc() {
             let policy = target.session.context().policy;
             policy.run("check gRPC", || target.confirm_grpc()).await?;
         }
-        let (mut keys, mut is_changed) = (InTenants::of(written, tenants), false);
+        let mut keys = InTenants::of(written, tenants);
+        let mut is_changed = false;
         keys.found = self.searched.found(tenants);
         self.check
             .show_from(self.done + keys.count_found(written).await?, self.total);
         loop {
-            let (check, searched) = (&self.check, &mut self.searched);
+            let check = &self.check;
+            let searched = &mut self.searched;
             let mut on_found = |keys: &[Key]| {
                 let gaps = check.gaps();
                 if is_changed || !gaps.failures.is_empty() || !gaps.refusals.is_empty() {
@@ -405,7 +421,9 @@ impl<'a> IndexStage<'a> {
     /// Checks the objects that were indexed again, because that can leave an object unreachable in a graph index, and
     /// has the unreachable ones indexed once more. Returns true if there were any.
     async fn reconnect(&mut self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
-        let (check, mender, mut is_changed) = (&self.check, &self.target.indexing.mender, false);
+        let check = &self.check;
+        let mender = &self.target.indexing.mender;
+        let mut is_changed = false;
         let mut keys = mender.indexed_again(tenants);
         for attempt in 0..MAX_MENDS {
             let mut misses = check.unreachable(&keys).await?;
@@ -428,12 +446,15 @@ impl<'a> IndexStage<'a> {
     /// objects are indexed again. If the job has created the target and no application uses it, objects that stay
     /// missed, or that a restart of the server may have lost, are written again from the source.
     async fn mend(&mut self, found: Findings, is_first: bool) -> Result<()> {
-        let (target, check, mender) = (self.target, &self.check, &self.target.indexing.mender);
+        let target = self.target;
+        let check = &self.check;
+        let mender = &self.target.indexing.mender;
         let policy = target.session.context().policy;
         let mut misses = check.confirm(found.misses, Duration::ZERO).await?;
         let holes = |misses: &[Miss]| misses.iter().filter(|it| !it.is_cut_off).count();
         let holes_before = holes(&misses);
-        let (missed, mut lost) = (keys_of(&misses), found.absent);
+        let missed = keys_of(&misses);
+        let mut lost = found.absent;
         lost.retain(|_| !self.writer.catches_up());
         policy
             .run("check the collection", || target.guard.check())
@@ -551,7 +572,8 @@ impl<'a> InTenants<'a> {
 
     /// Counts the keys of the tenants that the stream skips, because searches have already found their objects.
     async fn count_found(&self, all: &Versions) -> Result<u64> {
-        let (mut keys, mut count) = (InTenants::of(all, self.tenants), 0);
+        let mut keys = InTenants::of(all, self.tenants);
+        let mut count = 0;
         if self.tenants.iter().any(|it| self.found.contains_key(it)) {
             while let Some((key, ())) = keys.next().await? {
                 count += u64::from(self.is_found(&key));

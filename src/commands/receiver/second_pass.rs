@@ -59,14 +59,18 @@ pub(in crate::commands) struct SecondPassOf<'a, S> {
 pub(in crate::commands) async fn second_pass_ends<S: Source>(
     open: Vec<SecondPassOf<'_, S>>,
 ) -> Result<Ends> {
-    let (mut sources, mut sinks, mut last) = (Vec::new(), Vec::new(), Vec::new());
+    let mut sources = Vec::new();
+    let mut sinks = Vec::new();
+    let mut last = Vec::new();
     for one in open {
-        let (target, mut existing) = (one.sinks.target, None);
+        let target = one.sinks.target;
+        let mut existing = None;
         // A centroid is computed from the vectors that the referenced objects have at that moment.
         if !target.definition.centroids()?.vectors.is_empty() {
             last.push(target.member);
         }
-        let (own, referred) = (&target.inactive, &target.referred);
+        let own = &target.inactive;
+        let referred = &target.referred;
         if one.overwrites {
             target.confirm_grpc().await?;
             existing = Some(ActivatingSink::new(one.sinks.overwriting()?, own, referred));

@@ -45,7 +45,8 @@ pub(in crate::commands) struct Sinks<'a> {
 impl Sinks<'_> {
     /// Builds a sink that writes objects to the target without the named properties.
     pub(super) fn without(&self, properties: BTreeSet<String>) -> Result<CollectionSink> {
-        let (target, mender) = (self.target, &self.target.indexing.mender);
+        let target = self.target;
+        let mender = &self.target.indexing.mender;
         let sink = CollectionSink::new(
             target.client.clone(),
             self.made.clone(),
@@ -65,8 +66,10 @@ impl Sinks<'_> {
 
     /// Builds a sink that replaces the references of objects in the target with those of the source.
     pub fn references(&self) -> Result<ReferenceSink> {
-        let (target, mender) = (self.target, &self.target.indexing.mender);
-        let (client, renames) = (target.client.clone(), target.renames.clone());
+        let target = self.target;
+        let mender = &self.target.indexing.mender;
+        let client = target.client.clone();
+        let renames = target.renames.clone();
         let sink = ReferenceSink::new(client, self.made, renames, target.guard.clone())?;
         mender.follow(self.made)?;
         Ok(sink.mending_with(mender.clone()))
@@ -75,7 +78,9 @@ impl Sinks<'_> {
     /// Builds a reader that finds objects of the source in the target and hashes both versions for a comparison.
     /// Vectors are read only `with_vectors`.
     pub fn existing(&self, with_vectors: bool) -> Result<ExistingObjects> {
-        let (target, made, mut ours) = (self.target, self.made, self.hasher.clone());
+        let target = self.target;
+        let made = self.made;
+        let mut ours = self.hasher.clone();
         // References that the job does not write do not count.
         ours.hidden
             .extend(&made.reference_names()? | &self.references);
@@ -120,7 +125,9 @@ impl Sinks<'_> {
 
     /// Builds the sink with which the second pass adds references to the objects that the job has written without them.
     pub(super) fn second_pass(&self) -> Result<ReferenceSink> {
-        let (target, rules, mut sink) = (self.target, self.target.rules, self.references()?);
+        let target = self.target;
+        let rules = self.target.rules;
+        let mut sink = self.references()?;
         if target.is_resumed {
             sink = sink.after_an_earlier_run();
         }

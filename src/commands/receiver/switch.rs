@@ -47,7 +47,8 @@ impl Switch {
     /// Reads from the job's state which alias is to be pointed at the target `member`; `None` if the job switches no
     /// alias for it.
     pub(super) fn of(state: &State, member: Member) -> Result<Option<Self>> {
-        let (job, at) = (&state.spec.identity, member as usize);
+        let job = &state.spec.identity;
+        let at = member as usize;
         let setting = format!("alias of {}", job.targets().nth(at).unwrap_or_default());
         let noted = ALIAS.of_member(member).of(state)?;
         let Some(alias) = noted.as_deref().or(job.setting(&setting)) else {
@@ -94,8 +95,11 @@ impl TargetPlan {
         alias: &str,
         source: &CollectionName,
     ) -> Result<Vec<String>> {
-        let (client, name, alias) = (&self.client, &self.name, CollectionName::parse(alias)?);
-        let (address, version) = (client.address(), &self.version);
+        let client = &self.client;
+        let name = &self.name;
+        let alias = CollectionName::parse(alias)?;
+        let address = client.address();
+        let version = &self.version;
         let refuse = |kind, message: String, hint: &str| {
             Err(Error::new(kind, message)
                 .with_kept("nothing was changed")
@@ -136,7 +140,8 @@ impl TargetPlan {
             Caution::new(
                 "other alias",
                 format!(
-                    "`{alias}` is a new alias; `{others}` still leads to `{source}`, so its applications do not move"
+                    "`{alias}` is a new alias; `{others}` still leads to `{source}`, so its \
+                     applications do not move"
                 ),
             )
         };
@@ -195,7 +200,8 @@ impl Target<'_> {
         };
         self.guard.check().await?;
         self.claim_alias(alias.as_str())?;
-        let (client, name) = (&self.client, &self.name);
+        let client = &self.client;
+        let name = &self.name;
         if let Err(error) = ServerHandle::new(policy, client)
             .point_alias(alias.as_str(), name)
             .await

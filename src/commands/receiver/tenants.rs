@@ -42,7 +42,11 @@ pub(in crate::commands) async fn check_alias_is_free(
         return Ok(());
     };
     let message = format!("a collection has the name of alias `{alias}` of `{name}`");
-    Err(Error::new(Kind::TargetRefused, message).with_hint(format!("if an application has created it and it holds nothing that you need, delete it with `elysiactl col rm {alias}{server}`, and run this command again")))
+    let hint = format!(
+        "if an application has created it and it holds nothing that you need, delete it with \
+         `elysiactl col rm {alias}{server}`, and run this command again"
+    );
+    Err(Error::new(Kind::TargetRefused, message).with_hint(hint))
 }
 
 /// The aliases of the source that a job could not create for its target, grouped by the reason.

@@ -15,7 +15,8 @@ impl Rules {
         Ok(is_indexed.then(|| Caution {
             topic: "times",
             text: format!(
-                "the server sets new creation and update times, so sorting and filtering by them (`indexTimestamps`) gives other results after the {}",
+                "the server sets new creation and update times, so sorting and filtering by them \
+                 (`indexTimestamps`) gives other results after the {}",
                 self.words.verb
             ),
         }))

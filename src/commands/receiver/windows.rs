@@ -87,7 +87,8 @@ impl Target<'_> {
         collections: &[Arc<InactiveTenants>],
         tenants: &[Tenant],
     ) -> Result<Vec<TenantsInUse>> {
-        let (policy, mut in_use) = (self.session.context().policy, Vec::new());
+        let policy = self.session.context().policy;
+        let mut in_use = Vec::new();
         for inactive in collections {
             let activate = || Box::pin(inactive.activate(tenants));
             in_use.extend(policy.run("activate tenants", activate).await?);

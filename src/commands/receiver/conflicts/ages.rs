@@ -59,7 +59,8 @@ impl Ages {
         let keys = Vec::from_iter(objects.iter().map(|(key, _)| (*key).clone()));
         let mut found = vec![None; keys.len()];
         for run in &self.earlier {
-            let (mut times, mut checksums) = (run.times.around(&keys), run.checksums.around(&keys));
+            let mut times = run.times.around(&keys);
+            let mut checksums = run.checksums.around(&keys);
             for ((key, content), found) in objects.iter().zip(&mut found) {
                 if let Some(Version::Updated(time)) = times.of(key)?
                     && checksums.of(key)? == Some(Version::Updated(content.checksum(time)))

@@ -168,7 +168,8 @@ impl Resolver {
         };
         let keys = BTreeSet::from_iter(pages.iter().flat_map(|it| &it.keys).cloned());
         let keys = Vec::from_iter(keys);
-        let (mut recorded, mut known) = (equal.around(&keys), BTreeMap::new());
+        let mut recorded = equal.around(&keys);
+        let mut known = BTreeMap::new();
         for key in keys {
             // An object that cannot be read has no time.
             if let Some(Version::Updated(time @ 1..)) = recorded.of(&key)? {
@@ -195,7 +196,8 @@ impl Resolver {
             let others = pages.iter().map(|it| it.only(|key| !equal.contains(key)));
             self.existing.contents(&Vec::from_iter(others))?
         };
-        let (keys, began) = (Vec::from_iter(ours.keys().cloned()), Instant::now());
+        let keys = Vec::from_iter(ours.keys().cloned());
+        let began = Instant::now();
         let is_unread = self.scope == Scope::Missing && !is_repeated;
         let own_writes = self
             .tenants
@@ -396,10 +398,12 @@ impl Decisions {
                 .extend(resolver.in_deleted_tenants(keys));
             return Ok(());
         }
-        let (now, mut changed) = (resolver.existing.update_times(keys).await?, keys.to_vec());
+        let now = resolver.existing.update_times(keys).await?;
+        let mut changed = keys.to_vec();
         changed.retain(|key| self.state.lock().updated.get(key) != now.get(key));
         let stored = resolver.existing.stored(&changed).await?;
-        let (histories, mut state) = (resolver.histories(&stored)?, self.state.lock());
+        let histories = resolver.histories(&stored)?;
+        let mut state = self.state.lock();
         let mut spared = Vec::from_iter(resolver.in_deleted_tenants(keys));
         for ((key, theirs), history) in stored.iter().zip(histories) {
             let is_sent = state.sent.contains(key);

@@ -292,7 +292,8 @@ impl ExistingObjects {
             after: keys.first().and_then(before),
             until: keys.last().cloned(),
         });
-        let (mut pages, mut count) = (Vec::new(), 0);
+        let mut pages = Vec::new();
+        let mut count = 0;
         loop {
             let page = self.note(
                 keys,

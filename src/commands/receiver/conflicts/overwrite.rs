@@ -41,7 +41,8 @@ pub(in crate::commands) struct OverwriteSink {
 impl Sinks<'_> {
     /// Builds the sink with which the second pass overwrites the existing objects that the first pass did not write.
     pub(in crate::commands::receiver) fn overwriting(&self) -> Result<OverwriteSink> {
-        let (target, resolver) = (self.target, self.resolver(Scope::Existing)?);
+        let target = self.target;
+        let resolver = self.resolver(Scope::Existing)?;
         let renaming = Renaming::new(self.made, target.renames.clone())?;
         let whole = self.without(&self.references - &target.definition.reference_names()?)?;
         Ok(OverwriteSink {
@@ -94,7 +95,8 @@ impl OverwriteSink {
             .map(|it| it.decided())
             .unwrap_or_default();
         let was_sent = |key: &Key| decided.get(key).is_none_or(|it| *it == Decision::Overwrite);
-        let (mut refused, receipt) = (BTreeSet::new(), &mut applied.receipt);
+        let mut refused = BTreeSet::new();
+        let receipt = &mut applied.receipt;
         applied.rejects.retain(|reject| {
             if !was_sent(&reject.key) {
                 return true;
@@ -140,7 +142,8 @@ impl OverwriteSink {
 /// Adds the result of a later step to the batch's result `sum`, which has so far counted the objects of that step as
 /// accepted.
 fn amend(sum: &mut Applied, later: Applied) {
-    let (receipt, conflicts) = (&mut sum.receipt, later.receipt.conflicts);
+    let receipt = &mut sum.receipt;
+    let conflicts = later.receipt.conflicts;
     receipt.accepted = receipt.accepted.saturating_sub(later.receipt.rejected);
     receipt.rejected = receipt.count - receipt.accepted;
     receipt.conflicts.equal += conflicts.equal;

@@ -92,7 +92,8 @@ pub(in crate::commands) async fn add_owed_references(
         if ours.is_empty() {
             continue;
         }
-        let (client, policy) = (server.client(Role::Target)?, session.first_contact());
+        let client = server.client(Role::Target)?;
+        let policy = session.first_contact();
         check_address(session, &state, &client)?;
         ServerHandle::new(&policy, &client).meta().await?;
         let found = ServerHandle::new(&policy, &client).collection(&name);
@@ -121,7 +122,8 @@ pub(in crate::commands) async fn add_owed_references(
         }
         if failed > 0 {
             session.warn(&format!(
-                "{} of `{name}` that the job was writing may lack references; a restore of the same archive with --merge or --replace adds them",
+                "{} of `{name}` that the job was writing may lack references; a restore of the \
+                 same archive with --merge or --replace adds them",
                 counted(failed as u64, "object")
             ));
         }

@@ -23,7 +23,8 @@ pub(in crate::commands) const STAYS_DELETED: &str =
 
 /// The reason for rejecting an object whose existing version has a value in a property that the job does not write.
 /// Overwriting the object would erase that value.
-const WOULD_LOSE: &str = "it is kept, because it would lose the value of a property that only the collection has; --force-schema overwrites it";
+const WOULD_LOSE: &str = "it is kept, because it would lose the value of a property that only the \
+    collection has; --force-schema overwrites it";
 
 /// What a merge does with an object that exists in the target, or that existed there and was deleted during the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,10 +112,8 @@ mod tests {
 
     #[test]
     fn each_policy_decides_by_the_past_of_the_object() {
-        let (lacks, loses) = (
-            Decision::Reject(LACKS_REFERENCES),
-            Decision::Reject(WOULD_LOSE),
-        );
+        let lacks = Decision::Reject(LACKS_REFERENCES);
+        let loses = Decision::Reject(WOULD_LOSE);
         for (policy, found, words, expected) in [
             (Fail, Equal, "values", Some(Decision::Leave)),
             (Fail, Different, "", None),
