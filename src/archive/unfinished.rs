@@ -151,6 +151,18 @@ impl UnfinishedArchive {
         Ok(self.storage.exists(&self.name)? || self.staging().is_unfinished()?)
     }
 
+    /// The highest number that a finished archive of the same collection, contents and second has in its name, in any
+    /// format; 0 if there is none. A later archive needs a higher number, because nothing else shows the order.
+    pub(crate) fn last_number_in_second(&self) -> Result<u32> {
+        last_number(&*self.storage, &name_stem(&self.header, &*self.layout))
+    }
+
+    /// True if an unfinished archive will get this name. A listing does not show such an archive in a local folder, where
+    /// it has a hidden name until it is finished.
+    pub(crate) fn is_reserved_by_hidden_archive(&self) -> Result<bool> {
+        Ok(!self.is_in_store() && self.staging().is_unfinished()?)
+    }
+
     fn is_in_store(&self) -> bool {
         is_remote(&self.path())
     }
@@ -303,20 +315,39 @@ impl UnfinishedArchive {
 
 /// `{collection}_{full|diff|schema}_{YYYYmmdd_HHMMSS}` in UTC, with `_2` and so on for further archives of the same second,
 /// and the extension of the layout.
+/// The highest number among the names in a storage that consist of `stem`, a number and an extension. A name without a
+/// number counts as 1, and no name as 0.
+fn last_number(storage: &dyn Storage, stem: &str) -> Result<u32> {
+    let number = |(name, _): &(String, u64)| match name.strip_prefix(stem)?.split('.').next()? {
+        "" => Some(1),
+        suffix => suffix.strip_prefix('_')?.parse().ok(),
+    };
+    let names = storage.list_starting(stem)?;
+    Ok(names.iter().filter_map(number).max().unwrap_or(0))
+}
+
 fn file_name(header: &Header, layout: &dyn Layout, number: u32) -> String {
+    let number = match number {
+        0 | 1 => String::new(),
+        number => format!("_{number}"),
+    };
+    format!(
+        "{}{number}{}",
+        name_stem(header, layout),
+        layout.extension()
+    )
+}
+
+/// The name of an archive without its number and its extension.
+fn name_stem(header: &Header, layout: &dyn Layout) -> String {
     let contents = match header.contents {
         Contents::Full if layout.is_differential() => "diff",
         Contents::Full => "full",
         Contents::SchemaOnly => "schema",
     };
-    let extension = layout.extension();
     let time = header.started.strftime("%Y%m%d_%H%M%S");
-    let number = match number {
-        0 | 1 => String::new(),
-        number => format!("_{number}"),
-    };
     let collection = short_name(header.collection.as_str());
-    format!("{collection}_{contents}_{time}{number}{extension}")
+    format!("{collection}_{contents}_{time}")
 }
 
 /// A collection's name may be as long as a file name can be, so it is shortened to leave room for the rest.

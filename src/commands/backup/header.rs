@@ -44,11 +44,11 @@ pub(super) fn check_passphrase(folder: &JobFolder) -> Result<()> {
     let message = format!("job {} was started with another passphrase", folder.id());
     Err(Error::new(Kind::Mismatch, message)
         .with_kept("nothing was changed")
-        .with_hint("pass that passphrase, or start over with --restart"))
+        .with_restart_hint(Restart::start_over().preceded_by("pass that passphrase, or ")))
 }
 
 impl Backup<'_> {
-    /// The name contains the second in which the backup started; if it is taken, a number is added.
+    /// The name contains the second in which the backup started; later archives of that second get rising numbers.
     fn new_archive(&self) -> Result<UnfinishedArchive> {
         let state = self.folder.state()?;
         let header = self.header(state.started_at()?)?;
@@ -61,15 +61,24 @@ impl Backup<'_> {
             true => self.of_opening(self.opening(&header)?)?,
             false => UnfinishedArchive::new(self.storage.clone(), header, format, codec),
         };
+        // An earlier try may have chosen a name and created the archive.
+        let chosen = ARCHIVE.of(&state)?;
+        let last = match chosen {
+            Some(_) => 0,
+            None => draft.last_number_in_second()?.min(MOST_IN_A_SECOND),
+        };
         let first = self.lease.as_ref().map_or(1, |lease| lease.first_number);
+        let first = first.max(last + 1);
         for number in (first..=MOST_IN_A_SECOND).chain(1..first) {
             let draft = draft.clone().numbered(number);
-            // An earlier try may have chosen this name and created the archive.
-            let is_free = match ARCHIVE.of(&state)? {
+            let is_free = match &chosen {
                 Some(chosen) => chosen == draft.name(),
-                None if self.lineage.series.is_some() => {
-                    !draft.is_taken()? && !self.storage.exists(&twin_of(draft.name()))?
+                None if self.lineage.series.is_some()
+                    && self.storage.exists(&twin_of(draft.name()))? =>
+                {
+                    false
                 }
+                None if number > last => !draft.is_reserved_by_hidden_archive()?,
                 None => !draft.is_taken()?,
             };
             if is_free {
