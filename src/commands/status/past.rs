@@ -27,13 +27,24 @@ pub(super) struct Past {
     pub switched: Vec<(String, String)>,
     /// The collections that `col restore --all` has held back (not restored), each with the start time of that restore.
     /// A collection is removed from the map when a later job restores it.
-    pub held: BTreeMap<String, Timestamp>,
+    pub held: BTreeMap<String, JobStart>,
+    /// The start of each backup in the state directory, in Unix milliseconds, by the id of its job.
+    backup_starts: BTreeMap<String, i64>,
+}
+
+/// The time at which a restore started.
+#[derive(Clone, Copy)]
+pub(super) struct JobStart {
+    /// The start rounded down to a second, which is also the precision of the times in an archive.
+    pub second: Timestamp,
+    /// The start in Unix milliseconds. Jobs of early releases have not recorded it.
+    millisecond: Option<i64>,
 }
 
 /// What a restore with `--replace` has done to one collection.
 struct Replacement {
     collection: String,
-    started: Timestamp,
+    started: JobStart,
     /// The number of objects that the restore deleted because its archive lacked them.
     deleted: u64,
     /// The number of objects in the archive that the restore has read.
@@ -45,18 +56,29 @@ impl Past {
     /// that cannot be read are skipped.
     pub fn read(state: &StateDir, address: &str) -> Self {
         let all = state.jobs().into_iter().flatten().flat_map(|it| it.state);
-        let mut jobs = Vec::from_iter(all.filter(|job| {
+        let (backups, others): (Vec<_>, Vec<_>) =
+            all.partition(|job| job.spec.identity.kind == JobKind::Backup);
+        let mut jobs = Vec::from_iter(others.into_iter().filter(|job| {
             matches!(job.spec.identity.kind, JobKind::Restore | JobKind::Copy)
                 && job.exit_code.is_some_and(is_verdict)
                 && job.address.as_deref() == Some(address)
         }));
         jobs.sort_by_cached_key(|job| (job.started_at().ok(), OWN_TIME.of(job).ok()));
-        let mut past = Past::default();
+        let start_of = |job: &State| Some((job.job.to_string(), OWN_TIME.of(job).ok()??));
+        let mut past = Past {
+            backup_starts: backups.iter().filter_map(start_of).collect(),
+            ..Past::default()
+        };
         for job in jobs {
-            let (Ok(Recorded { request, .. }), Ok(started)) =
+            let (Ok(Recorded { request, .. }), Ok(second)) =
                 (Recorded::of_job(state, &job), job.started_at())
             else {
                 continue;
+            };
+            let millisecond = OWN_TIME.of(&job).ok().flatten();
+            let started = JobStart {
+                second,
+                millisecond,
             };
             match request.work {
                 Work::Restore(all) => past.add_restore(&job, started, all, &request.left_out),
@@ -75,7 +97,7 @@ impl Past {
     fn add_restore(
         &mut self,
         job: &State,
-        started: Timestamp,
+        started: JobStart,
         all: Vec<RestoreOptions>,
         left_out: &[LeftOut],
     ) {
@@ -107,7 +129,9 @@ impl Past {
     /// as far as the archive that it restored is smaller.
     pub fn deleted_of(&self, archive: &Entry, until: Timestamp) -> u64 {
         let jobs = self.replacements.iter().filter(|it| {
-            it.collection == archive.collection && (archive.timestamp..=until).contains(&it.started)
+            it.collection == archive.collection
+                && (archive.timestamp..=until).contains(&it.started.second)
+                && !self.was_begun_after(archive, it.started)
         });
         let deleted = jobs
             .clone()
@@ -115,5 +139,12 @@ impl Past {
             .fold(0, u64::saturating_add);
         let surplus = jobs.map(|it| archive.object_count.saturating_sub(it.archived));
         deleted.min(surplus.max().unwrap_or(0))
+    }
+
+    /// True if the backup that made `archive` is known to have started after a restore did. An archive records its times
+    /// only to the second, so within one second only the backup's job can tell.
+    pub fn was_begun_after(&self, archive: &Entry, restore: JobStart) -> bool {
+        let starts = self.backup_starts.get(&archive.id).zip(restore.millisecond);
+        starts.is_some_and(|(backup, restore)| *backup > restore)
     }
 }

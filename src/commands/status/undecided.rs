@@ -6,9 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
-
 use super::finding::{Finding, few};
+use super::past::JobStart;
 use super::scene::Scene;
 use crate::catalog::Absence;
 use crate::commands::inventory::accept_command;
@@ -36,7 +35,7 @@ impl Scene<'_> {
             }
             let held = self.past.held.get(name);
             match (
-                held.and_then(|time| self.held_archive(name, *time)),
+                held.and_then(|start| self.held_archive(name, *start)),
                 self.server,
             ) {
                 (Some(place), Some(server)) if server.has(name) => {
@@ -62,13 +61,18 @@ impl Scene<'_> {
         findings
     }
 
-    /// The index of the last usable archive of the collection `name` that was finished by `time`, the start of the
+    /// The index of the last usable archive of the collection `name` that was finished before the start of the
     /// restore that held the collection back. `None` if there is none, or if the user has accepted the loss of its
     /// objects.
-    fn held_archive(&self, name: &str, time: Timestamp) -> Option<usize> {
+    fn held_archive(&self, name: &str, restore: JobStart) -> Option<usize> {
         let archives = &self.choice.holdings.archives;
         let mut own = self.choice.collections.get(name)?.archives.iter().copied();
-        let last = own.rfind(|at| archives[*at].is_usable() && archives[*at].finished <= time)?;
+        let last = own.rfind(|at| {
+            let archive = &archives[*at];
+            archive.is_usable()
+                && archive.finished <= restore.second
+                && !self.past.was_begun_after(&archive.entry, restore)
+        })?;
         (!archives[last].is_accepted).then_some(last)
     }
 
