@@ -1,4 +1,5 @@
-//! The server's own restore and `col restore --replace` of one object in a hundred, against a restore into HNSW.
+//! The server's own restore and `col restore --replace` of one object in a hundred, against a restore into HNSW
+//! and against `col diff`, which reads both sides once.
 
 use elysiactl::weaviate::GrpcMethod;
 
@@ -8,6 +9,7 @@ use crate::{Failure, JSON_LINES, Run, ceiling, measure, set};
 
 pub const COLLECTION: &str = "BenchReplace";
 const RESTORE: &str = "col restore --verify of D1 into HNSW";
+const DIFF: &str = "col diff with the archive";
 
 impl Run {
     /// The index is built only once, by the restore. Each round spoils its result again.
@@ -34,23 +36,17 @@ impl Run {
         restore.arg(unindexed);
         table.add(RESTORE, "", 0.0, measure::watched(restore, data.objects)?);
         let archive = self.archive(COLLECTION, JSON_LINES).await?;
-        for revision in 1..=self.args.rounds as u64 {
-            // Half of the bad import overwrites objects, and half has new ids.
-            for ids in [Ids::Random, Ids::OneSecond] {
-                let bad = DataSet {
-                    objects: data.objects / 200,
-                    ids,
-                    revision,
-                    ..data.clone()
-                };
-                ceiling::send(
-                    self.server.client().await?,
-                    GrpcMethod::BatchObjects,
-                    bad.batches(1_000),
-                    1,
-                )
-                .await?;
-            }
+        for round in 1..=self.args.rounds as u64 {
+            let measured = |words: &str| {
+                let mut command = self.command_in(folder.path(), &self.server, words)?;
+                command.arg(&archive);
+                measure::watched(command, data.objects)
+            };
+            table.add(DIFF, "", 0.0, measured(&format!("col diff {COLLECTION}"))?);
+            self.spoil(&data, 2 * round - 1).await?;
+            let replaced = measured("col restore --replace --force")?;
+            table.add("col restore --replace, 1 % changed", DIFF, 0.0, replaced);
+            self.spoil(&data, 2 * round).await?;
             let mut own_seconds = None;
             if let Some(backup) = self.server.make_own_backup(COLLECTION).await? {
                 let own = self
@@ -60,13 +56,7 @@ impl Run {
                 own_seconds = Some(own.seconds);
                 table.add("the restore of the server's own backup", RESTORE, 0.0, own);
             }
-            let mut replace = self.command_in(
-                folder.path(),
-                &self.server,
-                "col restore --replace --force --verify",
-            )?;
-            replace.arg(&archive);
-            let replaced = measure::watched(replace, data.objects)?;
+            let replaced = measured("col restore --replace --force --verify")?;
             let both = own_seconds.map(|own| measure::Measured {
                 seconds: own + replaced.seconds,
                 ..replaced
@@ -83,5 +73,20 @@ impl Run {
             }
         }
         self.server.drop_collection(COLLECTION).await
+    }
+
+    /// Imports one bad object for each hundred. Half of them overwrite objects, and half have new ids.
+    async fn spoil(&self, data: &DataSet, revision: u64) -> Result<(), Failure> {
+        for ids in [Ids::Random, Ids::OneSecond] {
+            let bad = DataSet {
+                objects: data.objects / 200,
+                ids,
+                revision,
+                ..data.clone()
+            };
+            let client = self.server.client().await?;
+            ceiling::send(client, GrpcMethod::BatchObjects, bad.batches(1_000), 1).await?;
+        }
+        Ok(())
     }
 }
