@@ -40,37 +40,59 @@ const COMMA: &str = ",";
 
 pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity> {
     request.check_append_only()?;
-    let destination = lookup::absolute(&request.destination)?;
+    // Every option is named, so that a new one does not compile until it is decided here.
+    let BackupOptions {
+        collection,
+        destination,
+        format,
+        codec,
+        schema_only,
+        skip_vectors,
+        tenants,
+        inactive,
+        subset,
+        is_group_readable,
+        is_append_only,
+        labels,
+        block_writes,
+        delivery,
+        differential,
+        encrypt_to,
+        // A later attempt may change these.
+        verify: _,
+        keep_last: _,
+        keep_tags: _,
+        keep_periods: _,
+        // The first attempt records what these have led to, in the archive and in the list of its tenants.
+        group: _,
+        skips_offloaded: _,
+    } = request;
+    let destination = lookup::absolute(destination)?;
     let append_only = (DESTINATION.to_owned(), "append-only".to_owned());
     let group = (READERS.to_owned(), "group".to_owned());
-    let readers = request.is_group_readable.then_some(group);
+    let readers = is_group_readable.then_some(group);
     let blocked = (WRITES.to_owned(), "blocked".to_owned());
     let piped = (OUTPUT.to_owned(), "pipe".to_owned());
     let identity = Identity {
-        tenants: request.tenants.clone(),
-        with_data: !request.schema_only,
-        with_vectors: !request.skip_vectors,
-        format: request.format.name().to_owned(),
-        compression: request.codec.name().to_owned(),
-        settings: request
-            .inactive
+        tenants: tenants.clone(),
+        with_data: !*schema_only,
+        with_vectors: !*skip_vectors,
+        format: format.name().to_owned(),
+        compression: codec.name().to_owned(),
+        settings: inactive
             .setting()
             .into_iter()
             .chain(readers)
-            .chain(request.is_append_only.then_some(append_only))
-            .chain(request.delivery.as_ref().map(|_| piped))
-            .chain(request.block_writes.map(|_| blocked))
-            .chain(request.labels.settings())
-            .chain(
-                request
-                    .differential
-                    .map(|_| (DIFFERENTIAL.to_owned(), "yes".to_owned())),
-            )
-            .chain(request.encrypt_to.iter().map(EncryptTo::setting))
+            .chain(is_append_only.then_some(append_only))
+            .chain(delivery.as_ref().map(|_| piped))
+            .chain(block_writes.map(|_| blocked))
+            .chain(labels.settings())
+            .chain(differential.map(|_| (DIFFERENTIAL.to_owned(), "yes".to_owned())))
+            .chain(encrypt_to.iter().map(EncryptTo::setting))
             .collect(),
-        ..Identity::of(JobKind::Backup, request.collection.as_str(), &destination)
+        ..Identity::of(JobKind::Backup, collection.as_str(), &destination)
     };
-    Ok(request.subset.identify(identity))
+    Ok(subset.identify(identity))
 }
 
 /// The destination of a job, for work during which the user sees no progress.

@@ -43,8 +43,15 @@ pub(in crate::commands) fn repair<'a>(
     options: &'a CheckOptions,
 ) -> Running<'a, Outcome> {
     Box::pin(async move {
-        let mut identity = Identity::of(JobKind::Restore, "", options.collection.as_str());
-        identity.tenants.clone_from(&options.tenants);
+        // Every option is named, so that a new one does not compile until it is decided here.
+        let CheckOptions {
+            collection,
+            tenants,
+            // A later attempt may change this.
+            inactive: _,
+        } = options;
+        let mut identity = Identity::of(JobKind::Restore, "", collection.as_str());
+        identity.tenants.clone_from(tenants);
         identity
             .settings
             .push((Identity::REPAIR.to_owned(), "yes".to_owned()));

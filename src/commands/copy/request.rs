@@ -39,43 +39,72 @@ const VECTORS_LEFT_OUT: Note<String> = Note::named("vectors left out");
 /// What a later run of the job must match.
 pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
     let request = first(requests)?;
+    // Every option is named, so that a new one does not compile until it is decided here.
+    let CopyOptions {
+        tenants,
+        inactive,
+        subset,
+        skip_vectors,
+        skip_references,
+        merge,
+        on_conflict,
+        tenant_for_all,
+        coerce_dates,
+        sync,
+        reshape_hash,
+        // These differ between the collections of a group, and are read from each of them below.
+        collection: _,
+        name: _,
+        reshape: _,
+        // The job's state has notes for these, so a later attempt may add them.
+        verify: _,
+        catch_up: _,
+        switch_alias: _,
+        block_writes: _,
+        force_schema: _,
+        revectorize: _,
+        // These follow from other options, or concern only the checks before the job starts.
+        moved: _,
+        adopts: _,
+        is_matched: _,
+    } = request;
     let sources: Vec<String> = requests
         .iter()
         .map(|it| it.collection.to_string())
         .collect();
     let targets: Vec<&str> = requests.iter().map(|it| it.name.as_str()).collect();
     let plain = Identity::of(JobKind::Copy, &sources.join(", "), &targets.join(", "));
-    let mut settings: Vec<(String, String)> = request.inactive.setting().into_iter().collect();
+    let mut settings: Vec<(String, String)> = inactive.setting().into_iter().collect();
     let is_reshaped = requests.iter().any(|it| !it.reshape.is_empty());
     // Each collection may have another part of the patch.
     let mut hashes = Vec::from_iter(requests.iter().map(|it| hash_of(&it.reshape)));
     hashes.dedup();
     let hash = is_reshaped.then(|| hashes.join(" "));
-    let hash = hash.or_else(|| request.reshape_hash.clone());
+    let hash = hash.or_else(|| reshape_hash.clone());
     settings.extend(hash.map(|hash| (DEFINITION.to_owned(), hash)));
-    if request.skip_references {
+    if *skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
     }
-    if let Some(name) = &request.tenant_for_all {
+    if let Some(name) = tenant_for_all {
         settings.push((TENANT_FOR_ALL.to_owned(), name.clone()));
     }
-    if request.coerce_dates {
+    if *coerce_dates {
         settings.push(("coerce dates".to_owned(), "yes".to_owned()));
     }
-    if request.sync.is_some() {
+    if sync.is_some() {
         settings.push((SYNC.to_owned(), "yes".to_owned()));
     }
-    Ok(request.subset.identify(Identity {
+    Ok(subset.identify(Identity {
         collections: if sources.len() > 1 {
             sources
         } else {
             Vec::new()
         },
         settings,
-        tenants: request.tenants.clone(),
-        with_vectors: !request.skip_vectors,
-        merge: request.merge,
-        conflict: request.on_conflict,
+        tenants: tenants.clone(),
+        with_vectors: !*skip_vectors,
+        merge: *merge,
+        conflict: *on_conflict,
         ..plain
     }))
 }

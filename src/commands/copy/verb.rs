@@ -65,7 +65,19 @@ impl Copy<'_> {
             }
             Stage::CutOver => migration::cut_over(job, &mut group).await?,
             Stage::SwitchAlias => migration::switch_aliases(job, &mut group).await?,
-            _ => self.receiver.run_each(stage, job, group).await?,
+            Stage::CheckConflicts
+            | Stage::CreateTenants
+            | Stage::FindIds
+            | Stage::Delete
+            | Stage::CheckReplicas
+            | Stage::MakeSearchable
+            | Stage::Count
+            | Stage::Compare
+            | Stage::Verify
+            | Stage::RecordStandby
+            | Stage::Settle
+            | Stage::Release
+            | Stage::Switch => self.receiver.run_each(stage, job, group).await?,
         }
         Ok(())
     }
@@ -332,7 +344,20 @@ impl Supplier for Member<'_> {
                 Stage::Verify => facts.shared.verification = Some(self.verify(facts).await?),
                 Stage::RecordStandby => sync::record_standby(self, job, facts).await?,
                 Stage::Settle => facts.settled = Some(self.settle(facts).await?),
-                _ => {}
+                Stage::CheckStandbys
+                | Stage::Create
+                | Stage::CreateTenants
+                | Stage::FindIds
+                | Stage::Delete
+                | Stage::CheckReplicas
+                | Stage::CatchUp
+                | Stage::CutOver
+                | Stage::MakeSearchable
+                | Stage::Count
+                | Stage::SwitchAlias
+                | Stage::Release
+                | Stage::Switch
+                | Stage::Sync => {}
             }
             Ok(())
         })

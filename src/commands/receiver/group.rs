@@ -256,7 +256,21 @@ impl<'a, M: Supplier> Receiver<'a, M> {
                 target.hand_over().await?;
                 facts.shared_mut().is_released = true;
             }
-            _ => {}
+            Stage::CheckStandbys
+            | Stage::Create
+            | Stage::CheckConflicts
+            | Stage::FindIds
+            | Stage::Delete
+            | Stage::CheckReplicas
+            | Stage::CatchUp
+            | Stage::CutOver
+            | Stage::MakeSearchable
+            | Stage::Count
+            | Stage::Compare
+            | Stage::RecordStandby
+            | Stage::SwitchAlias
+            | Stage::Switch
+            | Stage::Sync => {}
         }
         member.run(stage, job, facts, group).await
     }

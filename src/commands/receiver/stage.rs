@@ -124,7 +124,22 @@ impl Shared {
                 // A later attempt may be the first one with `--verify`.
                 Stage::Verify => self.verification.is_none(),
                 Stage::Settle => self.is_kept_active,
-                _ => matches!(stage, Stage::CheckStandbys | Stage::Sync),
+                Stage::CheckStandbys | Stage::Sync => true,
+                Stage::Create
+                | Stage::CheckConflicts
+                | Stage::CreateTenants
+                | Stage::FindIds
+                | Stage::Delete
+                | Stage::CheckReplicas
+                | Stage::CatchUp
+                | Stage::CutOver
+                | Stage::MakeSearchable
+                | Stage::Count
+                | Stage::Compare
+                | Stage::RecordStandby
+                | Stage::SwitchAlias
+                | Stage::Release
+                | Stage::Switch => false,
             }
     }
 

@@ -252,7 +252,23 @@ impl Verb for Restore<'_> {
         match stage {
             Stage::Create => self.create(job, &mut facts).await?,
             Stage::Switch => Box::pin(self.switch_aliases(job, &mut facts)).await?,
-            _ => receiver.run_each(stage, job, due).await?,
+            Stage::CheckStandbys
+            | Stage::CheckConflicts
+            | Stage::CreateTenants
+            | Stage::FindIds
+            | Stage::Delete
+            | Stage::CheckReplicas
+            | Stage::CatchUp
+            | Stage::CutOver
+            | Stage::MakeSearchable
+            | Stage::Count
+            | Stage::Compare
+            | Stage::Verify
+            | Stage::RecordStandby
+            | Stage::Settle
+            | Stage::SwitchAlias
+            | Stage::Release
+            | Stage::Sync => receiver.run_each(stage, job, due).await?,
         }
         if stage == Stage::Release {
             self.judge(job, &facts)?;
@@ -466,7 +482,21 @@ impl Supplier for Member<'_> {
                     let aliases = request.created_aliases(&self.archive);
                     facts.aliases = Some(target.make_aliases(&aliases).await?);
                 }
-                _ => {}
+                Stage::CheckStandbys
+                | Stage::Create
+                | Stage::CreateTenants
+                | Stage::FindIds
+                | Stage::Delete
+                | Stage::CheckReplicas
+                | Stage::CatchUp
+                | Stage::CutOver
+                | Stage::Compare
+                | Stage::Verify
+                | Stage::RecordStandby
+                | Stage::SwitchAlias
+                | Stage::Release
+                | Stage::Switch
+                | Stage::Sync => {}
             }
             Ok(())
         })
