@@ -4,8 +4,12 @@
 //! already safe (`kept`), what to do next (`hint`), and what caused it. Its [`Reaction`] tells the caller how to
 //! continue: retry, send a smaller batch, or give up. `cli` prints errors.
 
+mod remedy;
+
 use std::fmt;
 use std::time::Duration;
+
+pub(crate) use remedy::{AdvisedOption, Remedy, Restart};
 
 /// The meaning of an error for the user. Each kind has its own exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -102,7 +106,11 @@ struct Details {
     reaction: Reaction,
     message: String,
     kept: Option<String>,
+    /// True if `kept` says that no object was written.
+    denies_writes: bool,
     hint: Option<String>,
+    /// What the hint advises, if code needs to know that.
+    remedy: Option<Remedy>,
     cause: Option<Box<dyn std::error::Error + Send + Sync>>,
     member: Option<u32>,
     can_be_salvaged: bool,
@@ -134,7 +142,9 @@ impl Error {
             reaction: Reaction::Permanent,
             message: message.into(),
             kept: None,
+            denies_writes: false,
             hint: None,
+            remedy: None,
             cause: None,
             member: None,
             can_be_salvaged: false,
@@ -168,12 +178,75 @@ impl Error {
     /// Sets what is already safe.
     pub fn with_kept(mut self, kept: impl Into<String>) -> Self {
         self.0.kept = Some(kept.into());
+        self.0.denies_writes = false;
         self
+    }
+
+    /// Says that the failed step has written nothing at all.
+    pub(crate) fn with_nothing_written(self) -> Self {
+        self.with_denial_of_writes("nothing was written")
+    }
+
+    /// Says that the failed step has written no object, although it may have created a collection.
+    pub(crate) fn with_no_object_written(self) -> Self {
+        self.with_denial_of_writes("no object was written")
+    }
+
+    fn with_denial_of_writes(mut self, kept: &str) -> Self {
+        self.0.kept = Some(kept.to_owned());
+        self.0.denies_writes = true;
+        self
+    }
+
+    /// True if the error says that no object was written. That is wrong if an earlier attempt of the job wrote some.
+    pub(crate) fn denies_writes(&self) -> bool {
+        self.0.denies_writes
     }
 
     /// Sets what to do next.
     pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
         self.0.hint = Some(hint.into());
+        self.0.remedy = None;
+        self
+    }
+
+    /// Sets what to do next, together with the remedy that the sentence advises.
+    pub(crate) fn with_remedy(mut self, remedy: Remedy, hint: impl Into<String>) -> Self {
+        self.0.hint = Some(hint.into());
+        self.0.remedy = Some(remedy);
+        self
+    }
+
+    /// Sets a hint that advises to start the job over.
+    pub(crate) fn with_restart_hint(self, restart: Restart) -> Self {
+        let sentence = restart.sentence();
+        self.with_remedy(Remedy::Restart(restart), sentence)
+    }
+
+    /// Records that the hint advises these options of a restore or a copy. Call this after the hint is set.
+    pub(crate) fn advising(mut self, options: &[AdvisedOption]) -> Self {
+        self.0.remedy = Some(Remedy::UseOptions(options.to_vec()));
+        self
+    }
+
+    /// Adds a clause to the hint and keeps its remedy. Without a hint, the clause becomes the hint.
+    pub(crate) fn with_further_hint(mut self, clause: &str) -> Self {
+        let Some(hint) = &mut self.0.hint else {
+            return self.with_hint(clause);
+        };
+        let addition = format!("; {clause}");
+        *hint += &addition;
+        self.0.remedy = match self.0.remedy.take() {
+            Some(Remedy::Restart(restart)) => Some(Remedy::Restart(restart.followed_by(&addition))),
+            other => other,
+        };
+        self
+    }
+
+    /// Replaces the hint and its remedy by those of another error.
+    pub(crate) fn with_hint_of(mut self, other: &Error) -> Self {
+        self.0.hint.clone_from(&other.0.hint);
+        self.0.remedy.clone_from(&other.0.remedy);
         self
     }
 
@@ -197,6 +270,9 @@ impl Error {
         self.0.message = change(&self.0.message);
         self.0.kept = self.0.kept.as_deref().map(&change);
         self.0.hint = self.0.hint.as_deref().map(&change);
+        if let Some(Remedy::Restart(restart)) = &mut self.0.remedy {
+            restart.change_words(change);
+        }
         self
     }
 
@@ -285,6 +361,11 @@ impl Error {
     /// What to do next.
     pub fn hint(&self) -> Option<&str> {
         self.0.hint.as_deref()
+    }
+
+    /// What the hint advises. Decide on this, and never on the words of the hint.
+    pub(crate) fn remedy(&self) -> Option<&Remedy> {
+        self.0.remedy.as_ref()
     }
 }
 

@@ -282,11 +282,9 @@ fn exhausted(error: Error, tries: u32, elapsed: Duration) -> Error {
         Some((what, why)) => format!("{what} after {tries} in {elapsed}: {why}"),
         None => format!("{} after {tries} in {elapsed}", error.message()),
     };
-    let mut exhausted = Error::new(kind, message).of_unloaded(error.unloaded().cloned());
-    if let Some(hint) = error.hint() {
-        exhausted = exhausted.with_hint(hint);
-    }
-    exhausted
+    Error::new(kind, message)
+        .of_unloaded(error.unloaded().cloned())
+        .with_hint_of(error)
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use super::layout::{Found, Location, UnitReader, Units};
 use super::open::Archive;
 use super::trailer::{Frame, KeyText, TenantEntry, TenantState, Trailer};
 use super::training::Training;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::Selection;
 use crate::sync::Mutex;
@@ -262,8 +262,10 @@ fn lost_holder(error: Error) -> Error {
         return error;
     }
     let message = format!("the job needs an older archive for inactive tenants: {error}");
-    Error::new(Kind::Mismatch, message)
-        .with_hint("put that archive back and resume, or pass --restart to start over without it")
+    Error::new(Kind::Mismatch, message).with_restart_hint(
+        Restart::pass_to("start over without it")
+            .preceded_by("put that archive back and resume, or "),
+    )
 }
 
 impl Units for PointUnits {

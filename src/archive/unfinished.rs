@@ -17,7 +17,7 @@ use crate::archive::open::Archive;
 use crate::archive::trailer::Ending;
 use crate::archive::workspace::Workspace;
 use crate::disk;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::format::Codec;
 use crate::job::Receipt;
 use crate::storage::{Staging, Storage, is_remote};
@@ -118,7 +118,7 @@ impl UnfinishedArchive {
                     at.path().display()
                 ),
             )
-            .with_hint("start over with --restart")),
+            .with_restart_hint(Restart::start_over())),
         }
     }
 
@@ -364,7 +364,7 @@ fn gone(place: &Location) -> Error {
         Kind::Mismatch,
         format!("the unfinished archive `{}` is missing", path.display()),
     )
-    .with_hint("restore it, or start over with --restart")
+    .with_restart_hint(Restart::start_over().preceded_by("restore it, or "))
 }
 
 fn taken(path: &std::path::Path) -> Error {

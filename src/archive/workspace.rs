@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use super::features::Changes;
 use super::index::{self, Entries, Index, IndexFile, IndexWriter, Indexed};
 use super::trailer::{KeyText, MAX_CONTENTS, Trailer};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{LaneId, Receipt};
 use crate::storage::small_file::{read_bytes, to_bytes};
 use crate::storage::{Local, Storage as _, Written};
@@ -77,7 +77,7 @@ impl Workspace {
 
     fn damaged(&self, name: &str) -> Error {
         let message = format!("`{}` is missing or damaged", self.0.path(name).display());
-        Error::new(Kind::JournalDamaged, message).with_hint("pass --restart to start over")
+        Error::new(Kind::JournalDamaged, message).with_restart_hint(Restart::pass_to("start over"))
     }
 
     /// A writer for a list. The list exists after [`Workspace::keep`].

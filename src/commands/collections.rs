@@ -12,7 +12,7 @@ use crate::commands::live::obligations::definition;
 use crate::commands::live::{lookup, permissions};
 use crate::commands::receiver::{bad_reference, check_handwritten, lacking_modules, lacking_nodes};
 use crate::commands::restore::drill::is_scratch;
-use crate::error::{Error, IoContext, Kind, Result};
+use crate::error::{Error, IoContext, Kind, Remedy, Result};
 use crate::event::{Event, Plan};
 use crate::model::{CollectionName, DataType, Definition, PropertyType, Tenant, is_meant};
 use crate::storage::hurried;
@@ -455,15 +455,12 @@ fn read_definitions(file: &Path) -> Result<Vec<Definition>> {
     match Archive::open(file) {
         Ok(archive) => Ok(vec![archive.definition().clone()]),
         // The flags in such a hint say how a restore reads objects, and none are read here.
-        Err(error)
-            if file.is_file()
-                && error.kind() == Kind::Incompatible
-                && error.hint().is_some_and(|it| it.contains("--")) =>
-        {
+        Err(error) if file.is_file() && error.remedy() == Some(&Remedy::DescribeFile) => {
             let document = text.and_then(|it| it.parse::<Value>().ok());
-            document.and_then(|it| read(&it["schema"].to_string())).ok_or_else(|| {
-                error.with_hint("pass a file with only the schema: a JSON object with the members `class` and `properties`")
-            })
+            let hint = "pass a file with only the schema: \
+                        a JSON object with the members `class` and `properties`";
+            let definitions = document.and_then(|it| read(&it["schema"].to_string()));
+            definitions.ok_or_else(|| error.with_hint(hint))
         }
         Err(error) => Err(error),
     }

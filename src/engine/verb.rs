@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::engine::ends::Ends;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Facts, Job, Member, Pass, Summary};
 use crate::journal::JobFolder;
 
@@ -117,8 +117,9 @@ pub(super) fn learned<F: Learned>(folder: &JobFolder, job: &Job) -> Result<F> {
                 F::VERSION
             ),
         )
-        .with_hint(
-            "use the release of elysiactl that started the job, or pass --restart to start over",
+        .with_restart_hint(
+            Restart::pass_to("start over")
+                .preceded_by("use the release of elysiactl that started the job, or "),
         )),
     }
 }
@@ -133,5 +134,5 @@ fn damaged(why: &str) -> Error {
         Kind::JournalDamaged,
         format!("the journal is damaged: {why}"),
     )
-    .with_hint("pass --restart to start over")
+    .with_restart_hint(Restart::pass_to("start over"))
 }

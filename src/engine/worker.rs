@@ -16,7 +16,7 @@ use super::rate::Amount;
 use super::reader::Reader;
 use super::shared::Shared;
 use super::stop;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
 use crate::job::{Cursor, Intent, Lane, Pass, Step, Written};
 use crate::journal::Entry;
@@ -334,7 +334,9 @@ async fn repeat<S: Source, K: Sink>(
             Kind::Mismatch,
             "objects of the interrupted batch no longer exist in the source",
         )
-        .with_hint("the source was changed between the attempts; start over with --restart"));
+        .with_restart_hint(
+            Restart::start_over().preceded_by("the source was changed between the attempts; "),
+        ));
     }
     let applied = apply(shared, lane, &mut batch, gathered).await?;
     applied.durable().await

@@ -8,7 +8,7 @@
 use std::path::PathBuf;
 
 use super::{JobFolder, durable};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Facts;
 
 /// Longer results go to a file.
@@ -44,7 +44,7 @@ impl JobFolder {
                 let what = found.map_or("is missing", |_| "was changed");
                 let message = format!("`{}` {what}", path.display());
                 Err(Error::new(Kind::JournalDamaged, message)
-                    .with_hint("pass --restart to start over"))
+                    .with_restart_hint(Restart::pass_to("start over")))
             }
         }
     }

@@ -1,6 +1,5 @@
-//! The folder of one job, protected by its lock: `lock`, `journal/`, `state.json`, `request.json`,
-//! `identity.json`, `obligations.json`, `definition.json`, `rejects.jsonl`, `retried.jsonl`, `report.json`, `verification.json`,
-//! `progress.json`, `doubts-COLLECTION`.
+//! The folder of one job, protected by its lock. This module names the files that every kind of job may have, such as
+//! `state.json` and `journal/`. The other records are declared by their owners, as a [`JobRecord`](super::JobRecord).
 //!
 //! Every write except [`Rejects::append`] is durable on return. Data that exists nowhere else is stored in plain
 //! files, not in the journal, because a journal may lose its last commits without an error. Examples are the
@@ -19,8 +18,6 @@ use crate::journal::store::{file_store, sled_store};
 use crate::journal::{durable, obligation, space, stamp};
 use crate::sync::Mutex;
 
-const DOUBTS: &str = "doubts-";
-
 /// The folder of a job that this process has locked. Dropping it releases the lock.
 #[derive(Debug)]
 pub struct JobFolder {
@@ -28,6 +25,8 @@ pub struct JobFolder {
     path: PathBuf,
     /// Files are replaced through a temporary name, so only one thread may write at a time.
     writing: Mutex<()>,
+    /// Held from the reading of a declared record until its changed content is written.
+    updating_records: Mutex<()>,
     hooks: Hooks,
     /// True while the job is created. The names of all its files are then synced at once.
     is_hidden: bool,
@@ -48,6 +47,7 @@ impl JobFolder {
             id,
             path,
             writing: Mutex::default(),
+            updating_records: Mutex::default(),
             hooks,
             is_hidden: false,
             _lock: lock,
@@ -225,7 +225,8 @@ impl JobFolder {
         self.write(&self.file("obligations.json"), &bytes)
     }
 
-    /// Replaces a file.
+    /// Replaces a file of the request, or a list for the user. A record that the job reads again is declared as a
+    /// [`JobRecord`](super::JobRecord) instead.
     pub(crate) fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
         let _writing = self.writing();
         self.write(&self.file(name), bytes)
@@ -284,19 +285,17 @@ impl JobFolder {
         self.text("verification.json")
     }
 
-    /// Writes what is in doubt about the objects of a collection.
-    pub(crate) fn save_doubts(&self, collection: &str, bytes: &[u8]) -> Result<()> {
-        self.save(&format!("{DOUBTS}{collection}"), bytes)
-    }
-
-    /// What [`JobFolder::save_doubts`] has written; empty if it was not called.
-    pub(crate) fn doubts(&self, collection: &str) -> Result<Vec<u8>> {
-        let bytes = durable::read(&self.file(&format!("{DOUBTS}{collection}")))?;
-        Ok(bytes.unwrap_or_default())
+    /// Makes other updates of the job's declared records wait until the guard is dropped.
+    pub(super) fn lock_records(&self) -> MutexGuard<'_, ()> {
+        self.updating_records.lock()
     }
 
     /// The content of a file that [`JobFolder::save`] has written.
-    pub(crate) fn text(&self, name: &str) -> Result<Option<String>> {
+    pub(super) fn bytes(&self, name: &str) -> Result<Option<Vec<u8>>> {
+        durable::read(&self.file(name))
+    }
+
+    fn text(&self, name: &str) -> Result<Option<String>> {
         let path = self.file(name);
         let text = durable::read(&path)?.map(String::from_utf8).transpose();
         text.map_err(|cause| {

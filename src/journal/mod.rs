@@ -25,6 +25,7 @@ mod facts;
 mod folder;
 pub(crate) mod history;
 mod index;
+mod job_record;
 mod lock;
 mod merges;
 mod note;
@@ -46,6 +47,9 @@ mod tests;
 pub(crate) use checkpoint::Checkpoint;
 pub use folder::JobFolder;
 pub(crate) use index::Settled;
+pub(crate) use job_record::{
+    Encoding, FilePerCollection, InheritedFile, JobRecord, OnDamage, OnRestart, OneFile, RecordFile,
+};
 pub use lock::{Claim, Holder};
 pub(crate) use merges::MergeFolder;
 pub use note::{Flag, Note};

@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use std::str::FromStr;
 
 use super::State;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Member;
 
 /// Set if the job compares both ends before it ends.
@@ -63,7 +63,8 @@ impl<T: FromStr + Display> Note<T> {
                     "the summary of job {} cannot be read: `{}` is `{noted}`",
                     state.job, self.name
                 );
-                Error::new(Kind::JournalDamaged, what).with_hint("pass --restart to start over")
+                Error::new(Kind::JournalDamaged, what)
+                    .with_restart_hint(Restart::pass_to("start over"))
             })
         };
         state.extra.get(&self.key()).map(parsed).transpose()

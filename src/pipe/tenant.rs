@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Page, Visit, Walk, is_tenant_name, with_begin};
-use crate::error::{Error, Kind, Result};
+use crate::error::{AdvisedOption, Error, Kind, Result};
 use crate::model::{Definition, Tenant};
 
 /// The tenant that is read, and the one in which its objects appear.
@@ -43,8 +43,9 @@ impl TenantMove {
         let message =
             format!("`{collection}` has tenants, and {what}: the same id may occur in several");
         Err(Error::new(kind, message)
-            .with_kept("nothing was written")
-            .with_hint("name exactly one tenant with --tenant <NAME>"))
+            .with_nothing_written()
+            .with_hint("name exactly one tenant with --tenant <NAME>")
+            .advising(&[AdvisedOption::Tenant]))
     }
 
     /// The tenant that these values of `--tenant` select, if they are one name and no pattern.

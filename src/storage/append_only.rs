@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use super::revisions::Revisions;
 use super::staging::is_staged;
 use super::{AppendFile, Durable, Handle, Storage, Swapped, Written};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::sync::Mutex;
 
 const MARK: &str = ".append-only";
@@ -74,7 +74,7 @@ impl AppendAware {
             "`{}` already exists, and --append-only neither replaces nor deletes it",
             self.path(key).display()
         );
-        Error::new(Kind::Mismatch, message).with_hint("start over with --restart")
+        Error::new(Kind::Mismatch, message).with_restart_hint(Restart::start_over())
     }
 }
 

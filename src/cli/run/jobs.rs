@@ -22,7 +22,7 @@ use crate::commands::request::{Task, Work};
 use crate::commands::run::{RunState, RunStatus};
 use crate::commands::{self, Endpoint, Entry, Recorded, Session};
 use crate::count::{counted, grouped};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::{Event, Plan, Reporter};
 use crate::job::{JobId, JobKind};
 use crate::journal::{Listed, State, StateDir};
@@ -315,15 +315,22 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
     // The first command has not confirmed what a restart deletes.
     request.is_forced = args.force || request.is_forced && recorded.is_trusted && !args.restart;
     let is_restore = matches!(request.work, Work::Restore(_));
-    let restart = format!("run `elysiactl jobs resume {} --restart`", recorded.main.id);
+    let restart = format!("elysiactl jobs resume {} --restart", recorded.main.id);
     let mut done = run_again(run, &args.later, &session, &ends, recorded).await?;
     if is_restore {
         // The typed command may be `col restore --resume`, which does not take that flag.
-        done.error = done
-            .error
-            .map(|it| it.map_texts(|text| text.replace("pass --restart", &restart)));
+        done.error = done.error.map(|it| with_restart_command(it, &restart));
     }
     Ok(done)
+}
+
+/// If the hint of `error` advises to start over, makes it name this `command` in the place of `--restart`.
+fn with_restart_command(error: Error, command: &str) -> Error {
+    let Some(Remedy::Restart(restart)) = error.remedy() else {
+        return error;
+    };
+    let hint = restart.sentence_for_command(command);
+    error.with_hint(hint)
 }
 
 /// `jobs finish`, with the request and the connection that the tasks have recorded.

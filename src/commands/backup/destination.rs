@@ -47,7 +47,7 @@ pub(crate) fn check_destination_is_there(
         last.job
     );
     Err(Error::new(Kind::NotFound, message)
-        .with_kept("nothing was written")
+        .with_nothing_written()
         .with_hint(format!(
             "mount it again; or, to start over without these archives, run `elysiactl col backup --output {}{flags}` once",
             quoted(&place)

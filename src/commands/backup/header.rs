@@ -20,12 +20,11 @@ use crate::commands::backup::{ARCHIVE_KEY, CLUSTER, FILLER, SERVER_VERSION};
 use crate::commands::inventory::note_of_left_out;
 use crate::commands::live::quantizers;
 use crate::commands::session::notes::{ARCHIVE, PUBLISHED};
-use crate::error::{Error, IoContext as _, Kind, Result};
+use crate::error::{Error, IoContext as _, Kind, Restart, Result};
 use crate::format::Codec;
 use crate::job::{Job, Verdict};
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition};
-use crate::storage::small_file::to_bytes;
 use crate::storage::{Local, Storage as _};
 use crate::{disk, engine};
 
@@ -134,7 +133,7 @@ impl Backup<'_> {
                 Kind::JournalDamaged,
                 "the schema that the job recorded is missing",
             )
-            .with_hint("pass --restart to start over")
+            .with_restart_hint(Restart::pass_to("start over"))
         })?;
         Definition::parse(text)
     }
@@ -310,7 +309,7 @@ impl Backup<'_> {
         let workspace = workspace(&self.folder);
         let mut state = workspace.sealed_state()?;
         state.integrity.frames.clear();
-        self.folder.save(SEALED_STATE, &to_bytes(&state)?)?;
+        SEALED_STATE.in_folder(&self.folder).save(&state)?;
         let (index, kept) = (
             workspace.index_copy(),
             self.lineage.index_copy(self.session, &*self.storage)?,

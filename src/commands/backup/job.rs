@@ -22,13 +22,18 @@ use crate::commands::session::report::Account;
 use crate::commands::session::{Session, is_published};
 use crate::error::{IoContext, Kind, Result};
 use crate::job::{Summary, Verdict};
-use crate::journal::{JobFolder, State};
+use crate::journal::{Encoding, JobFolder, JobRecord, OnDamage, OnRestart, OneFile, State};
 use crate::model::Tenant;
 use crate::storage::Storage;
 use crate::weaviate::{Client, CollectionSource};
 
-/// The file in the job's folder with the table of contents of an archive of version 2.0, without its frames.
-pub(super) const SEALED_STATE: &str = "contents.json";
+/// The record of the table of contents of a sealed archive of version 2.0, without its frames. The report needs it.
+pub(super) const SEALED_STATE: JobRecord<OneFile, Trailer> = JobRecord {
+    file: OneFile("contents.json"),
+    encoding: Encoding::JSON,
+    on_restart: OnRestart::Dropped,
+    on_damage: OnDamage::Ignore,
+};
 
 pub(super) struct Backup<'a> {
     pub(super) session: &'a Session,
@@ -176,8 +181,7 @@ impl FinishedBackup<'_> {
         if let Some((trailer, seal)) = self.stream.and_then(|stream| stream.sealed.get()) {
             (account.trailer, account.seal) = (Some(trailer), seal);
         }
-        let sealed = self.folder.text(SEALED_STATE)?;
-        let sealed: Option<Trailer> = sealed.and_then(|text| serde_json::from_str(&text).ok());
+        let sealed = SEALED_STATE.in_folder(self.folder).read()?;
         account.trailer = sealed.as_ref().or(account.trailer);
         let Outline {
             features, changes, ..

@@ -4,23 +4,28 @@
 //! start. Other writes spoil that evidence. So a backup that is repeated first lists the recent objects: one that is not
 //! among them did not exist then.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use crate::archive::Archive;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::repeat::READ_AGAIN;
-use crate::commands::backup::tenants::{Roster, load};
+use crate::commands::backup::tenants::Roster;
 use crate::commands::compare::diff::{Lacking, SLOWEST_WRITE, SinceBackup};
 use crate::commands::listing::key_merge::KeyStream as _;
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::reconcile;
 use crate::error::Result;
 use crate::job::Job;
+use crate::journal::{Encoding, JobRecord, OnDamage, OnRestart, OneFile};
 use crate::model::Tenant;
-use crate::storage::small_file::to_bytes;
 
-/// The file in the job's folder with the fingerprints of the recent objects.
-const FILE: &str = "recent-objects.json";
+/// The record of the objects that were written shortly before a repeated backup started, as their fingerprints.
+const RECENT_OBJECTS: JobRecord<OneFile, Vec<u64>> = JobRecord {
+    file: OneFile("recent-objects.json"),
+    encoding: Encoding::JSON,
+    on_restart: OnRestart::Dropped,
+    on_damage: OnDamage::StartOver,
+};
 
 impl Backup<'_> {
     /// Call it before any object is read.
@@ -37,18 +42,19 @@ impl Backup<'_> {
             self.session.stop.check()?;
             recent.extend((times.updated >= earliest).then(|| Lacking::fingerprint(&key)));
         }
-        self.folder.save(FILE, &to_bytes(&recent)?)
+        RECENT_OBJECTS.in_folder(&self.folder).save(&recent)
     }
 
     /// What explains the differences that one comparison finds.
     pub(super) fn since(&self) -> Result<SinceBackup> {
+        let recent = RECENT_OBJECTS.in_folder(&self.folder).read()?;
         Ok(SinceBackup {
             ids: self.selection.ids.clone(),
             is_filtered: !self.selection.filters.is_empty(),
             rejected: reconcile::read_rejected(&self.folder, 0)?,
             started: self.started_on_server()?,
             has_true_versions: self.reads_true_versions(),
-            lacking: Lacking::new(load(&self.folder, FILE)?),
+            lacking: Lacking::new(recent.map(HashSet::from_iter)),
             presence: Some(self.seen.presence.clone()),
         })
     }

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{self, SKIPPED};
@@ -15,14 +14,19 @@ use crate::commands::live::tenants::activation::CUT_SHORT;
 use crate::commands::live::tenants::owed;
 use crate::commands::live::tenants::presence::Obstacle;
 use crate::count::{counted, some_of};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Job;
-use crate::journal::JobFolder;
+use crate::journal::{Encoding, JobFolder, JobRecord, OnDamage, OnRestart, OneFile};
 use crate::model::{Tenant, matches_glob};
-use crate::storage::small_file::to_bytes;
 use crate::weaviate::{TenantState, TenantStatus};
 
-const FILE: &str = "tenants.json";
+/// The record of the tenants and their counts at the start of a backup.
+const ROSTER: JobRecord<OneFile, Roster> = JobRecord {
+    file: OneFile("tenants.json"),
+    encoding: Encoding::JSON,
+    on_restart: OnRestart::Dropped,
+    on_damage: OnDamage::StartOver,
+};
 
 /// The collection at the start of the job. Jobs of earlier releases have none.
 #[derive(Serialize, Deserialize)]
@@ -46,26 +50,16 @@ impl Roster {
             counts: counts.collect(),
             skips_inactive: !seen.skipped.is_empty(),
         };
-        folder.save(FILE, &to_bytes(&roster)?)
+        ROSTER.in_folder(folder).save(&roster)
     }
 
     pub fn of(folder: &JobFolder) -> Result<Option<Self>> {
-        load(folder, FILE)
+        ROSTER.in_folder(folder).read()
     }
 
     pub fn count(&self, tenant: &Tenant) -> Option<u64> {
         self.counts.get(tenant.as_str()).copied()
     }
-}
-
-/// Reads a file of the job's folder, if it exists.
-pub(super) fn load<T: DeserializeOwned>(folder: &JobFolder, name: &str) -> Result<Option<T>> {
-    let parsed = folder.text(name)?.map(|text| serde_json::from_str(&text));
-    parsed.transpose().map_err(|cause| {
-        Error::new(Kind::JournalDamaged, format!("cannot read `{name}`"))
-            .with_cause(cause)
-            .with_hint("pass --restart to start over")
-    })
 }
 
 impl Backup<'_> {
@@ -259,7 +253,7 @@ impl Backup<'_> {
             self.request.collection
         );
         Err(Error::new(Kind::SourceRefused, message)
-            .with_hint("take it out of --tenant, and pass --restart"))
+            .with_restart_hint(Restart::pass().preceded_by("take it out of --tenant, and ")))
     }
 
     /// Adds the tenants that were left out to `notes`. Returns a sentence for those that the user has asked for.

@@ -13,7 +13,7 @@ use crate::commands::live::obligations::blocked_writes::is_block;
 use crate::commands::live::obligations::definition;
 use crate::commands::live::tenants::activation::ActivatingSource;
 use crate::count::counted;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{JobFolder, Note, State};
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{TenantState, TenantStatus};
@@ -45,7 +45,7 @@ impl ArchivedCopy {
                 Kind::JournalDamaged,
                 format!("job {} has no record of its archive", state.job),
             )
-            .with_hint("pass --restart to make a new archive")
+            .with_restart_hint(Restart::pass_to("make a new archive"))
         })?;
         Ok(Some(ArchivedCopy {
             path,

@@ -15,7 +15,7 @@ use crate::commands::request::{BackupOptions, BlockedUntil};
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::commands::session::subset::Subset;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
 use crate::journal::State;
 
@@ -131,5 +131,7 @@ pub(super) fn started_without_backup(request: &ClearOptions, state: &State) -> E
             state.job, request.collection
         ),
     )
-    .with_hint("leave --backup-to out to continue, or pass --restart to start over")
+    .with_restart_hint(
+        Restart::pass_to("start over").preceded_by("leave --backup-to out to continue, or "),
+    )
 }

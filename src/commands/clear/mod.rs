@@ -82,23 +82,41 @@ impl ClearInactive {
 
 /// What a later run must match to continue the job.
 pub(super) fn identity(request: &ClearOptions, method: ClearMethod) -> Identity {
+    // Every option is named, so that a new one does not compile until it is decided here.
+    let ClearOptions {
+        collection,
+        delete_schema,
+        tenants,
+        subset,
+        inactive,
+        with_new,
+        block_writes,
+        // The caller passes the method that counts.
+        method: _,
+        // The backup before a clear is a job of its own.
+        backup_to: _,
+        is_append_only: _,
+        encrypt_to: _,
+        // `col rm` continues the same job as a clear that deletes the schema.
+        is_removal: _,
+    } = request;
     let mut settings = Vec::new();
-    if request.delete_schema {
+    if *delete_schema {
         settings.push(("definition".to_owned(), "deleted".to_owned()));
     } else if method != ClearMethod::Auto {
         settings.push(("method".to_owned(), method.name().to_owned()));
     }
-    settings.extend(request.inactive.setting());
-    if request.with_new {
+    settings.extend(inactive.setting());
+    if *with_new {
         settings.push((NEW.to_owned(), "deleted".to_owned()));
     }
-    if request.block_writes {
+    if *block_writes {
         settings.push((WRITES.to_owned(), "blocked".to_owned()));
     }
-    request.subset.identify(Identity {
-        tenants: request.tenants.clone(),
+    subset.identify(Identity {
+        tenants: tenants.clone(),
         settings,
-        ..Identity::of(JobKind::Clear, request.collection.as_str(), "")
+        ..Identity::of(JobKind::Clear, collection.as_str(), "")
     })
 }
 

@@ -75,7 +75,7 @@ impl Member<'_> {
             0 => Ok(()),
             count => {
                 let (name, words) = (&self.target.name, self.target.rules.words);
-                Err(refuse_conflicts(name, words, count, None).with_kept("nothing was written"))
+                Err(refuse_conflicts(name, words, count, None).with_nothing_written())
             }
         }
     }

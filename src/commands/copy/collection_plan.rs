@@ -146,7 +146,7 @@ impl CollectionPlan {
                 request.collection
             );
             return Err(Error::new(Kind::SourceRefused, message)
-                .with_kept("nothing was written")
+                .with_nothing_written()
                 .with_hint("activate it, or pass --activate-tenants"));
         }
         let wanted = match earlier.definition {
@@ -267,7 +267,7 @@ impl CollectionPlan {
             Kind::Usage,
             format!("source and target are the same collection: `{name}` at {one} and at {two}"),
         )
-        .with_kept("nothing was written")
+        .with_nothing_written()
         .with_hint("check both addresses; if one server is a physical copy of the other, use `col backup` and `col restore --merge`"))
     }
 

@@ -12,7 +12,7 @@ use crate::commands::live::obligations::{self, blocked_writes};
 use crate::commands::live::source::Inactive;
 use crate::commands::receiver::Created;
 use crate::commands::session::Session;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Identity, Member};
 use crate::model::{CollectionName, Definition};
 use crate::weaviate::Client;
@@ -169,6 +169,6 @@ pub(in crate::commands) fn decode_definitions(text: String, job: &Identity) -> R
             "the job's record of its schemas is damaged",
         )
         .with_cause(cause)
-        .with_hint("pass --restart to start over")
+        .with_restart_hint(Restart::pass_to("start over"))
     })
 }

@@ -17,7 +17,7 @@ use crate::commands::live::handle::Fields;
 use crate::commands::receiver::{Supplier, Writer};
 use crate::commands::session::Running;
 use crate::commands::session::notes::CATCH_UP;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Bounds, Job};
 use crate::model::Key;
 use crate::pipe::{Budget, Page, Reject, Selection};
@@ -161,7 +161,7 @@ impl Writer for CopiedObjects<'_> {
             };
             self.member.versions()?.set(keys, Version::Uncertain)?;
             let message = format!("cannot write object {key} again: {reason}");
-            Err(Error::new(Kind::Difference, message).with_hint("start over with --restart"))
+            Err(Error::new(Kind::Difference, message).with_restart_hint(Restart::start_over()))
         })
     }
 }

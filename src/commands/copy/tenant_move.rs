@@ -22,7 +22,7 @@ impl CopyOptions {
                 Kind::Usage,
                 "a standby has the tenants of its source, so the patch cannot remove them",
             )
-            .with_kept("nothing was written")
+            .with_nothing_written()
             .with_hint("pass --catch-up instead of --sync"));
         }
         request.moved = Some(TenantMove::of(source, &self.tenants, name)?);

@@ -231,9 +231,9 @@ pub(crate) fn explain(session: &Session, error: Error) -> Error {
     if let Some(checkpoint) = session.state.checkpoint().filter(|_| !is_stop) {
         let _ = checkpoint.check_leases(true);
     }
-    match (fenced(session), error.hint()) {
-        (Some(cause), Some(hint)) if cause.hint().is_none() => cause.with_hint(hint),
-        (cause, _) => cause.unwrap_or(error),
+    match fenced(session) {
+        Some(cause) if cause.hint().is_none() => cause.with_hint_of(&error),
+        cause => cause.unwrap_or(error),
     }
 }
 

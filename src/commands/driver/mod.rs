@@ -7,6 +7,7 @@
 //! them. `checkpoint` and `partitioned` add what jobs with `--checkpoint` and `--partition` need.
 
 pub(super) mod checkpoint;
+mod inheritance;
 pub(super) mod partitioned;
 
 use std::collections::BTreeSet;
@@ -15,7 +16,6 @@ use std::sync::Arc;
 use crate::commands::access::Transfer;
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::inventory::new_archives::NewArchives;
-use crate::commands::live::tenants::record;
 use crate::commands::request::{Request, Work};
 use crate::commands::session::cancel::forget;
 use crate::commands::session::notes::{
@@ -23,12 +23,12 @@ use crate::commands::session::notes::{
 };
 use crate::commands::session::question::{Confirm, Question, Risk};
 use crate::commands::session::shares::{PLANNED, RUN_ID, SHARES};
-use crate::commands::session::{Claimed, Outcome, Session, Unfinished, denies_writes, describe};
+use crate::commands::session::{Claimed, Outcome, Session, Unfinished, describe};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Notice};
 use crate::job::{Identity, JobId, JobKind, Spec};
 use crate::journal::checkpoint::Hold;
-use crate::journal::{JobFolder, Obligation, State};
+use crate::journal::{InheritedFile, JobFolder, Obligation, State};
 
 /// The steps of the life cycle that differ between backup, restore, copy and clear. [`Driver`] calls the methods in
 /// about the order in which they are declared.
@@ -182,7 +182,7 @@ impl<'a> Driver<'a> {
                     .notice(Notice::Left(job, Some(&error)));
             }
             let error = match unfinished {
-                Some(job) if denies_writes(&error) => {
+                Some(job) if error.denies_writes() => {
                     error.with_kept(format!("what job {job} has written so far"))
                 }
                 _ => error,
@@ -432,9 +432,10 @@ impl<'a> Driver<'a> {
             self.session.warn(why);
         }
         let taken_over = operation.make_room(plan, earlier.as_ref()).await?;
-        let inactive_tenants = earlier.as_ref().map(|it| it.folder.text(record::FILE));
-        let inactive_tenants = inactive_tenants.transpose()?.flatten();
-        let doubts = earlier.as_ref().map(Earlier::doubts).transpose()?;
+        let inherited = earlier
+            .as_ref()
+            .map(inheritance::inherited_files)
+            .transpose()?;
         let discard = |earlier: Earlier| {
             for owed in earlier.folder.obligations()? {
                 if earlier.fate == Fate::Restarts || taken_over.contains(&owed) {
@@ -461,8 +462,7 @@ impl<'a> Driver<'a> {
         let new = NewJob {
             taken_over: &taken_over,
             replaced: earlier.as_ref().map(|it| it.state.job.to_string()),
-            doubts,
-            inactive_tenants,
+            inherited,
             ..self.new_job(operation.work())
         };
         let claimed = operation.begin(plan, new).await?;
@@ -478,8 +478,7 @@ impl<'a> Driver<'a> {
             work,
             taken_over: &[],
             replaced: None,
-            doubts: None,
-            inactive_tenants: None,
+            inherited: None,
         }
     }
 
@@ -513,11 +512,8 @@ pub(super) struct NewJob<'a> {
     taken_over: &'a [Obligation],
     /// The id of the unfinished job that the new job replaces, if that job is not deleted yet.
     replaced: Option<String>,
-    /// For each target collection, the replaced job's stored record of writes with an unknown outcome (its doubts).
-    /// `None` if the new job replaces no job.
-    doubts: Option<Vec<(String, Vec<u8>)>>,
-    /// The text of the replaced job's `inactive-tenants.json`, which lists the tenants that it has created as inactive.
-    inactive_tenants: Option<String>,
+    /// The records that the new job inherits from the replaced job; `None` if it replaces no job.
+    inherited: Option<Vec<InheritedFile>>,
 }
 
 impl NewJob<'_> {
@@ -543,7 +539,7 @@ impl NewJob<'_> {
                 RUN_ID.set(state, &partition.run_id);
                 SHARES.set(state, &partition.count);
             }
-            if self.doubts.is_some() {
+            if self.inherited.is_some() {
                 REPLACES.set(state);
             }
             if let Some(job) = &self.replaced {
@@ -558,13 +554,8 @@ impl NewJob<'_> {
                 for owed in self.taken_over {
                     folder.save_obligation(owed)?;
                 }
-                if let Some(text) = &self.inactive_tenants {
-                    folder.save(record::FILE, text.as_bytes())?;
-                }
-                for (collection, bytes) in
-                    self.doubts.iter().flatten().filter(|it| !it.1.is_empty())
-                {
-                    folder.save_doubts(collection, bytes)?;
+                for file in self.inherited.iter().flatten() {
+                    file.save_in(folder)?;
                 }
                 fill(folder)
             })?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::commands::session::notes::JOURNAL_LOST;
 use crate::commands::session::{Session, Unfinished, describe, kept};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
 use crate::job::{Identity, JobKind};
 use crate::journal::{JobFolder, Obligation, State};
@@ -75,14 +75,6 @@ impl Earlier {
         (&self.folder, &self.state)
     }
 
-    /// What the job has left in doubt in each collection that it writes.
-    pub fn doubts(&self) -> Result<Vec<(String, Vec<u8>)>> {
-        let identity = &self.state.spec.identity;
-        let writes = matches!(identity.kind, JobKind::Restore | JobKind::Copy);
-        let of = |name: &str| Ok((name.to_owned(), self.folder.doubts(name)?));
-        identity.targets().filter(|_| writes).map(of).collect()
-    }
-
     /// True if the job has committed a batch, or may have. Opens its journal.
     pub fn has_committed(&self) -> Result<bool> {
         Ok(JOURNAL_LOST.is_in(&self.state) || self.folder.open_store()?.job.tally.batches > 0)
@@ -115,8 +107,10 @@ impl Earlier {
             self.state.job,
             names.collect::<Vec<_>>().join(", ")
         );
-        Err(Error::new(Kind::Mismatch, message)
-            .with_hint("use the settings of the first attempt, or pass --restart to start over"))
+        Err(Error::new(Kind::Mismatch, message).with_restart_hint(
+            Restart::pass_to("start over")
+                .preceded_by("use the settings of the first attempt, or "),
+        ))
     }
 
     /// The error that leaves the decision to the user.

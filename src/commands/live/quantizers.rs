@@ -9,20 +9,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::archive::tenants_hash;
 use crate::commands::live::handle::Handle;
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::job::JobKind;
-use crate::journal::JobFolder;
+use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
 use crate::model::{CollectionName, Tenant};
-use crate::sync::Mutex;
 use crate::weaviate::{Quantizers, Role};
 
 /// Whether the vector compression of each tenant is trained. The key is a hash of the tenant's name, because the folder
 /// of an encrypted backup must name no tenant.
 type Record = BTreeMap<String, bool>;
 
-/// The lock that is held while tenants are added to the record of trained quantizers, because several lanes may add to
-/// it at once.
-static ADDING: Mutex<()> = Mutex::new(());
+/// The record of the tenants of one source collection in which the vector compression is trained.
+const TRAINED_QUANTIZERS: JobRecord<FilePerCollection, Record> = JobRecord {
+    file: FilePerCollection::Topic("quantizers"),
+    encoding: Encoding::SORTED_JSON,
+    on_restart: OnRestart::Dropped,
+    on_damage: OnDamage::Stop,
+};
 
 /// Advice on how to train the vector compression of a collection by hand. It ends a message that says that the
 /// compression is not trained.
@@ -69,16 +72,13 @@ pub(crate) async fn record(live: &Handle, folder: &JobFolder, tenants: &[Tenant]
     if states.is_empty() {
         return Ok(());
     }
-    let _adding = ADDING.lock();
-    let before = read(folder, &live.name)?;
-    let known = states.iter().filter_map(|it| Some((key(it.0), (*it.1)?)));
-    let mut all = Record::from_iter(known);
-    all.extend(before.clone().unwrap_or_default());
-    if before.as_ref() == Some(&all) {
-        return Ok(());
-    }
-    let text = serde_json::json!(all).to_string();
-    folder.save(&file_of(&live.name), text.as_bytes())
+    let file = TRAINED_QUANTIZERS.in_folder(folder, live.name.as_str());
+    file.update(|before| {
+        let known = states.iter().filter_map(|it| Some((key(it.0), (*it.1)?)));
+        let mut all = Record::from_iter(known);
+        all.extend(before.clone().unwrap_or_default());
+        Ok(Some(all).filter(|all| before.as_ref() != Some(all)))
+    })
 }
 
 /// Records whether the vector compression is trained in tenants that the job has just activated. Does nothing unless
@@ -115,16 +115,7 @@ pub(crate) fn recorded(
 /// Reads the job's record of the tenants in which a collection's vector compression is trained; `None` if there is no
 /// record.
 fn read(folder: &JobFolder, name: &CollectionName) -> Result<Option<Record>> {
-    let file = file_of(name);
-    let parsed = folder.text(&file)?.map(|text| serde_json::from_str(&text));
-    parsed.transpose().map_err(|cause| {
-        Error::new(Kind::JournalDamaged, format!("cannot read `{file}`")).with_cause(cause)
-    })
-}
-
-/// The name of the file in the job's folder that records where a collection's vector compression is trained.
-fn file_of(name: &CollectionName) -> String {
-    JobFolder::file_about("quantizers", name.as_str())
+    TRAINED_QUANTIZERS.in_folder(folder, name.as_str()).read()
 }
 
 /// The short hash that stands for a tenant's name in the record of trained quantizers.

@@ -17,7 +17,7 @@ use crate::commands::receiver::{Caution, TargetPlan, Wording, incompatible};
 use crate::commands::session::Session;
 use crate::commands::session::question::{Question, Risk};
 use crate::count::{counted, some_of};
-use crate::error::{Error, Kind, Result};
+use crate::error::{AdvisedOption, Error, Kind, Result};
 use crate::event::Plan;
 use crate::model::{CollectionName, DataType, Definition, Tenant};
 use crate::weaviate::{Capability, Client, Collection, TenantStatus};
@@ -49,19 +49,24 @@ impl TargetPlan {
         let verb = self.rules.words.verb;
         let by_patch = |patch| format!("pass --schema-patch <FILE> with a file that holds {patch}");
         if let Some(lacking) = lacking_modules(session, &self.client, definition).await? {
-            let without = match lacking.has_vectorizer && !self.rules.merge {
-                true => format!("pass --vectorizer none to {verb} without it"),
-                false => format!("{verb} without it: {}", by_patch(lacking.patch)),
+            let (option, without) = match lacking.has_vectorizer && !self.rules.merge {
+                true => (
+                    AdvisedOption::Vectorizer,
+                    format!("pass --vectorizer none to {verb} without it"),
+                ),
+                false => (
+                    AdvisedOption::SchemaPatch,
+                    format!("{verb} without it: {}", by_patch(lacking.patch)),
+                ),
             };
-            return Err(incompatible(
-                lacking.message,
-                format!("enable the module on the server, or {without}"),
-            ));
+            let hint = format!("enable the module on the server, or {without}");
+            return Err(incompatible(lacking.message, hint).advising(&[option]));
         }
         if let Some((nodes, error)) = lacking_nodes(session, &self.client, definition).await? {
             return Err(error
-                .with_kept("nothing was written")
-                .with_hint(format!("pass --replication-factor {nodes}")));
+                .with_nothing_written()
+                .with_hint(format!("pass --replication-factor {nodes}"))
+                .advising(&[AdvisedOption::ReplicationFactor]));
         }
         Ok(())
     }
@@ -111,10 +116,11 @@ impl TargetPlan {
                 first.name, self.name
             );
             return Err(Error::new(Kind::TargetRefused, message)
-                .with_kept("nothing was written")
+                .with_nothing_written()
                 .with_hint(format!(
                     "select other tenants with --tenant, or load it with {command}"
-                )));
+                ))
+                .advising(&[AdvisedOption::Tenant]));
         }
         if needed.is_empty() {
             return Ok(());
@@ -232,9 +238,14 @@ pub(in crate::commands) async fn check_references(
         if let Some((other, why)) = bad_reference(session, client, definition, &all).await? {
             let Wording { verb, together, .. } = target.rules.words;
             let rest = without_target(definition, &other)?;
+            let mut options = vec![AdvisedOption::SkipReferences];
+            options.extend((!rest.is_empty()).then_some(AdvisedOption::Property));
             let hint = format!("{verb} `{other}` {together}, or pass --skip-references{rest}");
-            let hint = DataType::meant_by(&other).unwrap_or(hint);
-            return Err(incompatible(why, hint).of_member(target.member));
+            let error = match DataType::meant_by(&other) {
+                Some(correction) => incompatible(why, correction),
+                None => incompatible(why, hint).advising(&options),
+            };
+            return Err(error.of_member(target.member));
         }
     }
     Ok(())
@@ -272,5 +283,6 @@ pub(in crate::commands) fn check_cost(cost: Option<String>) -> Result<()> {
         or replace the vectorizer with --schema-patch";
     Err(Error::new(Kind::Declined, format!("not confirmed: {cost}"))
         .with_kept("nothing was changed")
-        .with_hint(hint))
+        .with_hint(hint)
+        .advising(&[AdvisedOption::Revectorize, AdvisedOption::SchemaPatch]))
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::commands::receiver::{Additions, TargetPlan, incompatible};
 use crate::commands::session::Session;
-use crate::error::Result;
+use crate::error::{AdvisedOption, Result};
 use crate::model::{DataType, Definition, PropertyType};
 use crate::weaviate::{Fitted, Loss, reserved_suffix, without_default_vectorizer};
 
@@ -75,7 +75,8 @@ impl TargetPlan {
                  in applications too; to rename them, give a restore or a copy --schema-patch \
                  <FILE> with a file that holds {patch}"
             ),
-        ))
+        )
+        .advising(&[AdvisedOption::SchemaPatch]))
     }
 
     /// Refuses the job if the target's schema has settings that the server's version does not support. With
@@ -91,14 +92,16 @@ impl TargetPlan {
             });
             return Ok(());
         }
-        let hint = match loses_data {
-            true => {
-                "into a newer server, or leave the vectors out with --skip-vectors --force-schema"
-            }
-            false => {
+        let (option, hint) = match loses_data {
+            true => (
+                AdvisedOption::SkipVectors,
+                "into a newer server, or leave the vectors out with --skip-vectors --force-schema",
+            ),
+            false => (
+                AdvisedOption::SchemaPatch,
                 "into a newer server, remove the setting with --schema-patch, \
-                 or pass --force-schema to drop it"
-            }
+                 or pass --force-schema to drop it",
+            ),
         };
         Err(incompatible(
             format!(
@@ -109,6 +112,7 @@ impl TargetPlan {
                 lacking(fitted)
             ),
             format!("{} {hint}", rules.words.verb),
-        ))
+        )
+        .advising(&[option]))
     }
 }

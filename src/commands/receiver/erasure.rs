@@ -13,7 +13,7 @@ use crate::commands::receiver::creation::Made;
 use crate::commands::receiver::vectors::{self, vector_names};
 use crate::commands::receiver::{Caution, Rules, Target, TargetPlan, incompatible};
 use crate::commands::session::Session;
-use crate::error::Result;
+use crate::error::{AdvisedOption, Result};
 use crate::format::Shape;
 use crate::job::ConflictPolicy;
 use crate::model::Definition;
@@ -157,7 +157,8 @@ impl TargetPlan {
         Err(incompatible(
             message,
             format!("pass --on-conflict skip to keep existing objects, or {or_new}"),
-        ))
+        )
+        .advising(&[AdvisedOption::OnConflict]))
     }
 }
 

@@ -18,7 +18,7 @@ use crate::commands::session::Session;
 use crate::commands::session::notes::OWN_TIME;
 use crate::commands::session::shares::PLANNED;
 use crate::count::counted;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::{JobId, JobKind};
 use crate::journal::{JobFolder, State};
 use crate::model::{Definition, Tenant};
@@ -60,12 +60,15 @@ impl TargetPlan {
                     format!("collection `{name}` already exists{holds}"),
                 );
                 Err(match self.unfinished_creator(session, own).await? {
-                    Some(job) => error.with_hint(format!(
-                        "job {} created it from `{}` and is unfinished; \
+                    Some(job) => error.with_remedy(
+                        Remedy::FinishOtherJob,
+                        format!(
+                            "job {} created it from `{}` and is unfinished; \
                          run `elysiactl jobs resume {}`, \
                          or `elysiactl jobs cancel {} --remove-target`",
-                        job.job, job.spec.identity.source, job.job, job.job
-                    )),
+                            job.job, job.spec.identity.source, job.job, job.job
+                        ),
+                    ),
                     None => error.with_hint(words.merge_or_new()),
                 })
             }
@@ -104,11 +107,14 @@ impl TargetPlan {
                 Kind::Mismatch,
                 format!("job {job} is unfinished and fills `{name}` from `{source}`"),
             )
-            .with_kept("nothing was written")
-            .with_hint(format!(
-                "finish it with `elysiactl jobs resume {job}`, \
+            .with_nothing_written()
+            .with_remedy(
+                Remedy::FinishOtherJob,
+                format!(
+                    "finish it with `elysiactl jobs resume {job}`, \
                  or end it with `elysiactl jobs cancel {job}`, which keeps the collection"
-            )));
+                ),
+            ));
         }
         Ok(())
     }

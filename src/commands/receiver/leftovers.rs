@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::{Marks, ask};
+use crate::commands::live::indexes::recorded_doubts;
 use crate::commands::live::indexes::{IndexCheck, mender_of};
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::writes::OwnWrites;
@@ -21,7 +22,7 @@ use crate::event::Event;
 use crate::job::{Job, JobKind, Lane, Pass};
 use crate::journal::{JobFolder, Opened};
 use crate::model::CollectionName;
-use crate::weaviate::{Collection, Doubts, Role};
+use crate::weaviate::{Collection, Role};
 
 /// The resolution of the server's clock in milliseconds: the server reports its time in whole seconds.
 const CLOCK_STEP: i64 = 1_000;
@@ -57,7 +58,7 @@ async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>
     let policy = session.first_contact();
     for (member, name) in (0..).zip(state.spec.identity.targets()) {
         let lanes = Vec::from_iter(job.lanes.iter().filter(|it| it.member == member));
-        let mut keys = Doubts::parse(&folder.doubts(name)?)?.unfinished().clone();
+        let mut keys = recorded_doubts(folder, name)?.unfinished().clone();
         for lane in lanes.iter().filter(|it| it.intent.is_some()) {
             keys.extend(ids.pending(lane.id)?.into_iter().flat_map(|it| it.keys));
         }

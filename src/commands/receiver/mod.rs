@@ -315,6 +315,6 @@ pub(super) struct Target<'a> {
 /// only for checks before the first write.
 pub(super) fn incompatible(message: impl Into<String>, hint: impl Into<String>) -> Error {
     Error::new(Kind::Incompatible, message)
-        .with_kept("nothing was written")
+        .with_nothing_written()
         .with_hint(hint)
 }

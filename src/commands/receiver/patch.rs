@@ -100,7 +100,7 @@ impl<'a> ByName<'a> {
 /// The usage error for an invalid schema patch or schema, which also tells the user that nothing was written.
 pub(super) fn refusal(message: impl Into<String>, hint: impl Into<String>) -> Error {
     Error::new(Kind::Usage, message.into())
-        .with_kept("nothing was written")
+        .with_nothing_written()
         .with_hint(hint.into())
 }
 

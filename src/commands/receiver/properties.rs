@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::commands::receiver::{Rules, Target, Wording, incompatible};
 use crate::commands::session::Session;
-use crate::error::{Error, Kind, Result};
+use crate::error::{AdvisedOption, Error, Kind, Result};
 use crate::event::Event;
 use crate::journal::Note;
 use crate::model::{CollectionName, Definition, PropertyType, set_member, stored_name};
@@ -157,21 +157,24 @@ pub(super) fn check_definition(
         return Ok(());
     }
     let only_extra_properties = differences.iter().all(|it| it.added_property().is_some());
-    let hint = if !rules.merge {
-        "pass --force-schema to continue anyway, or change the schema with --schema-patch"
-            .to_owned()
-    } else if only_extra_properties {
-        "pass --on-conflict newer or skip to keep the values of these properties, \
-         or --force-schema to let overwritten objects lose them"
-            .to_owned()
-    } else {
-        format!(
-            "pass --force-schema to continue anyway, or {}",
-            rules.words.or_new
-        )
-    };
     let message = format!("the schema of collection `{name}` differs from {origin}: {list}");
-    Err(Error::new(Kind::Incompatible, message).with_hint(hint))
+    let error = Error::new(Kind::Incompatible, message);
+    Err(if !rules.merge {
+        let hint =
+            "pass --force-schema to continue anyway, or change the schema with --schema-patch";
+        error
+            .with_hint(hint)
+            .advising(&[AdvisedOption::SchemaPatch])
+    } else if only_extra_properties {
+        let hint = "pass --on-conflict newer or skip to keep the values of these properties, \
+                    or --force-schema to let overwritten objects lose them";
+        error.with_hint(hint).advising(&[AdvisedOption::OnConflict])
+    } else {
+        let or_new = rules.words.or_new;
+        error.with_hint(format!(
+            "pass --force-schema to continue anyway, or {or_new}"
+        ))
+    })
 }
 
 /// Lists at most five differences between two schemas for a message, and counts the rest. If there are more, the least
@@ -326,7 +329,7 @@ impl Target<'_> {
             self.name
         );
         Error::new(Kind::TargetRefused, words)
-            .with_kept("no object was written")
+            .with_no_object_written()
             .with_hint(format!(
                 "stop the other program, or {}",
                 self.rules.words.new

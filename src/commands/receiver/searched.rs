@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::receiver::Target;
 use crate::error::Result;
-use crate::journal::JobFolder;
+use crate::journal::{Encoding, FilePerCollection, JobRecord, OnDamage, OnRestart, RecordFile};
 use crate::model::{Key, Tenant};
 use crate::weaviate::Uptime;
 
@@ -20,9 +20,17 @@ const FEW: u64 = 4_000;
 /// About how many times, at most, the progress is saved during one search check.
 const SAVES: u64 = 100;
 
+/// The record of how far the search check has come in one target. If it cannot be read, the check starts again.
+const SEARCH_PROGRESS: JobRecord<FilePerCollection, SavedProgress> = JobRecord {
+    file: FilePerCollection::Topic("searched"),
+    encoding: Encoding::SORTED_JSON,
+    on_restart: OnRestart::Dropped,
+    on_damage: OnDamage::Ignore,
+};
+
 /// The progress of the search check in one target, as it is saved in the job's folder.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Record {
+struct SavedProgress {
     /// The server's uptime before the first search. The record is void if the server has restarted since.
     server: Uptime,
     /// For each tenant, the key up to which searches have found all written objects.
@@ -66,9 +74,7 @@ impl<'a> Searched<'a> {
         }
         searched.server = target.session.at(&target.client).uptime().await?;
         searched.step = FEW.max(total / SAVES);
-        // A record that cannot be read only costs time.
-        let text = target.folder.text(&target.searched_file())?;
-        let record = text.and_then(|text| serde_json::from_str::<Record>(&text).ok());
+        let record = target.search_progress_file().read()?;
         if let Some(record) = record.filter(|it| Some(&it.server) == searched.server.as_ref()) {
             let found = record.found.into_iter();
             searched.found = found.map(|key| (key.tenant.clone(), key)).collect();
@@ -114,15 +120,14 @@ impl<'a> Searched<'a> {
         let Some(server) = self.server.clone().filter(|_| self.unsaved > 0) else {
             return Ok(());
         };
-        let record = Record {
+        let record = SavedProgress {
             found: self.found.values().cloned().collect(),
             notes: self.notes.clone(),
             server,
         };
         self.unsaved = 0;
-        let (target, text) = (self.target, serde_json::json!(record).to_string());
-        *target.indexing.may_have_searched.lock() = true;
-        target.folder.save(&target.searched_file(), text.as_bytes())
+        *self.target.indexing.may_have_searched.lock() = true;
+        self.target.search_progress_file().save(&record)
     }
 }
 
@@ -130,16 +135,16 @@ impl Target<'_> {
     /// Discards the saved progress of the target's search check. Call this before objects are written, because a write
     /// can change what searches find.
     pub(super) fn forget_searched(&self) -> Result<()> {
-        let (mut may_exist, file) = (self.indexing.may_have_searched.lock(), self.searched_file());
-        if *may_exist && self.folder.text(&file)?.is_some_and(|it| !it.is_empty()) {
-            self.folder.save(&file, b"")?;
+        let mut may_exist = self.indexing.may_have_searched.lock();
+        if *may_exist {
+            self.search_progress_file().clear()?;
         }
         *may_exist = false;
         Ok(())
     }
 
-    /// The name of the file in the job's folder that holds the progress of this target's search check.
-    fn searched_file(&self) -> String {
-        JobFolder::file_about("searched", self.name.as_str())
+    /// The file in the job's folder that holds the progress of this target's search check.
+    fn search_progress_file(&self) -> RecordFile<'_, SavedProgress> {
+        SEARCH_PROGRESS.in_folder(&self.folder, self.name.as_str())
     }
 }

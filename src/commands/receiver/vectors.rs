@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use crate::commands::receiver::vectorizer::{Vectorizer, listed, reads_references};
 use crate::commands::receiver::{Caution, Rules, TargetPlan, incompatible};
-use crate::error::{Error, Result};
+use crate::error::{AdvisedOption, Error, Result};
 use crate::model::Definition;
 
 /// All names under which an object of the source may carry this vector of the `target` schema. A collection's only
@@ -309,7 +309,8 @@ impl Computing<'_> {
                 "leave `{name}` out with --property, or write to a new collection, \
                  which inherits the setting"
             ),
-        ))
+        )
+        .advising(&[AdvisedOption::Property]))
     }
 
     /// The lines of the plan for `--revectorize`: which vectors the server computes, or why it computes fewer than the

@@ -16,7 +16,7 @@ use crate::commands::restore::facts::DAMAGED;
 use crate::commands::restore::group::Group;
 use crate::commands::session::{Session, Unfinished};
 use crate::count::counted;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Identity, JobId, Member};
 use crate::journal::{JobFolder, State, StateDir};
 
@@ -92,7 +92,7 @@ pub(crate) fn use_other_archives(
                 format!("job {id} may have written objects of the archive that is to be replaced");
             return Err(Error::new(Kind::Mismatch, message)
                 .with_kept("nothing was changed")
-                .with_hint("pass --restart to start over with the other archive"));
+                .with_restart_hint(Restart::pass_to("start over with the other archive")));
         }
         // With the old checksums, nothing but a restart accepts the job.
         identity.archive_hash = job.spec.identity.archive_hash;
@@ -176,8 +176,7 @@ impl RestoreOperation<'_> {
         let command = match &job {
             // A restart would refuse the collections that belong to the user by now.
             Some(_) if is_written && self.has_complete => {
-                let hint = error.hint().unwrap_or_default().to_owned();
-                return error.with_hint(format!("{hint}; there is an older archive: {described}"));
+                return error.with_further_hint(&format!("there is an older archive: {described}"));
             }
             Some(job) if is_written => format!("elysiactl jobs resume {} --restart", job.job),
             // A merge that has written nothing must be confirmed again.

@@ -18,7 +18,7 @@ use crate::commands::restore::questions::cost;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::count::counted;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::Verdict;
 use crate::journal::State;
 use crate::model::{CollectionName, Definition, Tenant};
@@ -177,9 +177,7 @@ impl RestoreOperation<'_> {
         if let Some(holds) = holds {
             // Another job may be filling it, and then the hint says how to finish that.
             let refusal = planned.target.check_writable(session, None).await.err();
-            if let Some(error) =
-                refusal.filter(|it| it.hint().is_some_and(|it| it.contains("jobs resume")))
-            {
+            if let Some(error) = refusal.filter(|it| it.remedy() == Some(&Remedy::FinishOtherJob)) {
                 return Err(error);
             }
             let message = format!("collection `{name}` already exists and {holds}");

@@ -23,7 +23,7 @@ use crate::commands::live::lookup::absolute;
 use crate::commands::receiver::{NewModel, vector_names};
 use crate::commands::request::RestoreOptions;
 use crate::commands::session::{Session, apart};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
 use crate::job::Member;
 use crate::journal::{JobFolder, State};
@@ -131,9 +131,8 @@ impl RestoreOperation<'_> {
         let note = HOLDERS.of_member(member as Member);
         if sources.is_none() && continued.is_some_and(|it| note.is_in(it)) {
             let message = format!("job {job} has lost the list of its older archives");
-            return Err(
-                Error::new(Kind::JournalDamaged, message).with_hint("pass --restart to start over")
-            );
+            return Err(Error::new(Kind::JournalDamaged, message)
+                .with_restart_hint(Restart::pass_to("start over")));
         }
         Ok(sources.filter(|it| it.seal == self.group.stored[member].hash()))
     }

@@ -135,7 +135,7 @@ impl Member<'_> {
             return Ok(());
         }
         let error = refuse_conflicts(&self.target.name, Wording::RESTORE, count, first.as_ref());
-        Err(error.with_kept("nothing was written"))
+        Err(error.with_nothing_written())
     }
 
     /// Checks that it is still the same collection, and counts the objects of each tenant.

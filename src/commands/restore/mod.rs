@@ -56,7 +56,7 @@ use crate::archive::{Archive, Contents, Selection};
 use crate::commands::compare::diff::RestoredPart;
 use crate::commands::inventory::reading;
 use crate::commands::receiver::{Receiver, TargetPlan, check_cost, check_references};
-use crate::error::Result;
+use crate::error::{Restart, Result};
 use crate::job::{self, Identity};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, Tenant, matches_glob};
@@ -652,7 +652,7 @@ impl Operation for RestoreOperation<'_> {
         if let Some(earlier) = earlier.filter(|_| group.iter().any(lacks_survey)) {
             return Err(earlier
                 .needs_confirmation()
-                .with_hint("pass --restart to see and confirm the plan"));
+                .with_restart_hint(Restart::pass_to("see and confirm the plan")));
         }
         let open = group.iter_mut().filter(|it| it.request.has_work());
         let targets = open.map(|it| &mut it.target).collect();

@@ -90,7 +90,7 @@ impl Wishes<'_> {
             && let Some(hint) = remedy_for_unreadable(session, file)
         {
             return Err(Error::new(error.kind(), error.message())
-                .with_kept("nothing was written")
+                .with_nothing_written()
                 .with_hint(hint));
         }
         // Collections go back together or not at all.
@@ -213,7 +213,7 @@ impl Wishes<'_> {
         let names: Vec<String> = archived.iter().map(|name| format!("`{name}`")).collect();
         let message = format!("--name: no archive has collection `{old}`");
         Err(Error::new(Kind::Usage, message)
-            .with_kept("nothing was written")
+            .with_nothing_written()
             .with_hint(format!("the archives have {}", names.join(", "))))
     }
 }

@@ -82,7 +82,7 @@ impl Part {
                 request.archive.display()
             );
             return Err(Error::new(Kind::Usage, message)
-                .with_kept("nothing was written")
+                .with_nothing_written()
                 .with_hint("its values get the types of the collection; rename or drop columns with --column"));
         }
         let mut told = request.told();
@@ -151,7 +151,45 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
     let [request, ..] = requests else {
         return Err(Error::new(Kind::Usage, "no archive was named"));
     };
-    let (mut sources, mut hashes, mut definitions) = (Vec::new(), Vec::new(), Vec::new());
+    // Every option is named, so that a new one does not compile until it is decided here.
+    let RestoreOptions {
+        skip_data,
+        skip_vectors,
+        skip_references,
+        tenants,
+        subset,
+        merge,
+        replace,
+        backup_to,
+        on_conflict,
+        reading,
+        columns,
+        everything,
+        fills,
+        retry,
+        // These differ between the collections of a group, and are read from each of them or from its part below.
+        archive: _,
+        name: _,
+        reshape: _,
+        switch_alias: _,
+        // A later attempt may change these.
+        verify: _,
+        revectorize: _,
+        force_schema: _,
+        // The backup before a replace is a job of its own.
+        is_append_only: _,
+        encrypt_to: _,
+        // These are results of the choice of the archives, and no wishes of the user.
+        moved_aliases: _,
+        is_restore_point: _,
+        tenant_sources: _,
+        untouched: _,
+        emptied: _,
+        opened: _,
+    } = request;
+    let mut sources = Vec::new();
+    let mut hashes = Vec::new();
+    let mut definitions = Vec::new();
     for (request, part) in requests.iter().zip(parts) {
         sources.push(lookup::absolute(&request.archive)?);
         hashes.push(part.archive.hash());
@@ -165,15 +203,15 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
     if is_reshaped {
         settings.push((DEFINITION.to_owned(), hash()));
     }
-    if !request.reading.is_plain() {
-        let reading = serde_json::to_string(&request.reading)
+    if !reading.is_plain() {
+        let reading = serde_json::to_string(reading)
             .map_err(|cause| Error::new(Kind::Failed, "cannot record the job").with_cause(cause))?;
         settings.push((READING.to_owned(), reading));
     }
-    if request.columns != ColumnOptions::default() {
-        settings.push((COLUMNS.to_owned(), json!(request.columns).to_string()));
+    if *columns != ColumnOptions::default() {
+        settings.push((COLUMNS.to_owned(), json!(columns).to_string()));
     }
-    if request.skip_references {
+    if *skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
     }
     // Earlier releases restored the selected tenant of another program's file under its own name.
@@ -182,8 +220,8 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
         .find_map(|part| part.archive.tenant_move()?.from.name());
     settings.extend(moved.map(|from| ("moved tenant".to_owned(), from.to_owned())));
     let yes = |name: &str| (name.to_owned(), "yes".to_owned());
-    settings.extend(request.replace.then(|| yes("replace")));
-    settings.extend(request.backup_to.as_ref().map(|_| yes("backup first")));
+    settings.extend(replace.then(|| yes("replace")));
+    settings.extend(backup_to.as_ref().map(|_| yes("backup first")));
     for (request, name) in requests.iter().zip(&names) {
         settings.extend(
             request
@@ -192,25 +230,24 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
                 .map(|alias| (format!("alias of {name}"), alias)),
         );
     }
-    settings.extend(request.retry.iter().map(Retry::setting));
-    let retry = request.retry.as_ref();
+    settings.extend(retry.iter().map(Retry::setting));
+    let retry = retry.as_ref();
     settings.extend(
-        request
-            .everything
+        everything
             .iter()
             .filter(|_| retry.is_none())
             .flat_map(Everything::settings),
     );
     // Whether a collection is filled or created is no wish of the user.
-    let (merge, conflict) = match request.fills {
+    let (merge, conflict) = match *fills {
         true => (false, ConflictPolicy::default()),
-        false => (request.merge, request.on_conflict),
+        false => (*merge, *on_conflict),
     };
-    Ok(request.subset.identify(Identity {
+    Ok(subset.identify(Identity {
         settings,
-        tenants: request.tenants.clone(),
-        with_vectors: !request.skip_vectors,
-        with_data: !request.skip_data,
+        tenants: tenants.clone(),
+        with_vectors: !*skip_vectors,
+        with_data: !*skip_data,
         merge: retry.map_or(merge, |retry| retry.is_merge),
         conflict,
         archive_hash: hashes.join(", "),

@@ -244,6 +244,6 @@ pub(super) fn check_found(retry: &Retry, found: u64) -> Result<()> {
         retry.job
     );
     Err(Error::new(Kind::Mismatch, what)
-        .with_kept("nothing was written")
+        .with_nothing_written()
         .with_hint("restore the archive again with --merge"))
 }

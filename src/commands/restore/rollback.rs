@@ -6,7 +6,7 @@ use crate::catalog::Verification;
 use crate::commands::inventory::left_out;
 use crate::commands::request::RestoreOptions;
 use crate::count::some_of;
-use crate::error::{Error, Kind, Result};
+use crate::error::{AdvisedOption, Error, Kind, Remedy, Result};
 use crate::job::ConflictPolicy;
 
 fn flag(request: &RestoreOptions) -> Option<&'static str> {
@@ -46,35 +46,44 @@ fn excluded(request: &RestoreOptions) -> Vec<(bool, &'static str)> {
     excluded
 }
 
+/// True if this restore refuses an option that a hint advises. It follows the list of [`excluded`].
+fn refuses(request: &RestoreOptions, option: AdvisedOption) -> bool {
+    match option {
+        AdvisedOption::Property | AdvisedOption::SkipVectors => true,
+        AdvisedOption::SkipReferences
+        | AdvisedOption::OnConflict
+        | AdvisedOption::Schema
+        | AdvisedOption::SchemaPatch
+        | AdvisedOption::Vectorizer
+        | AdvisedOption::ReplicationFactor => request.replace,
+        AdvisedOption::Tenant => !request.replace,
+        AdvisedOption::Revectorize => false,
+    }
+}
+
 /// Completes a hint that advises options which this restore would refuse. The checks that write such hints serve every
 /// kind of restore and copy.
 pub(super) fn complete_hint(request: &RestoreOptions, error: Error) -> Error {
-    let (Some(flag), Some(hint)) = (flag(request), error.hint()) else {
+    let (Some(_), Some(Remedy::UseOptions(advised))) = (flag(request), error.remedy()) else {
         return error;
     };
-    // A command in backticks has its own options.
-    let outside = hint.split('`').step_by(2);
-    let words = Vec::from_iter(outside.flat_map(|it| it.split([' ', ',', ';', ':'])));
-    let options = excluded(request)
-        .into_iter()
-        .flat_map(|(_, options)| match options {
-            RESHAPING => {
-                "--schema --schema-patch --vectorizer --replication-factor --shards".split(' ')
-            }
-            options => options.split(' '),
-        });
-    let refused = Vec::from_iter(options.filter(|it| it.starts_with("--") && words.contains(it)));
-    if refused.is_empty()
-        || words.contains(&flag)
-        || words.contains(&"--revectorize") && !request.replace
-    {
+    // A restore with `--switch-alias` may leave the vectors out if the server computes new ones.
+    let is_usable = !request.replace && advised.contains(&AdvisedOption::Revectorize);
+    let mut refused = Vec::from_iter(advised.iter().filter(|it| refuses(request, **it)));
+    if is_usable || refused.is_empty() {
         return error;
     }
+    refused.sort();
+    let flags = Vec::from_iter(refused.iter().map(|it| it.flag())).join(" or ");
     let change = match request.replace {
         true => "pass --merge in the place of --replace",
         false => "leave out --switch-alias",
     };
-    let hint = format!("{hint}; to use {}, {change}", refused.join(" or "));
+    // The completed hint has no remedy, so the other collections of a group do not complete it again.
+    let hint = format!(
+        "{}; to use {flags}, {change}",
+        error.hint().unwrap_or_default()
+    );
     error.with_hint(hint)
 }
 

@@ -13,7 +13,7 @@ use crate::commands::receiver::{Supplier, TargetFacts, Writer};
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::member::Member;
 use crate::commands::session::Running;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Job;
 use crate::model::{Key, Tenant};
 use crate::pipe::{Budget, Sink, Source};
@@ -187,7 +187,7 @@ impl Writer for Restored<'_> {
                             reject.key, reject.reason
                         );
                         return Err(Error::new(Kind::Difference, message)
-                            .with_hint("start over with --restart"));
+                            .with_restart_hint(Restart::start_over()));
                     }
                 }
             }

@@ -81,7 +81,7 @@ impl OpenedArchives {
                     .find(|it| it.word == *word)
                     .map(|it| it.error);
                 let error = found.unwrap_or_else(|| fits_nothing(word, &misfits));
-                return Err(error.with_kept("nothing was written"));
+                return Err(error.with_nothing_written());
             }
             let parts = older.iter().map(|it| LeftOut::of(&it.subject, &it.error));
             self.left_out.extend(parts);

@@ -16,12 +16,10 @@ impl RestoreOperation<'_> {
         let Some(part) = broken.filter(|_| is_chosen && self.requests.len() > 1) else {
             return error;
         };
-        let hint = format!(
-            "{}; to restore only the other collections, add --exclude {}",
-            error.hint().unwrap_or_default(),
+        error.with_further_hint(&format!(
+            "to restore only the other collections, add --exclude {}",
             part.archive.header().collection
-        );
-        error.with_hint(hint)
+        ))
     }
 
     /// Adds `col rm` to the hint, if no node has loaded a shard of the target and its archive has all of it.
@@ -47,12 +45,12 @@ impl RestoreOperation<'_> {
         if !is_whole || !restores_all {
             return error;
         }
-        let hint = format!(
-            "{}; as the last resort, run `elysiactl col rm {}{SAME_SERVER}` and repeat this restore, which loses the writes since {}",
-            error.hint().unwrap_or_default(),
+        let last_resort = format!(
+            "as the last resort, run `elysiactl col rm {}{SAME_SERVER}` and repeat this restore, \
+             which loses the writes since {}",
             part.name,
             minute(header.started)
         );
-        error.with_hint(hint)
+        error.with_further_hint(&last_resort)
     }
 }

@@ -15,7 +15,7 @@ use crate::commands::request::{
     RestoreOptions, Work,
 };
 use crate::commands::session::subset::Subset;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::format::Codec;
 use crate::job::{Identity, JobKind};
 use crate::journal::{Flag, Note, State, StateDir};
@@ -196,5 +196,5 @@ fn decode<T: DeserializeOwned>(text: &str) -> Result<T> {
 }
 
 fn damaged(message: impl Into<String>) -> Error {
-    Error::new(Kind::JournalDamaged, message).with_hint("pass --restart to start over")
+    Error::new(Kind::JournalDamaged, message).with_restart_hint(Restart::pass_to("start over"))
 }

@@ -345,16 +345,12 @@ impl<'a> TaskOfJob<'a> {
 
 /// Adds how a partitioned job starts over to an error that may call for it.
 fn with_restart_hint(error: Error, Partition { run_id, .. }: &Partition) -> Error {
-    let Some(hint) = error
-        .hint()
-        .filter(|_| matches!(error.kind(), Kind::Mismatch | Kind::JournalDamaged))
-    else {
+    if error.hint().is_none() || !matches!(error.kind(), Kind::Mismatch | Kind::JournalDamaged) {
         return error;
-    };
-    let hint = format!(
-        "{hint}; a partitioned job starts over only with `elysiactl jobs cancel {run_id}` and new tasks"
-    );
-    error.with_hint(hint)
+    }
+    error.with_further_hint(&format!(
+        "a partitioned job starts over only with `elysiactl jobs cancel {run_id}` and new tasks"
+    ))
 }
 
 /// Such as "2 of 8 shares are missing: 3, 5".

@@ -285,7 +285,7 @@ pub(in crate::commands) fn check_block(
         humantime::format_duration(limit)
     );
     Err(Error::new(Kind::Usage, message)
-        .with_kept("nothing was written")
+        .with_nothing_written()
         .with_hint("pass a higher --block-writes-at-most"))
 }
 

@@ -4,7 +4,7 @@
 //! every kind of job.
 
 use crate::engine::Stage;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 
 /// Returns `fact`, the result that the finished `stage` has recorded. The journal commits that result together with the
 /// end of the stage, so `None` is reported as a damaged journal.
@@ -15,6 +15,6 @@ pub(crate) fn learned_by<T>(stage: impl Stage, fact: Option<&T>) -> Result<&T> {
             Kind::JournalDamaged,
             format!("the journal is damaged: the result of `{name}` is missing"),
         )
-        .with_hint("pass --restart to start over")
+        .with_restart_hint(Restart::pass_to("start over"))
     })
 }

@@ -366,13 +366,12 @@ impl Session {
         // A more specific text about what is kept, such as the path of a definition, stays unless it wrongly denies
         // writes.
         let error = match error.kept() {
-            Some(_) if !denies_writes(&error) || state.tally.accepted == 0 => error,
+            Some(_) if !error.denies_writes() || state.tally.accepted == 0 => error,
             _ => error.with_kept(kept(&state, &state.tally)),
         };
         match error.kind() {
             Kind::Interrupted | Kind::Exhausted if SHARE.is_in(&state) => {
-                let own = error.hint().map(|hint| format!("{hint}; "));
-                error.with_hint(own.unwrap_or_default() + "to continue, run the same command again")
+                error.with_further_hint("to continue, run the same command again")
             }
             Kind::Interrupted | Kind::Exhausted | Kind::Locked => {
                 with_resume_hint(error, folder.id())
@@ -384,12 +383,7 @@ impl Session {
 
 /// Adds to the hint of `error` the `jobs resume` command that continues the job or the run `id`.
 pub(super) fn with_resume_hint(error: Error, id: &JobId) -> Error {
-    let resume = format!("to continue, run `elysiactl jobs resume {id}`");
-    let hint = match error.hint() {
-        Some(hint) => format!("{hint}; {resume}"),
-        None => resume,
-    };
-    error.with_hint(hint)
+    error.with_further_hint(&format!("to continue, run `elysiactl jobs resume {id}`"))
 }
 
 /// True if the job is a backup whose finished archive already has its final name.
@@ -403,15 +397,6 @@ pub(super) fn is_refusal(error: &Error) -> bool {
     matches!(
         error.kind(),
         Kind::SourceRefused | Kind::TargetRefused | Kind::Incompatible
-    )
-}
-
-/// True if the error tells the user that nothing was written. That may be wrong for a resumed job, because the check
-/// that has failed does not know what earlier attempts have written.
-pub(super) fn denies_writes(error: &Error) -> bool {
-    matches!(
-        error.kept(),
-        Some("nothing was written" | "no object was written")
     )
 }
 

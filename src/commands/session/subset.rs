@@ -111,12 +111,19 @@ impl Subset {
     /// Adds the filter, the ids and the properties of this selection to the identity of a job, so that a resume must
     /// select the same.
     pub(crate) fn identify(&self, identity: Identity) -> Identity {
+        let Subset {
+            filter,
+            ids,
+            properties,
+            // Whether listed ids may be missing does not change which objects are selected.
+            may_lack_ids: _,
+        } = self;
         let mut settings = identity.settings;
-        let ids = self.ids.as_ref();
+        let ids = ids.as_ref();
         settings.extend(ids.map(|ids| (Identity::IDS.to_owned(), words_of(ids))));
         Identity {
-            filter: self.filter.clone(),
-            properties: self.properties.clone(),
+            filter: filter.clone(),
+            properties: properties.clone(),
             settings,
             ..identity
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::commands::session::{Outcome, Session};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
 use crate::job::JobKind;
 use crate::journal::{Obligation, State};
@@ -53,7 +53,7 @@ pub(in crate::commands) fn earlier_outcome(session: &Session, state: &State) -> 
     let job = &state.job;
     let exit_code = state.exit_code.ok_or_else(|| {
         let what = format!("job {job} has no recorded exit code");
-        Error::new(Kind::JournalDamaged, what).with_hint("start over with --restart")
+        Error::new(Kind::JournalDamaged, what).with_restart_hint(Restart::start_over())
     })?;
     if exit_code != 0 {
         session.warn(&format!(

@@ -363,9 +363,5 @@ fn defect(cause: crate::job::IllegalStep) -> Error {
 
 /// A copy of the error for each request of the group.
 fn copy_of(error: &Error) -> Error {
-    let copy = Error::new(error.kind(), error.message());
-    match error.hint() {
-        Some(hint) => copy.with_hint(hint),
-        None => copy,
-    }
+    Error::new(error.kind(), error.message()).with_hint_of(error)
 }

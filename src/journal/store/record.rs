@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{JobId, LaneId, Step};
 
 /// The version of the record format.
@@ -106,9 +106,11 @@ pub(in crate::journal) fn unseal(address: Address, value: &[u8]) -> Result<&[u8]
     match sealed.split_first() {
         Some((&VERSION, body)) => Ok(body),
         Some((&version, _)) => {
-            let error = other_version("journal records", version.into(), VERSION).with_hint(
-                "use the release of elysiactl that started the job, or pass --restart to start over",
-            );
+            let error = other_version("journal records", version.into(), VERSION)
+                .with_restart_hint(
+                    Restart::pass_to("start over")
+                        .preceded_by("use the release of elysiactl that started the job, or "),
+                );
             if version == FIRST_RELEASE {
                 return Err(error.with_cause(FirstRelease));
             }

@@ -236,7 +236,7 @@ impl Client {
     fn expect_accepted(&self, doing: &str, reply: &Reply, class: &serde_json::Value) -> Result<()> {
         let accepted = self.expect_ok(doing, reply);
         accepted.map_err(|error| match hint_for_refusal(reply, class) {
-            Some(hint) => error.with_hint(hint),
+            Some((option, hint)) => error.with_hint(hint).advising(&[option]),
             None => error,
         })
     }

@@ -6,6 +6,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::error::AdvisedOption;
 use crate::weaviate::capabilities::{Capability, Release};
 use crate::weaviate::http::reply::Reply;
 
@@ -34,11 +35,18 @@ struct Violation {
     allowed: Vec<String>,
 }
 
-/// How to change the definition `class` so that the server accepts it; `None` if the reply is not about a limit.
-pub(super) fn hint_for_refusal(reply: &Reply, class: &Value) -> Option<String> {
+/// The option that changes the definition `class` so that the server accepts it, and a hint that names it; `None`
+/// if the reply is not about a limit.
+pub(super) fn hint_for_refusal(reply: &Reply, class: &Value) -> Option<(AdvisedOption, String)> {
     match serde_json::from_slice::<Violation>(&reply.body) {
-        Ok(violation) => hint_for_violation(&violation, class),
-        Err(_) => hint_for_factor(&reply.words()),
+        Ok(violation) => Some((
+            AdvisedOption::SchemaPatch,
+            hint_for_violation(&violation, class)?,
+        )),
+        Err(_) => Some((
+            AdvisedOption::ReplicationFactor,
+            hint_for_factor(&reply.words())?,
+        )),
     }
 }
 

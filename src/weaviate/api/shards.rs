@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::count::some_of;
-use crate::error::{Error, Result};
+use crate::error::{Error, Remedy, Result};
 use crate::model::CollectionName;
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
 use crate::weaviate::capabilities::Capability;
@@ -142,7 +142,8 @@ impl Client {
             if !names.is_empty() {
                 let names = some_of(&names);
                 let message = format!("OPERATIONAL_MODE={mode} refuses all writes on {names}");
-                return Err(Error::new(self.role().refused(), message).with_hint(END_THE_MODE));
+                return Err(Error::new(self.role().refused(), message)
+                    .with_remedy(Remedy::EndReadOnlyMode, END_THE_MODE));
             }
         }
         let mut all = Vec::from_iter(nodes.into_iter().filter_map(|it| it.shards).flatten());

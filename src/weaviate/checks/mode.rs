@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use serde::Deserialize;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Remedy, Result};
 use crate::weaviate::http::client::Client;
 
 /// The values of `OPERATIONAL_MODE` under which a node refuses every write.
@@ -15,7 +15,7 @@ pub(in crate::weaviate) const END_THE_MODE: &str =
 
 /// True for the error that names the nodes in such a mode.
 pub(crate) fn is_about_mode(error: &Error) -> bool {
-    error.hint() == Some(END_THE_MODE)
+    error.remedy() == Some(&Remedy::EndReadOnlyMode)
 }
 
 impl Client {

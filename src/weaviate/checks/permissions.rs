@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use reqwest::StatusCode;
 use serde::Deserialize;
 
-use crate::error::{Error, Kind, Result};
+use crate::error::{AdvisedOption, Error, Kind, Result};
 use crate::model::{CollectionName, matches_glob};
 use crate::weaviate::Capability;
 use crate::weaviate::http::client::Client;
@@ -28,9 +28,8 @@ impl Client {
                 Kind::Unauthorised,
                 format!("the key has no permission to see all tenants of `{name}`: {error}"),
             )
-            .with_hint(
-                "grant the key read_tenants on all tenants, or select tenants with --tenant",
-            ),
+            .with_hint("grant the key read_tenants on all tenants, or select tenants with --tenant")
+            .advising(&[AdvisedOption::Tenant]),
             _ => error,
         })
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Remedy, Result};
 use crate::model::CollectionName;
 use crate::weaviate::http::client::Client;
 
@@ -19,7 +19,7 @@ const START_THE_NODE: &str = "start the node, or pass --allow-degraded to contin
 
 /// True for an error of [`Client::lacks`].
 pub(in crate::weaviate) fn is_replica_down(error: &Error) -> bool {
-    error.hint() == Some(START_THE_NODE)
+    error.remedy() == Some(&Remedy::StartNode)
 }
 
 /// A shard as the server lists it. Older servers do not report its nodes.
@@ -144,7 +144,7 @@ impl Client {
             self.missing.lacking.get_or_init(|| what);
             return Ok(());
         }
-        Err(Error::transient(what).with_hint(START_THE_NODE))
+        Err(Error::transient(what).with_remedy(Remedy::StartNode, START_THE_NODE))
     }
 
     async fn who_is_away(&self) -> String {

@@ -1,6 +1,6 @@
 //! Checks that the receipts of a document follow each other without gaps from the end of the header.
 
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Receipt;
 
 /// Receipts that have bytes, in the order of the file.
@@ -49,5 +49,5 @@ fn torn(why: String) -> Error {
         Kind::JournalDamaged,
         format!("the journal does not describe the unfinished archive: {why}"),
     )
-    .with_hint("start over with --restart")
+    .with_restart_hint(Restart::start_over())
 }

@@ -17,7 +17,7 @@ use super::sealed_units::{Decode, SealedUnits};
 use super::{End, Found, Layout, Location, Sealed, UnitWriter};
 use crate::archive::header::Header;
 use crate::archive::trailer::{Frame, Trailer, broken_seal, check_counts, complete_header, hex};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::format::{Codec, PlainLines, SEPARATOR};
 use crate::job::Receipt;
 use crate::storage::AppendFile;
@@ -162,7 +162,7 @@ fn check_length(at: &Location, file: &dyn AppendFile, end: u64) -> Result<()> {
                 at.path().display()
             ),
         )
-        .with_hint("restore the original file, or start over with --restart")),
+        .with_restart_hint(Restart::start_over().preceded_by("restore the original file, or "))),
         false => Ok(()),
     }
 }

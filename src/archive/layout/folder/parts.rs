@@ -7,7 +7,7 @@ use super::part_format::PartFormat;
 use crate::archive::header::Header;
 use crate::archive::layout::{Encoder, Location, Placed, UnitReader, UnitWriter, Uploads};
 use crate::archive::trailer::{Frame, Hex, hex};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{LaneId, Receipt};
 use crate::pipe::Buffers;
 use crate::storage::{Storage, Written};
@@ -139,8 +139,9 @@ pub(super) fn check_written(at: &Location, folder: &str, frames: &[Frame]) -> Re
             Some(_) => format!("`{path}` in the unfinished archive differs from the journal"),
             None => format!("`{path}` is missing in the unfinished archive"),
         };
-        return Err(Error::new(Kind::Mismatch, message)
-            .with_hint("restore the original file, or start over with --restart"));
+        return Err(Error::new(Kind::Mismatch, message).with_restart_hint(
+            Restart::start_over().preceded_by("restore the original file, or "),
+        ));
     }
     Ok(())
 }

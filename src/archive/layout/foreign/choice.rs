@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::outline::{LISTS, List, Outline};
 use super::source::{Sort, Source};
 use super::{Reading, file_names};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Remedy, Result};
 use crate::model::{CollectionName, Definition};
 
 /// The collection of a file.
@@ -145,8 +145,10 @@ fn choose(
 fn several(names: &BTreeSet<CollectionName>) -> Error {
     let names: Vec<String> = names.iter().map(|name| format!("`{name}`")).collect();
     let message = format!("the file has several collections: {}", names.join(", "));
-    Error::new(Kind::Incompatible, message)
-        .with_hint("choose one with --name <NAME>, or with --name <NAME>=<NEW> to rename it")
+    Error::new(Kind::Incompatible, message).with_remedy(
+        Remedy::DescribeFile,
+        "choose one with --name <NAME>, or with --name <NAME>=<NEW> to rename it",
+    )
 }
 
 /// A list of objects without a definition is taken for what its objects say, or the user.
@@ -191,7 +193,8 @@ fn nameless() -> Error {
         Kind::Incompatible,
         "the file does not say which collection its objects belong to",
     )
-    .with_hint(
+    .with_remedy(
+        Remedy::DescribeFile,
         "to restore it, pass its schema with --schema <FILE>, or its name with --name <NAME>",
     )
 }

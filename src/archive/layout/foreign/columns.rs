@@ -191,7 +191,7 @@ impl Columns {
                 Kind::Usage,
                 format!("{flag}: the file has no column `{name}`"),
             )
-            .with_kept("nothing was written")
+            .with_nothing_written()
             .with_hint(format!(
                 "its columns are {}; --column FROM=TO renames one",
                 self.listed()

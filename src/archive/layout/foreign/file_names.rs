@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::values::json::some_of;
 use crate::model::CollectionName;
 
@@ -61,8 +61,8 @@ pub(super) fn refuse_mixture<'a>(
         "pass each file in a command of its own, with the --name of its collection, and with --merge if that exists"
     };
     Err(Error::new(Kind::Incompatible, message)
-        .with_kept("nothing was written")
-        .with_hint(hint))
+        .with_nothing_written()
+        .with_remedy(Remedy::DescribeFile, hint))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use super::convert::{Converter, Row};
 use super::mapping::Mapping;
 use crate::archive::wrong_class::Classes;
 use crate::count::counted;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::Lines;
 use crate::format::values::cells::has_words_for_missing;
 use crate::format::values::json::{MAX_COLUMNS, beginning};
@@ -128,11 +128,7 @@ impl Findings {
     /// Refuses objects with data that would be lost, and a list of which no object can be restored.
     pub fn check(&mut self, advice: &Advice) -> Result<()> {
         if let Some(error) = self.failure.take() {
-            let copy = Error::new(error.kind(), error.message());
-            return Err(match error.hint() {
-                Some(hint) => copy.with_hint(hint),
-                None => copy,
-            });
+            return Err(Error::new(error.kind(), error.message()).with_hint_of(&error));
         }
         if !self.unknown.is_empty() {
             let named = self.unknown.iter().take(NAMED);
@@ -141,13 +137,14 @@ impl Findings {
             if self.unknown.len() > NAMED {
                 named.push("others".to_owned());
             }
-            return Err(refusal(format!(
+            let message = format!(
                 "objects have members that are not restored: {}",
                 named.join(", ")
-            ))
-            .with_hint(advice.flags().unwrap_or_else(|| {
-                "pass --flat if they are properties, or remove them from the objects; --column NAME= leaves one out".to_owned()
-            })));
+            );
+            let general = "pass --flat if they are properties, or remove them from the objects; \
+                           --column NAME= leaves one out";
+            let hint = advice.flags().unwrap_or_else(|| general.to_owned());
+            return Err(refusal(message).with_remedy(Remedy::DescribeFile, hint));
         }
         match &self.first_refusal {
             Some(first) if self.refused == self.objects => {
@@ -166,12 +163,14 @@ impl Findings {
             return error;
         }
         if let Some(flags) = advice.flags() {
-            return error.with_hint(flags);
+            return error.with_remedy(Remedy::DescribeFile, flags);
         }
-        error.with_hint(format!(
-            "pass --derive-ids to derive the ids from their texts, or --id-column <NAME> to name the column with the ids; the columns are {}",
+        let hint = format!(
+            "pass --derive-ids to derive the ids from their texts, \
+             or --id-column <NAME> to name the column with the ids; the columns are {}",
             self.columns.listed()
-        ))
+        );
+        error.with_remedy(Remedy::DescribeFile, hint)
     }
 
     /// True if any of them can be restored.
@@ -232,5 +231,5 @@ impl Findings {
 }
 
 fn refusal(message: String) -> Error {
-    Error::new(Kind::Incompatible, message).with_kept("nothing was written")
+    Error::new(Kind::Incompatible, message).with_nothing_written()
 }

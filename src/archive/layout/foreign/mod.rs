@@ -51,7 +51,7 @@ use crate::archive::header::{Contents, Header, mark};
 use crate::archive::trailer::{TenantState, broken_seal};
 use crate::archive::wrong_class::WrongClass;
 use crate::count::counted;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::values::json::{beginning, some_of};
 use crate::format::{Codec, Lines};
 use crate::model::CollectionName;
@@ -192,7 +192,7 @@ impl Survey {
             take_lists(&mut outline, &header.collection, siblings, &mut doubts)?;
         if places.is_empty() && foreign.lacks_definition && outline.stated_count.is_none() {
             let message = "this is not an archive: it has neither a schema nor a list of objects";
-            return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was written"));
+            return Err(Error::new(Kind::Incompatible, message).with_nothing_written());
         }
         if findings.objects > 0 && findings.failure.is_none() {
             let is_defined = !foreign.lacks_definition && findings.flat == 0;
@@ -375,9 +375,10 @@ fn take_lists(
             "the file has no list of objects, but members under keys such as `{}`",
             beginning(key)
         );
-        return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was written").with_hint(
-            "if each member is one object, restore the output of `jq '{objects: .}' FILE`; the keys become the ids, with --derive-ids if they are no UUIDs",
-        ));
+        let hint = "if each member is one object, restore the output of `jq '{objects: .}' FILE`; \
+                    the keys become the ids, with --derive-ids if they are no UUIDs";
+        let error = Error::new(Kind::Incompatible, message).with_nothing_written();
+        return Err(error.with_remedy(Remedy::DescribeFile, hint));
     }
     if total == 0 && !(elsewhere.is_empty() && outline.unknown.is_empty()) {
         elsewhere.append(&mut outline.unknown);
@@ -388,7 +389,7 @@ fn take_lists(
                 first_of(&elsewhere)
             ),
         )
-        .with_kept("nothing was written")
+        .with_nothing_written()
         .with_hint("the objects of a document are a list with the name `objects`; `jq '{objects: .NAME}' FILE` takes them from another member"));
     }
     elsewhere.append(&mut outline.skipped);

@@ -14,7 +14,7 @@ use crate::commands::clear::archived_copy::ArchivedCopy;
 use crate::commands::live::identity::{Doubt, Marks, look_at};
 use crate::commands::live::obligations::blocked_writes;
 use crate::commands::live::obligations::definition::Kept;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{Flag, JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::retry::Policy;
@@ -74,7 +74,7 @@ impl Recreation {
                 Kind::JournalDamaged,
                 "the schema that the job recorded is missing",
             )
-            .with_hint("restore definition.json in the job folder; if the collection still exists, you can start over with --restart")
+            .with_restart_hint(Restart::start_over().preceded_by("restore definition.json in the job folder; if the collection still exists, you can "))
         })
     }
 

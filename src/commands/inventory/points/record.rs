@@ -9,13 +9,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::inventory::minute;
 use crate::count::{counted, some_of};
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::job::JobId;
-use crate::journal::{JobFolder, Note, StateDir};
+use crate::journal::{
+    Encoding, FilePerCollection, JobFolder, JobRecord, Note, OnDamage, OnRestart, StateDir,
+};
 use crate::storage::small_file::rfc3339;
 
 /// The paths of the holders of one collection of a job, one in each line. A prune keeps what an unfinished job names.
 pub(in crate::commands) const HOLDERS: Note<String> = Note::named("older archives");
+
+/// The record of the older archives from which a restore takes the tenants of one target collection.
+const TENANT_SOURCES: JobRecord<FilePerCollection, TenantSources> = JobRecord {
+    file: FilePerCollection::Topic("holders"),
+    encoding: Encoding::SORTED_JSON,
+    on_restart: OnRestart::Dropped,
+    on_damage: OnDamage::StartOver,
+};
 
 /// The result of the search for the selected tenants that one archive has left out.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -79,34 +89,18 @@ impl Gap {
 }
 
 impl TenantSources {
-    fn file_name(collection: &str) -> String {
-        JobFolder::file_about("holders", collection)
-    }
-
     /// The record of a job for its target `collection`, if it has one.
     pub(in crate::commands) fn read(
         jobs: &StateDir,
         job: &JobId,
         collection: &str,
     ) -> Result<Option<Self>> {
-        let name = TenantSources::file_name(collection);
-        let parsed = jobs
-            .read_about(job, &name)?
-            .map(|it| serde_json::from_slice(&it));
-        parsed.transpose().map_err(|cause| {
-            Error::new(
-                Kind::JournalDamaged,
-                format!("cannot read `{name}` of job {job}"),
-            )
-            .with_cause(cause)
-            .with_hint("pass --restart to start over")
-        })
+        TENANT_SOURCES.read_unlocked(jobs, job, collection)
     }
 
     /// Writes the record for the target `collection`; durable on return.
     pub(in crate::commands) fn save(&self, folder: &JobFolder, collection: &str) -> Result<()> {
-        let text = serde_json::json!(self).to_string();
-        folder.save(&TenantSources::file_name(collection), text.as_bytes())
+        TENANT_SOURCES.in_folder(folder, collection).save(self)
     }
 
     /// The tenants that come from older archives.

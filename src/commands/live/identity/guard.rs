@@ -14,7 +14,7 @@ use tokio::sync::RwLock;
 
 use super::{Doubt, Marks, Proof, Renewal, Same, Witness, ask_activating, look};
 use crate::commands::live::tenants::presence::Presence;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::JobKind;
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Key, Tenant};
@@ -240,21 +240,26 @@ impl Guard {
             // There is nothing to compare with yet.
             Same::Unknown(Doubt::NoMarks(_)) => self.believe(true),
             Same::Unknown(Doubt::Inactive(_)) => self.believe(false),
-            Same::Unknown(why) => Err(self.stopped(Kind::Mismatch, &why.to_string()).with_hint(
-                "start over with --restart; only if you know that it was not deleted and \
-                 created again, continue with --resume --moved",
-            )),
+            Same::Unknown(why) => {
+                let restart = Restart::start_over().followed_by(
+                    "; only if you know that it was not deleted and created again, \
+                     continue with --resume --moved",
+                );
+                Err(self
+                    .stopped(Kind::Mismatch, &why.to_string())
+                    .with_restart_hint(restart))
+            }
             Same::No(why) => {
                 let kind = self.client.role().refused();
-                let hint = match self.is_filled_by_job()? {
+                let first = match self.is_filled_by_job()? {
                     true => {
                         "if somebody deleted it, the server may have re-created it for this \
-                         job's writes; if it holds nothing else, delete it and start over with \
-                         --restart"
+                         job's writes; if it holds nothing else, delete it and "
                     }
-                    false => "find out who changed it, then start over with --restart",
+                    false => "find out who changed it, then ",
                 };
-                Err(self.stopped(kind, &why).with_hint(hint))
+                let restart = Restart::start_over().preceded_by(first);
+                Err(self.stopped(kind, &why).with_restart_hint(restart))
             }
         }
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Identity;
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Definition, Key, Tenant};
@@ -209,7 +209,7 @@ impl Marks {
         let damaged = |cause: serde_json::Error| {
             Error::new(Kind::JournalDamaged, "cannot read `identity.json`")
                 .with_cause(cause)
-                .with_hint("pass --restart to start over")
+                .with_restart_hint(Restart::pass_to("start over"))
         };
         let versioned: Versioned = serde_json::from_str(text).map_err(damaged)?;
         match versioned.version {

@@ -29,7 +29,7 @@ use std::fmt;
 
 use crate::commands::live::tenants::presence::with_status;
 use crate::commands::session::Session;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Definition};
 use crate::retry::Policy;
@@ -315,12 +315,12 @@ pub(crate) fn may_continue(
     match same {
         Same::Yes(_) => Ok(Continue::AsItIs),
         Same::No(why) => {
-            let hint = format!(
-                "pass --restart to start over with the current collection; if there is none, \
-                 run `elysiactl jobs cancel {}`",
+            let otherwise = format!(
+                "; if there is none, run `elysiactl jobs cancel {}`",
                 state.job
             );
-            Err(refused(state, why).with_hint(hint))
+            let restart = Restart::pass_to("start over with the current collection");
+            Err(refused(state, why).with_restart_hint(restart.followed_by(&otherwise)))
         }
         Same::Unknown(_) if !has_committed => Ok(Continue::PlanAgain),
         Same::Unknown(why) if is_vouched_for(session, state, client, same) => {
@@ -328,12 +328,13 @@ pub(crate) fn may_continue(
             Ok(Continue::AsItIs)
         }
         Same::Unknown(why) if session.is_moved => {
-            Err(refused(state, &why.to_string()).with_hint("pass --restart to start over"))
+            Err(refused(state, &why.to_string()).with_restart_hint(Restart::pass_to("start over")))
         }
-        Same::Unknown(why) => Err(refused(state, &why.to_string()).with_hint(
-            "if you know that it is the same collection, pass --moved; otherwise start over \
-             with --restart",
-        )),
+        Same::Unknown(why) => {
+            let first = "if you know that it is the same collection, pass --moved; otherwise ";
+            let restart = Restart::start_over().preceded_by(first);
+            Err(refused(state, &why.to_string()).with_restart_hint(restart))
+        }
     }
 }
 

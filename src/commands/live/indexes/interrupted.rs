@@ -13,10 +13,27 @@ use crate::commands::session::counter::Counter;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::JobKind;
-use crate::journal::JobFolder;
+use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
 use crate::model::{CollectionName, Definition, Key};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Doubts, Mender};
+
+/// The record of the writes to one collection whose outcome is unknown, and of the nudges that must be undone there.
+pub(crate) const DOUBTS: JobRecord<FilePerCollection, Doubts> = JobRecord {
+    file: FilePerCollection::TopicAndFullName("doubts"),
+    encoding: Encoding {
+        decode: |bytes| Ok(Doubts::parse(bytes)?),
+        encode: |doubts| Ok(doubts.to_bytes()?),
+    },
+    on_restart: OnRestart::Inherited,
+    on_damage: OnDamage::Stop,
+};
+
+/// Reads the job's doubts about one collection: its writes whose outcome is unknown. Without a record there are none.
+pub(crate) fn recorded_doubts(folder: &JobFolder, collection: &str) -> Result<Doubts> {
+    let doubts = DOUBTS.in_folder(folder, collection).read()?;
+    Ok(doubts.unwrap_or_default())
+}
 
 /// Creates the `Mender` that has objects of one collection indexed again, and that keeps its doubts in the job's
 /// folder. An attempt must have only one for each collection.
@@ -27,8 +44,9 @@ pub(crate) fn mender_of(
 ) -> Result<Arc<Mender>> {
     let folder = folder.clone();
     let name = definition.name()?;
-    let doubts = Doubts::parse(&folder.doubts(name.as_str())?)?;
-    let save = Box::new(move |bytes: &[u8]| folder.save_doubts(name.as_str(), bytes));
+    let doubts = recorded_doubts(&folder, name.as_str())?;
+    let save =
+        Box::new(move |bytes: &[u8]| DOUBTS.in_folder(&folder, name.as_str()).save_encoded(bytes));
     Mender::new(client.clone(), definition, doubts, save).map(Arc::new)
 }
 
@@ -41,7 +59,7 @@ fn with_nudges(folder: &JobFolder) -> Result<Vec<(CollectionName, Doubts)>> {
         .targets()
         .filter(|_| identity.kind != JobKind::Backup)
     {
-        let doubts = Doubts::parse(&folder.doubts(name)?)?;
+        let doubts = recorded_doubts(folder, name)?;
         if !doubts.nudged().is_empty() {
             all.push((CollectionName::parse(name)?, doubts));
         }

@@ -31,7 +31,9 @@ use crate::event::{Event, Notice};
 use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
-pub(crate) use interrupted::{has_nudges, mender_of, put_back, warn_of_holes};
+pub(crate) use interrupted::{
+    DOUBTS, has_nudges, mender_of, put_back, recorded_doubts, warn_of_holes,
+};
 pub(crate) use training::{Filled, Trainer};
 pub(crate) use training_sink::{EarlyTraining, SourceTraining, TrainingSink};
 

@@ -16,7 +16,7 @@ use crate::commands::live::source::Reads;
 use crate::commands::live::source::choice::{Choice, Inactive, choose};
 use crate::commands::live::tenants::presence::Presence;
 use crate::commands::session::Session;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Plan;
 use crate::journal::{Note, State};
 use crate::model::{CollectionName, Tenant};
@@ -244,7 +244,7 @@ impl SourceState {
                     state.spec.identity.source, state.job
                 ),
             )
-            .with_hint("pass --restart to start over with the new selection")),
+            .with_restart_hint(Restart::pass_to("start over with the new selection"))),
             _ => Ok(()),
         }
     }

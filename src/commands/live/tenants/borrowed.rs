@@ -11,19 +11,31 @@ use serde::{Deserialize, Serialize};
 use crate::commands::live::tenants::change::switch;
 use crate::commands::live::tenants::presence::with_status;
 use crate::commands::live::tenants::writes::{Activation, OwnWrites, written_to};
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::job::JobKind;
-use crate::journal::JobFolder;
+use crate::journal::{
+    Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart, OneFile,
+};
 use crate::model::CollectionName;
-use crate::sync::Mutex;
 use crate::weaviate::{Client, Role, TenantStatus};
 
-/// The file in the job's folder that lists the borrowed tenants of all its collections.
-const FILE: &str = "borrowed-tenants.json";
+/// The record of the tenants that a job has borrowed, by the names of their collections.
+const BORROWED_TENANTS: JobRecord<OneFile, BTreeMap<String, Entry>> = JobRecord {
+    file: OneFile("borrowed-tenants.json"),
+    encoding: Encoding::SORTED_JSON,
+    on_restart: OnRestart::Dropped,
+    on_damage: OnDamage::Delete {
+        consequence: Some("some tenants may then stay active"),
+    },
+};
 
-/// The lock that is held while the file of borrowed tenants is rewritten, because all collections of a job share that
-/// file.
-static WRITING: Mutex<()> = Mutex::new(());
+/// The record in which a copy of release 0.1.3 has listed the borrowed tenants of one target. It is only read.
+const ACTIVATED_TENANTS: JobRecord<FilePerCollection, Vec<String>> = JobRecord {
+    file: FilePerCollection::Topic("activated"),
+    encoding: Encoding::LINES,
+    on_restart: OnRestart::Dropped,
+    on_damage: OnDamage::Stop,
+};
 
 /// The record of the inactive tenants that a restore or a copy has activated in one collection.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -47,27 +59,22 @@ pub(super) fn applies(folder: &JobFolder, client: &Client) -> Result<bool> {
 
 /// Reads the records of the borrowed tenants of a job, by the names of their collections.
 pub(super) fn all(folder: &JobFolder) -> Result<BTreeMap<String, Entry>> {
-    if let Some(text) = folder.text(FILE)? {
-        return serde_json::from_str(&text).map_err(|cause| {
-            Error::new(Kind::JournalDamaged, format!("cannot read `{FILE}`"))
-                .with_cause(cause)
-                .with_hint(
-                    "delete it from the folder of the job; some tenants may then stay active",
-                )
-        });
-    }
-    // A copy of release 0.1.3 has a list for each target.
-    let (job, mut all) = (folder.state()?.spec.identity, BTreeMap::<_, Entry>::new());
+    let entries = BORROWED_TENANTS.in_folder(folder).read()?;
+    entries.map_or_else(|| entries_of_earlier_release(folder), Ok)
+}
+
+/// Reads the borrowed tenants that a copy of release 0.1.3 has recorded, by the names of their collections.
+fn entries_of_earlier_release(folder: &JobFolder) -> Result<BTreeMap<String, Entry>> {
+    let job = folder.state()?.spec.identity;
+    let mut entries = BTreeMap::<_, Entry>::new();
     for name in job.targets().filter(|_| job.kind == JobKind::Copy) {
-        let text = folder.text(&JobFolder::file_about("activated", name))?;
-        for tenant in text.unwrap_or_default().lines() {
-            all.entry(name.to_owned())
-                .or_default()
-                .active
-                .insert(tenant.to_owned(), None);
+        let tenants = ACTIVATED_TENANTS.in_folder(folder, name).read()?;
+        for tenant in tenants.unwrap_or_default() {
+            let entry = entries.entry(name.to_owned()).or_default();
+            entry.active.insert(tenant, None);
         }
     }
-    Ok(all)
+    Ok(entries)
 }
 
 /// The borrowed tenants of one collection that the job must still deactivate, each with the time of its activation if
@@ -88,11 +95,12 @@ pub(super) fn change(
     name: &CollectionName,
     change: impl FnOnce(&mut Entry),
 ) -> Result<()> {
-    let _writing = WRITING.lock();
-    let mut entries = all(folder)?;
-    change(entries.entry(name.to_string()).or_default());
-    entries.retain(|_, entry| *entry != Entry::default());
-    folder.save(FILE, serde_json::json!(entries).to_string().as_bytes())
+    BORROWED_TENANTS.in_folder(folder).update(|entries| {
+        let mut entries = entries.map_or_else(|| entries_of_earlier_release(folder), Ok)?;
+        change(entries.entry(name.to_string()).or_default());
+        entries.retain(|_, entry| *entry != Entry::default());
+        Ok(Some(entries))
+    })
 }
 
 /// Records that the job is about to activate these tenants, which were inactive at `time`, in Unix milliseconds.

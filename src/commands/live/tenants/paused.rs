@@ -7,9 +7,17 @@
 use crate::commands::live::tenants::change::{deactivate, switch};
 use crate::commands::live::tenants::presence::with_status;
 use crate::error::Result;
-use crate::journal::JobFolder;
+use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
 use crate::model::CollectionName;
 use crate::weaviate::{Client, TenantStatus};
+
+/// The record of the tenants of one collection that the job has deactivated for a moment and must activate again.
+const PAUSED_TENANTS: JobRecord<FilePerCollection, Vec<String>> = JobRecord {
+    file: FilePerCollection::Topic("paused"),
+    encoding: Encoding::LINES,
+    on_restart: OnRestart::Dropped,
+    on_damage: OnDamage::Stop,
+};
 
 /// Records these tenants as paused, and deactivates them until [`end`] is called. Any earlier pause in the collection
 /// must have ended, because its record is overwritten.
@@ -22,7 +30,8 @@ pub(crate) async fn begin(
     if tenants.is_empty() {
         return Ok(());
     }
-    folder.save(&file_of(name), tenants.join("\n").as_bytes())?;
+    let record = PAUSED_TENANTS.in_folder(folder, name.as_str());
+    record.save(&tenants.to_vec())?;
     deactivate(client, name, tenants).await
 }
 
@@ -36,16 +45,11 @@ pub(crate) async fn end(folder: &JobFolder, client: &Client, name: &CollectionNa
     let (from, to) = (TenantStatus::Cold, TenantStatus::Hot);
     let inactive = with_status(client, name, &tenants, from).await?;
     switch(client, name, inactive, from, to).await?;
-    folder.save(&file_of(name), b"")
+    PAUSED_TENANTS.in_folder(folder, name.as_str()).clear()
 }
 
 /// The tenants of a collection that the job has paused (deactivated for a moment) and must still activate.
 pub(crate) fn recorded(folder: &JobFolder, name: &CollectionName) -> Result<Vec<String>> {
-    let text = folder.text(&file_of(name))?.unwrap_or_default();
-    Ok(text.lines().map(str::to_owned).collect())
-}
-
-/// The name of the file in the job's folder that lists the paused tenants of a collection.
-fn file_of(name: &CollectionName) -> String {
-    JobFolder::file_about("paused", name.as_str())
+    let tenants = PAUSED_TENANTS.in_folder(folder, name.as_str()).read()?;
+    Ok(tenants.unwrap_or_default())
 }

@@ -9,17 +9,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, Kind, Result};
-use crate::journal::JobFolder;
+use crate::error::Result;
+use crate::journal::{Encoding, JobFolder, JobRecord, OnDamage, OnRestart, OneFile};
 use crate::model::{CollectionName, Tenant};
-use crate::sync::Mutex;
 
-/// The file in the job's folder that lists the tenants which the job creates and keeps inactive.
-pub(crate) const FILE: &str = "inactive-tenants.json";
-
-/// The lock that is held while the file of created inactive tenants is rewritten, because all collections of a job
-/// share that file.
-static WRITING: Mutex<()> = Mutex::new(());
+/// The record of the tenants that a job creates and keeps inactive, for all its collections.
+pub(crate) const INACTIVE_TENANTS: JobRecord<OneFile, Entries> = JobRecord {
+    file: OneFile("inactive-tenants.json"),
+    encoding: Encoding::SORTED_JSON,
+    on_restart: OnRestart::Inherited,
+    on_damage: OnDamage::DeleteAndStartOver,
+};
 
 /// The stored record of the tenants that a job creates in one target collection and keeps inactive.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -36,7 +36,8 @@ type Entries = BTreeMap<String, TenantRecord>;
 impl TenantRecord {
     /// Reads the records of all inactive tenants that a job creates, by the names of their collections.
     pub fn all(folder: &JobFolder) -> Result<Entries> {
-        parse(folder.text(FILE)?.map(String::into_bytes))
+        let entries = INACTIVE_TENANTS.in_folder(folder).read()?;
+        Ok(entries.unwrap_or_default())
     }
 
     /// Reads the record of the inactive tenants that the job creates in one collection. It is empty if none was saved.
@@ -47,19 +48,11 @@ impl TenantRecord {
     /// Saves this record of created tenants as the entry of the collection `name`. A record without tenants removes the
     /// entry.
     pub fn save(&self, folder: &JobFolder, name: &CollectionName) -> Result<()> {
-        let _writing = WRITING.lock();
-        let mut all = Self::all(folder)?;
-        all.insert(name.to_string(), self.clone());
-        all.retain(|_, entry| !entry.tenants.is_empty());
-        folder.save(FILE, serde_json::json!(all).to_string().as_bytes())
+        INACTIVE_TENANTS.in_folder(folder).update(|entries| {
+            let mut entries = entries.unwrap_or_default();
+            entries.insert(name.to_string(), self.clone());
+            entries.retain(|_, entry| !entry.tenants.is_empty());
+            Ok(Some(entries))
+        })
     }
-}
-
-/// Parses the file that lists the inactive tenants which a job creates. A missing file has no entries.
-fn parse(bytes: Option<Vec<u8>>) -> Result<Entries> {
-    serde_json::from_slice(bytes.as_deref().unwrap_or(b"{}")).map_err(|cause| {
-        Error::new(Kind::JournalDamaged, format!("cannot read `{FILE}`"))
-            .with_cause(cause)
-            .with_hint("delete it from the folder of the job, and pass --restart to start over")
-    })
 }

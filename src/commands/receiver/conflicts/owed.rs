@@ -20,38 +20,39 @@ use crate::commands::receiver::contents::{Content, ContentHasher};
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::count::counted;
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::event::Event;
 use crate::job::Cursor;
-use crate::journal::JobFolder;
+use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
 use crate::model::{CollectionName, Key, Renames, Times};
 use crate::pipe::{Page, Visit, Walk};
 use crate::sync::Mutex;
 use crate::weaviate::{Collection, ReferenceSink, Role};
 
+/// The record of the overwritten objects of one collection that still lack their references.
+const PENDING_REFERENCES: JobRecord<FilePerCollection, Vec<(Key, Content)>> = JobRecord {
+    file: FilePerCollection::Topic("references"),
+    encoding: Encoding::SORTED_JSON,
+    on_restart: OnRestart::Dropped,
+    on_damage: OnDamage::Delete { consequence: None },
+};
+
 /// The references that a job has yet to add to overwritten objects of one collection. Every change is saved to a file
 /// in the job's folder.
 pub(super) struct OwedReferences {
     folder: Arc<JobFolder>,
-    file: String,
+    collection: CollectionName,
     objects: Mutex<BTreeMap<Key, Content>>,
 }
 
 impl OwedReferences {
     /// Reads the pending references of the collection `name` from the job's folder. Without a file there are none.
     pub fn open(folder: &Arc<JobFolder>, name: &CollectionName) -> Result<Self> {
-        let file = JobFolder::file_about("references", name.as_str());
-        let text = folder.text(&file)?;
-        let objects: Vec<(Key, Content)> = serde_json::from_str(text.as_deref().unwrap_or("[]"))
-            .map_err(|cause| {
-                Error::new(Kind::JournalDamaged, format!("cannot read `{file}`"))
-                    .with_cause(cause)
-                    .with_hint("delete it from the folder of the job")
-            })?;
+        let objects = PENDING_REFERENCES.in_folder(folder, name.as_str()).read()?;
         Ok(OwedReferences {
             folder: folder.clone(),
-            file,
-            objects: Mutex::new(objects.into_iter().collect()),
+            collection: name.clone(),
+            objects: Mutex::new(objects.into_iter().flatten().collect()),
         })
     }
 
@@ -72,8 +73,8 @@ impl OwedReferences {
     }
 
     fn save(&self, objects: &BTreeMap<Key, Content>) -> Result<()> {
-        let text = serde_json::json!(Vec::from_iter(objects)).to_string();
-        self.folder.save(&self.file, text.as_bytes())
+        let file = PENDING_REFERENCES.in_folder(&self.folder, self.collection.as_str());
+        file.save(&Vec::from_iter(objects.clone()))
     }
 }
 

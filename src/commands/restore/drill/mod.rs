@@ -29,10 +29,12 @@ use crate::commands::request::{DrillOptions, RestoreOptions, Work};
 use crate::commands::restore::{self, ArchivePlan, RestoreOperation, may_continue};
 use crate::commands::session::server::Server;
 use crate::commands::session::{Claimed, Outcome, Running, Session, Unfinished};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Plan;
 use crate::job::{Identity, JobKind};
-use crate::journal::{Flag, JobFolder, Note, Obligation, State};
+use crate::journal::{
+    Encoding, Flag, JobFolder, JobRecord, Note, Obligation, OnDamage, OnRestart, OneFile, State,
+};
 use crate::model::CollectionName;
 use crate::weaviate::{Collection, Role};
 pub(crate) use groups::drill_groups;
@@ -48,8 +50,13 @@ const SINCE: Note<Timestamp> = Note::named("working since");
 const RECORDED: Flag = Flag::named("results recorded");
 /// A run has ended early and has begun to delete the scratch collections.
 const ABANDONED: Flag = Flag::named("abandoned");
-/// The file in the job's folder with a [`DrillResult`] for each collection.
-const RESULTS: &str = "drill.json";
+/// The record of what a drill has found out about each of its collections.
+const RESULTS: JobRecord<OneFile, Vec<DrillResult>> = JobRecord {
+    file: OneFile("drill.json"),
+    encoding: Encoding::INDENTED_JSON,
+    on_restart: OnRestart::Dropped,
+    on_damage: OnDamage::Ignore,
+};
 /// The number of archived objects by which a collection with tenants is recognised.
 const WITNESSES: usize = 16;
 
@@ -80,9 +87,20 @@ pub(in crate::commands) fn drill<'a>(
 }
 
 fn key(options: &DrillOptions) -> Result<Identity> {
-    let destination = lookup::absolute(&options.destination)?;
-    let collection = options.collection.as_str();
-    Ok(Identity::of(JobKind::Restore, &destination, collection))
+    // Every option is named, so that a new one does not compile until it is decided here.
+    let DrillOptions {
+        collection,
+        destination,
+        // These reach the job's identity through the options of its restore.
+        archives: _,
+        settings: _,
+    } = options;
+    let destination = lookup::absolute(destination)?;
+    Ok(Identity::of(
+        JobKind::Restore,
+        &destination,
+        collection.as_str(),
+    ))
 }
 
 /// A new name also means that no alias is created.
@@ -128,10 +146,8 @@ pub(in crate::commands) fn results(
     let (key, mut all) = (key(options)?, Vec::new());
     for listed in session.state.last_jobs_about(&key)? {
         let is_it = |job: &State| job.is_done && job.spec.identity.is_about_the_same(&key);
-        if listed.state.as_ref().is_ok_and(is_it)
-            && let Some(bytes) = session.state.read_about(&listed.id, RESULTS)?
-        {
-            all.extend(serde_json::from_slice::<Vec<DrillResult>>(&bytes).ok());
+        if listed.state.as_ref().is_ok_and(is_it) {
+            all.extend(RESULTS.read_unlocked(&session.state, &listed.id)?);
         }
     }
     let last = all
@@ -208,7 +224,10 @@ impl DrillOperation<'_> {
         let message = format!("the scratch collection `{name}` belongs to another drill");
         Err(Error::new(Kind::Mismatch, message)
             .with_kept("nothing was changed")
-            .with_hint("if that drill no longer runs, pass --restart to delete the collection"))
+            .with_restart_hint(
+                Restart::pass_to("delete the collection")
+                    .preceded_by("if that drill no longer runs, "),
+            ))
     }
 }
 

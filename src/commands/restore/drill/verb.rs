@@ -151,7 +151,7 @@ impl Drill<'_> {
 
     fn record(&self, job: &Job, facts: &DrillFacts) -> Result<()> {
         let ((results, _), folder) = (self.judge(job, facts)?, &self.restore.receiver.folder);
-        folder.save(RESULTS, format!("{:#}\n", json!(results)).as_bytes())?;
+        RESULTS.in_folder(folder).save(&results)?;
         for (member, result) in self.restore.receiver.members.iter().zip(&results) {
             self.leave(&member.archive, &result.mark);
         }
@@ -177,9 +177,8 @@ impl Drill<'_> {
     pub fn complete_report(&self, summary: &Summary) -> Result<()> {
         self.restore.complete_report(summary)?;
         let folder = &self.restore.receiver.folder;
-        let results = self.session.state.read_about(folder.id(), RESULTS)?;
-        let results = results.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-        results.map_or(Ok(()), |it| add_to_report(folder, "drill", it))
+        let results = RESULTS.in_folder(folder).read()?;
+        results.map_or(Ok(()), |it| add_to_report(folder, "drill", json!(it)))
     }
 
     /// Deletes the scratch collections after an error. If the server is away they stay, and a resume continues with them.

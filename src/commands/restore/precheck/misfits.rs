@@ -4,7 +4,7 @@ use crate::archive::Archive;
 use crate::commands::receiver::incompatible;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
-use crate::error::Result;
+use crate::error::{AdvisedOption, Result};
 use crate::format::Declared;
 use crate::format::values::json::some_of;
 use crate::model::{Definition, PropertyType};
@@ -85,32 +85,48 @@ pub(super) fn check_fit(
     }
     let can_add =
         columns.is_some_and(|it| strange.keys().all(|name| it.undeclared.contains_key(name)));
-    let hint = match (there.is_some(), is_reshaped) {
+    const SCHEMA: &[AdvisedOption] = &[AdvisedOption::Schema];
+    const PATCH: &[AdvisedOption] = &[AdvisedOption::SchemaPatch];
+    const BOTH: &[AdvisedOption] = &[AdvisedOption::Schema, AdvisedOption::SchemaPatch];
+    let (options, hint) = match (there.is_some(), is_reshaped) {
         (true, false) if lacks_definition && can_add => {
-            "pass --force-schema to add them to the collection"
+            (&[][..], "pass --force-schema to add them to the collection")
         }
-        (true, _) if lacks_definition => {
-            "add them to the collection first, or declare them with --schema <FILE> and pass --force-schema"
-        }
+        (true, _) if lacks_definition => (
+            SCHEMA,
+            "add them to the collection first, \
+             or declare them with --schema <FILE> and pass --force-schema",
+        ),
         // The server's auto-schema would guess their types from the first value.
-        (true, _) => {
-            "add them to the collection first, or restore into a new collection with --name <NEW> and --schema-patch"
+        (true, _) => (
+            PATCH,
+            "add them to the collection first, \
+             or restore into a new collection with --name <NEW> and --schema-patch",
+        ),
+        (false, true) if lacks_definition => {
+            (BOTH, "correct the schema of --schema or --schema-patch")
         }
-        (false, true) if lacks_definition => "correct the schema of --schema or --schema-patch",
-        (false, true) => "correct --schema or --schema-patch, or restore without them",
-        (false, false) => "add them to the schema with --schema or --schema-patch",
+        (false, true) => (
+            BOTH,
+            "correct --schema or --schema-patch, or restore without them",
+        ),
+        (false, false) => (
+            BOTH,
+            "add them to the schema with --schema or --schema-patch",
+        ),
     };
     let is_valid = |path: &String| {
         path.split('.')
             .all(|it| PropertyType::is_valid_name(it, true))
     };
-    let hint = match columns.and_then(|it| it.advice.hint()) {
-        Some(advice) if !strange.keys().any(is_valid) => {
-            format!("{advice}; the name of a property has only letters, digits and `_`")
-        }
-        Some(advice) => format!("{advice}; or {hint}"),
-        None if is_only_types => HINT_FOR_TYPES.to_owned(),
-        None => hint.to_owned(),
+    let (options, hint) = match columns.and_then(|it| it.advice.hint()) {
+        Some(advice) if !strange.keys().any(is_valid) => (
+            &[][..],
+            format!("{advice}; the name of a property has only letters, digits and `_`"),
+        ),
+        Some(advice) => (options, format!("{advice}; or {hint}")),
+        None if is_only_types => (&[][..], HINT_FOR_TYPES.to_owned()),
+        None => (options, hint.to_owned()),
     };
     let mut omitted = Vec::from_iter(contents.strange_properties.keys().cloned());
     let archived = archive.last_definition().properties()?;
@@ -119,15 +135,16 @@ pub(super) fn check_fit(
             .iter()
             .any(|it| path.split('.').next() == Some(&it.name))
     });
-    let hint = request
+    let for_list = request
         .reshape
-        .hint_for_list(archive.last_definition(), &omitted)
-        .unwrap_or(hint);
-    Err(incompatible(
-        format!(
-            "the objects do not match the schema: {}",
-            misfits.join("; ")
-        ),
-        hint,
-    ))
+        .hint_for_list(archive.last_definition(), &omitted);
+    let message = format!(
+        "the objects do not match the schema: {}",
+        misfits.join("; ")
+    );
+    Err(match for_list {
+        // Only a restore that changes the schema gets this hint, so it takes the advised option.
+        Some(hint) => incompatible(message, hint),
+        None => incompatible(message, hint).advising(options),
+    })
 }

@@ -16,7 +16,7 @@ use crate::commands::restore::precheck::misfits::{check_fit, vector_words};
 use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::retry::check_found;
 use crate::count::{counted, grouped};
-use crate::error::Result;
+use crate::error::{AdvisedOption, Result};
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{TenantStatus, creatable, dropped_vectors};
 
@@ -144,9 +144,12 @@ impl Precheck<'_> {
         let stop = || self.session.stop.check();
         let (words, count) = dimensions::misfits(self.archive, selection, stop).await?;
         if count == contents.count {
-            let other_way = match self.request.replace {
-                true => self.clear_first()?,
-                false => "leave out the vectors with --skip-vectors".to_owned(),
+            let (options, other_way) = match self.request.replace {
+                true => (None, self.clear_first()?),
+                false => (
+                    Some(AdvisedOption::SkipVectors),
+                    "leave out the vectors with --skip-vectors".to_owned(),
+                ),
             };
             return Err(incompatible(
                 format!(
@@ -155,7 +158,8 @@ impl Precheck<'_> {
                     words.join("; ")
                 ),
                 format!("restore into a new collection with --name <NEW>, or {other_way}"),
-            ));
+            )
+            .advising(options.as_slice()));
         }
         // A real run prints each of a few objects when it rejects them.
         if self.session.is_dry_run || count > FEW_MISFITS {

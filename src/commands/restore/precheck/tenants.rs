@@ -7,7 +7,7 @@ use crate::commands::live::lookup;
 use crate::commands::receiver::incompatible;
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
-use crate::error::{Error, Kind, Result};
+use crate::error::{AdvisedOption, Error, Kind, Result};
 use crate::model::Tenant;
 use crate::weaviate::{TenantState, TenantStatus};
 
@@ -60,7 +60,8 @@ impl Precheck<'_> {
         match self.archive.tenant_move().filter(|_| is_empty) {
             Some(moved) => {
                 let message = format!("the file has no object of tenant `{}`", moved.from);
-                Err(incompatible(message, "correct the name after --tenant"))
+                Err(incompatible(message, "correct the name after --tenant")
+                    .advising(&[AdvisedOption::Tenant]))
             }
             None => Ok(()),
         }
@@ -82,25 +83,25 @@ impl Precheck<'_> {
                 "collection `{}` would have no tenants, but objects of the archive have tenants, such as `{first}`",
                 self.name
             );
-            return Err(incompatible(
-                message,
-                "name exactly one tenant with --tenant <NAME>",
-            ));
+            return Err(
+                incompatible(message, "name exactly one tenant with --tenant <NAME>")
+                    .advising(&[AdvisedOption::Tenant]),
+            );
         }
-        Err(incompatible(
-            format!(
-                "collection `{}` has no tenants, but objects of the archive have tenants, such as `{first}`",
-                self.name
-            ),
-            match self.can_be_patched() {
-                true => {
-                    "pass --schema-patch <FILE> with a file that holds {\"multiTenancyConfig\":{\"enabled\":true}} to restore them as tenants, or remove `tenant` from the objects"
-                }
-                false => {
-                    "--column tenant=PROPERTY stores the column as a property, and --column tenant= leaves it out"
-                }
-            },
-        ))
+        let message = format!(
+            "collection `{}` has no tenants, but objects of the archive have tenants, \
+             such as `{first}`",
+            self.name
+        );
+        if !self.can_be_patched() {
+            let hint = "--column tenant=PROPERTY stores the column as a property, \
+                        and --column tenant= leaves it out";
+            return Err(incompatible(message, hint));
+        }
+        let hint = "pass --schema-patch <FILE> with a file that holds \
+                    {\"multiTenancyConfig\":{\"enabled\":true}} to restore them as tenants, \
+                    or remove `tenant` from the objects";
+        Err(incompatible(message, hint).advising(&[AdvisedOption::SchemaPatch]))
     }
 
     /// Objects without a valid tenant cannot be written to a collection with tenants.
@@ -111,20 +112,23 @@ impl Precheck<'_> {
         }
         let first = contents.tenants.keys().find_map(Tenant::name);
         Err(match first {
-            None => incompatible(
-                format!(
+            None => {
+                let message = format!(
                     "collection `{}` has tenants, but no object of the archive has one",
                     self.name
-                ),
-                match self.can_be_patched() {
-                    true => {
-                        "pass --tenant-for-all NAME, give each object a member `tenant`, or pass --schema-patch <FILE> with a file that holds {\"multiTenancyConfig\":{\"enabled\":false}} to restore them without tenants"
-                    }
-                    false => {
-                        "pass --tenant-for-all NAME, or --column NAME=tenant for the column that has the tenants"
-                    }
-                },
-            ),
+                );
+                if self.can_be_patched() {
+                    let hint = "pass --tenant-for-all NAME, give each object a member `tenant`, \
+                                or pass --schema-patch <FILE> with a file that holds \
+                                {\"multiTenancyConfig\":{\"enabled\":false}} \
+                                to restore them without tenants";
+                    incompatible(message, hint).advising(&[AdvisedOption::SchemaPatch])
+                } else {
+                    let hint = "pass --tenant-for-all NAME, \
+                                or --column NAME=tenant for the column that has the tenants";
+                    incompatible(message, hint)
+                }
+            }
             Some(first) => incompatible(
                 format!("no object has a valid tenant name: `{first}` is invalid"),
                 "use letters, digits, `_` and `-`, at most 64 characters",

@@ -47,7 +47,7 @@ struct Refused {
 
 impl Refused {
     fn to_error(&self) -> Error {
-        let error = Error::new(Kind::Incompatible, &self.words).with_kept("no object was written");
+        let error = Error::new(Kind::Incompatible, &self.words).with_no_object_written();
         match self.hint {
             Some(hint) => error.with_hint(hint),
             None => error,

@@ -1,0 +1,25 @@
+//! Carries the records that describe the server from an unfinished job to the job that replaces it.
+//!
+//! A job that starts over forgets its progress, but the tenants that it has created as inactive and the writes with an
+//! unknown outcome are still on the server. This module names every record that is declared as `OnRestart::Inherited`;
+//! a test in `tests/project` checks that.
+
+use crate::commands::earlier::Earlier;
+use crate::commands::live::indexes::DOUBTS;
+use crate::commands::live::tenants::record::INACTIVE_TENANTS;
+use crate::error::Result;
+use crate::job::JobKind;
+use crate::journal::InheritedFile;
+
+/// Reads the files that a new job inherits from the unfinished job that it replaces.
+pub(super) fn inherited_files(earlier: &Earlier) -> Result<Vec<InheritedFile>> {
+    let folder = &earlier.folder;
+    let mut files = Vec::from_iter(INACTIVE_TENANTS.in_folder(folder).inherited_copy()?);
+    let identity = &earlier.state.spec.identity;
+    if matches!(identity.kind, JobKind::Restore | JobKind::Copy) {
+        for target in identity.targets() {
+            files.extend(DOUBTS.in_folder(folder, target).inherited_copy()?);
+        }
+    }
+    Ok(files)
+}
