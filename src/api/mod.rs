@@ -58,7 +58,7 @@ impl Runner {
     /// nothing, and refuses a request that has an unfinished job. For a copy, `server` is the target.
     pub fn new(state_dir: impl AsRef<Path>, server: Connection) -> Result<Self> {
         let state = StateDir::open(state_dir.as_ref())?;
-        let server = Server::at(&server);
+        let server = Server::from_connection(&server);
         Ok(Runner(Caller {
             session: Session::new(state, Arc::new(Silent), Stop::new(Duration::from_secs(20))),
             servers: Servers {
@@ -73,7 +73,7 @@ impl Runner {
     /// Copies read from this server, and not from that of their target.
     #[must_use]
     pub fn source(mut self, server: Connection) -> Self {
-        self.0.servers.source = Some(Server::at(&server));
+        self.0.servers.source = Some(Server::from_connection(&server));
         self
     }
 

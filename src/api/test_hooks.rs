@@ -11,7 +11,7 @@ use crate::job::JobId;
 impl Runner {
     /// A runner with the journal and the delays of this session.
     pub fn for_test(session: Session, server: &Connection) -> Self {
-        let server = Server::at(server);
+        let server = Server::from_connection(server);
         Runner(Caller {
             session,
             servers: Servers {

@@ -14,13 +14,13 @@ use crate::storage::Storage;
 use crate::storage::small_file::{read_bytes, to_bytes};
 
 /// The largest size, in bytes, of an `.awaited` file that is read. It is enough for three million tenants.
-const LONGEST: u64 = 64 << 20;
+const MAX_FILE_BYTES: u64 = 64 << 20;
 
 /// The content of the file `.ARCHIVE.awaited`: the tenants that the archive lacks, and that a restore has either left
 /// missing on a server or brought back from older archives.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct AwaitedMark {
+pub(crate) struct AwaitedTenantsMark {
     /// The tenants of the archive's restore point that a server still lacks after a restore, by the address of that
     /// server.
     pub awaited: BTreeMap<String, BTreeSet<TenantHash>>,
@@ -29,23 +29,23 @@ pub(crate) struct AwaitedMark {
     pub restored: BTreeSet<TenantHash>,
 }
 
-impl AwaitedMark {
+impl AwaitedTenantsMark {
     /// The name of the hidden file that records the awaited and restored tenants of `archive`.
-    pub fn key(archive: &str) -> String {
+    pub fn file_name(archive: &str) -> String {
         format!(".{archive}.awaited")
     }
 
     /// The archive that the file named `key` belongs to, if that is an `.ARCHIVE.awaited` file.
-    pub fn archive_of(key: &str) -> Option<&str> {
+    pub fn archive_of_file_name(key: &str) -> Option<&str> {
         key.strip_prefix('.')?.strip_suffix(".awaited")
     }
 
     /// Reads the awaited and restored tenants of `archive`. Without a file the result is empty, and a damaged file is
     /// an error of kind `Difference`.
     pub fn read(storage: &dyn Storage, archive: &str) -> Result<Self> {
-        let key = AwaitedMark::key(archive);
-        let Some(bytes) = read_bytes(storage, &key, LONGEST)? else {
-            return Ok(AwaitedMark::default());
+        let key = AwaitedTenantsMark::file_name(archive);
+        let Some(bytes) = read_bytes(storage, &key, MAX_FILE_BYTES)? else {
+            return Ok(AwaitedTenantsMark::default());
         };
         serde_json::from_slice(&bytes).map_err(|_| {
             let message = format!("`{}` is damaged", storage.path(&key).display());
@@ -55,21 +55,21 @@ impl AwaitedMark {
 
     /// Reads the `.awaited` file of `archive`, applies `change`, and writes the file if its content differs. The file
     /// is removed once it names no tenant.
-    pub fn change(
+    pub fn update_file(
         storage: &dyn Storage,
         archive: &str,
-        change: impl FnOnce(&mut AwaitedMark),
+        change: impl FnOnce(&mut AwaitedTenantsMark),
     ) -> Result<()> {
-        let before = AwaitedMark::read(storage, archive)?;
+        let before = AwaitedTenantsMark::read(storage, archive)?;
         let mut mark = before.clone();
         change(&mut mark);
         mark.awaited.retain(|_, tenants| !tenants.is_empty());
         if mark == before {
             Ok(())
-        } else if mark == AwaitedMark::default() {
-            storage.remove_file(&AwaitedMark::key(archive))
+        } else if mark == AwaitedTenantsMark::default() {
+            storage.remove_file(&AwaitedTenantsMark::file_name(archive))
         } else {
-            storage.put(&AwaitedMark::key(archive), &to_bytes(&mark)?)
+            storage.put(&AwaitedTenantsMark::file_name(archive), &to_bytes(&mark)?)
         }
     }
 }

@@ -15,14 +15,14 @@ use crate::storage::{Storage, Swapped};
 pub const FILE: &str = ".backup_catalog.json";
 
 /// The largest size, in bytes, of a cache file that is read. It is enough for many archives, each with a long note.
-const LONGEST: u64 = 256 << 20;
+const MAX_FILE_BYTES: u64 = 256 << 20;
 
 /// How often an update of the cache file is tried while other runs keep changing that file.
-const TRIES: u32 = 5;
+const MAX_UPDATE_TRIES: u32 = 5;
 
 /// The JSON content of the cache file.
 #[derive(Serialize, Deserialize)]
-struct Catalog {
+struct CacheFile {
     version: u32,
     archives: Vec<Entry>,
 }
@@ -30,13 +30,15 @@ struct Catalog {
 /// Reads the archive entries from the cache file of a destination. The list is empty if there is no file, or none that
 /// this release can read.
 pub fn cached(storage: &dyn Storage) -> Result<Vec<Entry>> {
-    Ok(parse(&read(storage)?.unwrap_or_default()))
+    Ok(parse_cached_entries(
+        &read_cache_bytes(storage)?.unwrap_or_default(),
+    ))
 }
 
 /// Reads the bytes of the cache file, or `None` if it does not exist. A file that cannot be read, for example in cold
 /// storage, counts as empty.
-fn read(storage: &dyn Storage) -> Result<Option<Vec<u8>>> {
-    match read_bytes(storage, FILE, LONGEST) {
+fn read_cache_bytes(storage: &dyn Storage) -> Result<Option<Vec<u8>>> {
+    match read_bytes(storage, FILE, MAX_FILE_BYTES) {
         Err(error) if !matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
             Ok(Some(Vec::new()))
         }
@@ -45,9 +47,9 @@ fn read(storage: &dyn Storage) -> Result<Option<Vec<u8>>> {
 }
 
 /// The archive entries in the bytes of a cache file. There are none if the bytes are damaged or of another version.
-fn parse(bytes: &[u8]) -> Vec<Entry> {
+fn parse_cached_entries(bytes: &[u8]) -> Vec<Entry> {
     match serde_json::from_slice(bytes) {
-        Ok(Catalog {
+        Ok(CacheFile {
             version: 1,
             archives,
         }) => archives,
@@ -59,9 +61,9 @@ fn parse(bytes: &[u8]) -> Vec<Entry> {
 /// If another run writes at the same time, `change` is applied again to the new content; on storage without conditional
 /// writes, the last writer wins.
 pub fn remember(storage: &dyn Storage, change: impl Fn(&mut Vec<Entry>)) -> Result<()> {
-    for _ in 0..TRIES {
-        let present = read(storage)?;
-        let mut archives = parse(present.as_deref().unwrap_or_default());
+    for _ in 0..MAX_UPDATE_TRIES {
+        let present = read_cache_bytes(storage)?;
+        let mut archives = parse_cached_entries(present.as_deref().unwrap_or_default());
         change(&mut archives);
         let key = |entry: &Entry| {
             (
@@ -71,7 +73,7 @@ pub fn remember(storage: &dyn Storage, change: impl Fn(&mut Vec<Entry>)) -> Resu
             )
         };
         archives.sort_by_cached_key(key);
-        let wanted = to_bytes(&Catalog {
+        let wanted = to_bytes(&CacheFile {
             version: 1,
             archives,
         })?;

@@ -46,7 +46,7 @@ impl DrillMark {
 
     /// Reads the drill results whose files are among `names`, the file names at a destination. Returns them oldest
     /// first, without those that are not valid.
-    pub fn among<'a>(
+    pub fn read_listed<'a>(
         storage: &dyn Storage,
         names: impl IntoIterator<Item = &'a str>,
     ) -> Result<Vec<Self>> {
@@ -54,7 +54,9 @@ impl DrillMark {
         for name in names {
             if name.starts_with('.') && name.ends_with(ENDING) {
                 let found: Option<DrillMark> = read(storage, name)?;
-                marks.extend(found.filter(|it| it.version == Self::VERSION && it.key() == name));
+                marks.extend(
+                    found.filter(|it| it.version == Self::VERSION && it.file_name() == name),
+                );
             }
         }
         marks.sort_by_key(|mark| mark.time);
@@ -62,30 +64,30 @@ impl DrillMark {
     }
 
     /// Lists a destination and reads all its drill results, oldest first.
-    pub fn all(storage: &dyn Storage) -> Result<Vec<Self>> {
+    pub fn read_all(storage: &dyn Storage) -> Result<Vec<Self>> {
         let names = storage.list("")?;
-        DrillMark::among(storage, names.iter().map(|(name, _)| name.as_str()))
+        DrillMark::read_listed(storage, names.iter().map(|(name, _)| name.as_str()))
     }
 
     pub fn save(&self, storage: &dyn Storage) -> Result<()> {
-        storage.put(&self.key(), &to_bytes(self)?)
+        storage.put(&self.file_name(), &to_bytes(self)?)
     }
 
     /// Removes the other drill results of the same collection and cluster whose archives no longer exist.
-    pub fn remove_outdated(&self, storage: &dyn Storage) -> Result<()> {
-        for other in DrillMark::all(storage)? {
+    pub fn remove_marks_of_deleted_archives(&self, storage: &dyn Storage) -> Result<()> {
+        for other in DrillMark::read_all(storage)? {
             let is_earlier = other.collection == self.collection
                 && other.cluster == self.cluster
                 && other.archive != self.archive;
             if is_earlier && !storage.exists(&other.archive)? {
-                storage.remove(&other.key())?;
+                storage.remove(&other.file_name())?;
             }
         }
         Ok(())
     }
 
     /// The name of the hidden file that holds this drill result.
-    fn key(&self) -> String {
+    fn file_name(&self) -> String {
         format!(".{}{ENDING}", self.archive)
     }
 }

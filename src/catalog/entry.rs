@@ -19,15 +19,15 @@ pub(crate) const HALF_FILLED_TAG: &str = "half-filled-by:";
 
 /// The end of the selection text of an archive that lists the inactive or offloaded tenants which its backup has left
 /// out. Such archives form one retention group, whichever tenants each of them lacks.
-const NOT_ACTIVE: &str = " that were not active";
+const NOT_ACTIVE_SUFFIX: &str = " that were not active";
 
 /// Builds the last part of the selection text of an archive whose backup has left out `count` tenants. `hash` is the
 /// hash of all their names.
 ///
 /// `is_listed` is false for an archive of an earlier release. Such an archive may hide which tenants it lacks, so it
 /// keeps the text, and with it the retention group, that it had.
-pub(crate) fn without_tenants(count: usize, hash: &str, is_listed: bool) -> String {
-    let end = if is_listed { NOT_ACTIVE } else { "" };
+pub(crate) fn describe_left_out_tenants(count: usize, hash: &str, is_listed: bool) -> String {
+    let end = if is_listed { NOT_ACTIVE_SUFFIX } else { "" };
     format!("without {count} tenants ({hash:.8}){end}")
 }
 
@@ -92,8 +92,11 @@ impl Entry {
             collection: self.collection.clone(),
             cluster: self.cluster.clone(),
             contents: self.contents.clone(),
-            selection: if self.lacks_tenants() && self.selection.ends_with(NOT_ACTIVE) {
-                let both = format!("{}; without tenants{NOT_ACTIVE}", self.chosen_part());
+            selection: if self.lacks_tenants() && self.selection.ends_with(NOT_ACTIVE_SUFFIX) {
+                let both = format!(
+                    "{}; without tenants{NOT_ACTIVE_SUFFIX}",
+                    self.selection_by_user()
+                );
                 both.trim_start_matches("; ").to_owned()
             } else {
                 self.selection.clone()
@@ -103,10 +106,10 @@ impl Entry {
 
     /// The part of the archive's selection text that the user has chosen, such as a filter or a list of tenants. The
     /// remark about inactive or offloaded tenants that the backup has left out is cut off.
-    pub(crate) fn chosen_part(&self) -> &str {
+    pub(crate) fn selection_by_user(&self) -> &str {
         let all = self.selection.as_str();
         let (start, last) = all.rsplit_once("; ").unwrap_or(("", all));
-        let last = last.trim_end_matches(NOT_ACTIVE);
+        let last = last.trim_end_matches(NOT_ACTIVE_SUFFIX);
         match Vec::from_iter(last.split(' '))[..] {
             ["without", _, "tenants", hash] if hash.ends_with(')') => start,
             _ => all,
@@ -115,12 +118,13 @@ impl Entry {
 
     /// True if the backup that made this archive has left out inactive or offloaded tenants.
     pub(crate) fn lacks_tenants(&self) -> bool {
-        self.chosen_part().len() < self.selection.len()
+        self.selection_by_user().len() < self.selection.len()
     }
 
     /// True if this archive and `other` were made with the same selection, and have left out the same tenants.
-    pub(crate) fn selects_like(&self, other: &Entry) -> bool {
-        self.selection.trim_end_matches(NOT_ACTIVE) == other.selection.trim_end_matches(NOT_ACTIVE)
+    pub(crate) fn has_same_selection(&self, other: &Entry) -> bool {
+        self.selection.trim_end_matches(NOT_ACTIVE_SUFFIX)
+            == other.selection.trim_end_matches(NOT_ACTIVE_SUFFIX)
     }
 
     /// True if the archive still has the name that its backup gave it, which contains the start time of the backup.
@@ -144,7 +148,7 @@ impl Entry {
     }
 
     /// The job that was still filling the collection while the backup read it, if the archive's tags name one.
-    pub(crate) fn half_filled_by(&self) -> Option<&str> {
+    pub(crate) fn job_still_filling_collection(&self) -> Option<&str> {
         let mut tags = self.tags.iter();
         tags.find_map(|it| it.strip_prefix(HALF_FILLED_TAG))
     }
@@ -152,8 +156,8 @@ impl Entry {
     /// Builds an entry from nothing but the name of an archive with objects. Only the collection, the start time and
     /// the name are known, and a long collection name is shortened, as it is in the file name. Returns `None` if `file`
     /// is not a name that a backup gives.
-    pub(crate) fn of_name(file: &str) -> Option<Self> {
-        let (collection, rest) = split_name(file)?;
+    pub(crate) fn from_archive_name(file: &str) -> Option<Self> {
+        let (collection, rest) = split_archive_name(file)?;
         let start = jiff::civil::DateTime::strptime("%Y%m%d_%H%M%S", rest.get(..15)?).ok()?;
         Some(Entry {
             id: String::new(),
@@ -196,7 +200,7 @@ pub(crate) fn is_differential(file: &str) -> bool {
 
 /// Turns the name of a differential archive into the name that a full archive would have, and the other way round. The
 /// number that tells archives of the same second apart counts for both kinds, so that those archives stay in order.
-pub(crate) fn twin_of(file: &str) -> String {
+pub(crate) fn swap_full_and_diff_in_name(file: &str) -> String {
     let words = if is_differential(file) {
         ["_diff_", "_full_"]
     } else {
@@ -208,7 +212,7 @@ pub(crate) fn twin_of(file: &str) -> String {
 
 /// Splits the name of an archive with objects at `_full_` or `_diff_`, into the collection and the rest, which begins
 /// with the start time. Returns `None` if the name has neither word.
-pub(crate) fn split_name(file: &str) -> Option<(&str, &str)> {
+pub(crate) fn split_archive_name(file: &str) -> Option<(&str, &str)> {
     let splits = ["_full_", "_diff_"].map(|word| file.rsplit_once(word));
     splits
         .into_iter()

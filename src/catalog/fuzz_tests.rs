@@ -8,11 +8,11 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::entry::tests::entry;
-use super::mark::Mark;
-use super::readers::is_announced;
+use super::mark::DeletionMark;
+use super::readers::is_deletion_announced;
 use super::{
     Candidate, DrillMark, Entry, FILE, Policy, RunFiles, Verification, cached, reader_of, select,
-    twin_of,
+    swap_full_and_diff_in_name,
 };
 use crate::archive::tests::memory::Memory;
 use crate::fuzz::fuzz;
@@ -40,7 +40,7 @@ fn judge(entries: &[Entry]) {
     );
     let candidate = |entry: &Entry| Candidate {
         started: entry.timestamp,
-        tags: vec![twin_of(&entry.file)],
+        tags: vec![swap_full_and_diff_in_name(&entry.file)],
         is_complete: entry.is_complete,
         is_verified: entry.has_given_name(),
     };
@@ -57,7 +57,7 @@ fn judge(entries: &[Entry]) {
 /// record, a drill result or a reader's file.
 fn read_file(input: &[u8]) -> bool {
     let (storage, now) = (Memory::default(), Timestamp::UNIX_EPOCH);
-    let (verified, deleted) = (Verification::key("a"), Mark::key("a"));
+    let (verified, deleted) = (Verification::key("a"), DeletionMark::file_name("a"));
     let run = ".runs/20260201_103000_7f3c9a1b.1.end.json";
     for key in [
         FILE,
@@ -72,22 +72,26 @@ fn read_file(input: &[u8]) -> bool {
     }
     let entries = cached(&storage).unwrap();
     judge(&entries);
-    let _ = Mark::of(&storage, "a").unwrap().map(|mark| mark.age(now));
+    let _ = DeletionMark::read(&storage, "a")
+        .unwrap()
+        .map(|mark| mark.age(now));
     let _ = (
-        is_announced(&storage, "a", now),
+        is_deletion_announced(&storage, "a", now),
         Verification::of(&storage, "a", "s"),
     );
-    let run = RunFiles::all(&storage).unwrap()[0]
-        .read(&storage, |_| {})
+    let run = RunFiles::list_all(&storage).unwrap()[0]
+        .read_newest_record(&storage, |_| {})
         .unwrap();
     if let Some(run) = &run {
         let _ = (
             run.selector.selects("Article"),
-            run.attachment(&storage, "access"),
+            run.read_attachment(&storage, "access"),
         );
         run.clone().save(&storage).unwrap();
     }
-    let is_drill = !DrillMark::among(&storage, [DRILL]).unwrap().is_empty();
+    let is_drill = !DrillMark::read_listed(&storage, [DRILL])
+        .unwrap()
+        .is_empty();
     let reader = reader_of(&storage, "a", now).unwrap();
     !entries.is_empty() | run.is_some() | is_drill | (reader.as_deref() == Some("a restore"))
 }

@@ -13,10 +13,10 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::entry::Entry;
-use super::losses::{Losses, Step};
+use super::losses::{ArchiveInHistory, Losses};
 use super::runs::RunRecord;
-use super::tenants::{TenantHash, Tenants};
-use super::timeline::{Dated, Timeline};
+use super::tenants::{TenantHash, TenantsOfArchive};
+use super::timeline::{DatedArchive, Timeline};
 
 /// Whether an archive is sound enough to be restored, and if not, what is wrong with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub(crate) enum Condition {
 
 /// The aliases of an archived collection, and the other collections that it refers to.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Links {
+pub(crate) struct AliasesAndReferences {
     /// The aliases that pointed to the collection at the time of the backup.
     pub aliases: Vec<String>,
     /// The collections that the reference properties of the archived collection point to.
@@ -45,7 +45,7 @@ pub(crate) struct Links {
 
 /// One archive at a destination, with all that the rules for restore and retention need to know about it.
 #[derive(Clone, Debug)]
-pub(crate) struct Holding {
+pub(crate) struct CatalogArchive {
     pub entry: Entry,
     pub condition: Condition,
     /// The time at which the backup finished, or its start if the archive does not say.
@@ -57,19 +57,19 @@ pub(crate) struct Holding {
     pub is_accepted: bool,
     /// True if the last verification of the archive was successful.
     pub is_verified: bool,
-    pub tenants: Arc<Tenants>,
+    pub tenants: Arc<TenantsOfArchive>,
     /// The tenants that this archive does not list, and that a restore brought back from older archives after it was
     /// made.
     pub restored: BTreeSet<TenantHash>,
     /// The aliases and references of the archived collection. They are `None` until an encrypted archive of format
     /// version 2.0 is opened with its key.
-    pub links: Option<Links>,
+    pub links: Option<AliasesAndReferences>,
 }
 
-impl Holding {
+impl CatalogArchive {
     /// Describes an archive of which only the entry and the condition are known so far.
     pub fn new(entry: Entry, condition: Condition) -> Self {
-        Holding {
+        CatalogArchive {
             finished: entry.timestamp,
             entry,
             condition,
@@ -83,25 +83,25 @@ impl Holding {
     }
 
     /// True if the archive could be opened, so that more than its name is known.
-    pub fn is_opened(&self) -> bool {
+    pub fn could_be_opened(&self) -> bool {
         !matches!(self.condition, Condition::Unreadable | Condition::Refused)
     }
 
     /// True if the archive is in good condition and holds all objects of its collection, with no tenant left out.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_good_and_has_all_objects(&self) -> bool {
         self.condition == Condition::Good && self.entry.is_of_everything()
     }
 
     /// True if the archive was made to hold everything that a backup can read without activating a tenant: it has
     /// objects, and the user has not limited it to a selection.
-    pub fn is_of_collection(&self) -> bool {
-        self.entry.contents == "full" && self.entry.chosen_part().is_empty()
+    pub fn is_unfiltered_backup(&self) -> bool {
+        self.entry.contents == "full" && self.entry.selection_by_user().is_empty()
     }
 
     /// True if a restore of the collection may choose this archive: it is in good condition, has objects, and is not
     /// limited to a selection. It may have left out inactive tenants.
-    pub fn is_usable(&self) -> bool {
-        self.condition == Condition::Good && self.is_of_collection()
+    pub fn is_usable_for_restore(&self) -> bool {
+        self.condition == Condition::Good && self.is_unfiltered_backup()
     }
 
     /// The aliases that pointed to the archived collection. If the archive hides them, only the alias by which the
@@ -122,7 +122,7 @@ impl Holding {
 /// Everything that a destination holds: its archives, the records of its backup runs, and what follows from them. The
 /// rest of `catalog` identifies an archive or a run by its index in `archives` or `runs`.
 pub(crate) struct Holdings {
-    pub archives: Vec<Holding>,
+    pub archives: Vec<CatalogArchive>,
     /// The records of the backup runs at the destination, oldest first.
     pub runs: Vec<RunRecord>,
     /// The order in which the archives and the runs were made.
@@ -143,17 +143,17 @@ impl Holdings {
     ///
     /// `runs` must be oldest first. Archives of one collection from the same second must be in the order of the numbers
     /// in their names.
-    pub fn new(archives: Vec<Holding>, runs: Vec<RunRecord>, now: Timestamp) -> Self {
-        let dated = Vec::from_iter(archives.iter().map(|it| Dated {
+    pub fn new(archives: Vec<CatalogArchive>, runs: Vec<RunRecord>, now: Timestamp) -> Self {
+        let dated = Vec::from_iter(archives.iter().map(|it| DatedArchive {
             entry: &it.entry,
             finished: it.finished,
         }));
-        let timeline = Timeline::of(&dated, &runs, now);
+        let timeline = Timeline::new(&dated, &runs, now);
         let mut places = Vec::from_iter(0..archives.len());
-        places.retain(|at| archives[*at].is_opened() && !timeline.is_misdated(*at));
-        places.sort_by_key(|at| timeline.order(*at));
-        let point_objects = histories::objects_in_points(&archives, &timeline);
-        let step = |&place: &usize| Step {
+        places.retain(|at| archives[*at].could_be_opened() && !timeline.is_dated_in_future(*at));
+        places.sort_by_key(|at| timeline.sort_key(*at));
+        let point_objects = histories::count_objects_in_restore_points(&archives, &timeline);
+        let step = |&place: &usize| ArchiveInHistory {
             place,
             entry: &archives[place].entry,
             traits: &archives[place].traits,
@@ -162,13 +162,14 @@ impl Holdings {
             is_good: archives[place].condition == Condition::Good,
             is_accepted: archives[place].is_accepted,
         };
-        let losses = Losses::among(places.iter().map(step));
+        let losses = Losses::find_in_archives(places.iter().map(step));
         let mut losses_in_read_tenants = Losses::default();
         if archives.iter().any(|it| it.entry.lacks_tenants()) {
-            losses_in_read_tenants = Losses::among(places.iter().map(|place| Step {
-                point_objects: None,
-                ..step(place)
-            }));
+            losses_in_read_tenants =
+                Losses::find_in_archives(places.iter().map(|place| ArchiveInHistory {
+                    point_objects: None,
+                    ..step(place)
+                }));
         }
         Holdings {
             archives,
@@ -202,20 +203,20 @@ impl Holdings {
 
     /// The number of objects in the restore point of the archive with the index `place`. If its holders hide their
     /// counts, only the archive's own objects are counted.
-    pub fn objects(&self, place: usize) -> u64 {
+    pub fn restore_point_objects(&self, place: usize) -> u64 {
         self.point_objects[place].unwrap_or(self.entry(place).object_count)
     }
 
     /// True if the number of objects in the whole restore point of an archive is known. If not, `restore_point_objects`
     /// lacks the objects in the archive's holders.
-    pub fn knows_objects(&self, place: usize) -> bool {
+    pub fn is_restore_point_count_known(&self, place: usize) -> bool {
         self.point_objects[place].is_some()
     }
 
     /// A copy of the entry of an archive, whose object count is that of the archive's whole restore point.
-    pub fn entry_of_point(&self, place: usize) -> Entry {
+    pub fn entry_with_restore_point_count(&self, place: usize) -> Entry {
         Entry {
-            object_count: self.objects(place),
+            object_count: self.restore_point_objects(place),
             ..self.entry(place).clone()
         }
     }

@@ -7,41 +7,41 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::entry::Entry;
-use super::sources::Sources;
-use super::tenants::Tenants;
+use super::sources::ArchivesBySource;
+use super::tenants::TenantsOfArchive;
 
 /// True if a drop from `before` objects to `after` objects is a loss: half of the objects are gone, or more.
-pub(crate) fn is_loss(before: u64, after: u64) -> bool {
+pub(crate) fn is_half_or_more_lost(before: u64, after: u64) -> bool {
     before > 0 && after <= before / 2
 }
 
 /// The facts about one archive that the search for losses of objects needs.
 #[derive(Clone, Copy)]
-pub(super) struct Step<'a> {
+pub(super) struct ArchiveInHistory<'a> {
     /// The index of the archive in `Holdings::archives`.
     pub place: usize,
     pub entry: &'a Entry,
     /// The shard names or hashes that tell apart different collections of the same name.
     pub traits: &'a [String],
-    pub tenants: &'a Tenants,
+    pub tenants: &'a TenantsOfArchive,
     /// The number of objects in the archive's restore point, if that is known.
     pub point_objects: Option<u64>,
     pub is_good: bool,
     pub is_accepted: bool,
 }
 
-impl Step<'_> {
+impl ArchiveInHistory<'_> {
     /// True if at least half of this archive's objects are gone in the `later` archive. The two restore points are
     /// compared. If their counts are unknown, a tenant that `later` has left out is taken to have kept its objects.
-    fn is_lost_in(&self, later: &Step<'_>) -> bool {
+    fn has_lost_half_of_objects_in(&self, later: &ArchiveInHistory<'_>) -> bool {
         if let Some((before, after)) = self.point_objects.zip(later.point_objects) {
-            return is_loss(before, after);
+            return is_half_or_more_lost(before, after);
         }
         let (before, after) = (self.entry.object_count, later.entry.object_count);
-        let is_gone = |left_out: u64| is_loss(before, after.saturating_add(left_out));
+        let is_gone = |left_out: u64| is_half_or_more_lost(before, after.saturating_add(left_out));
         is_gone(0)
             && (!later.entry.lacks_tenants()
-                || self.entry.selects_like(later.entry)
+                || self.entry.has_same_selection(later.entry)
                 || self
                     .tenants
                     .objects_left_out_by(later.tenants)
@@ -61,7 +61,7 @@ pub(crate) struct OpenLoss {
 
 /// The good archives of one collection that can replace each other, oldest first, and the unaccepted losses between
 /// them.
-struct History {
+struct LossHistory {
     /// The index of each archive in `Holdings::archives`.
     places: Vec<usize>,
     /// The number of objects in the restore point of each archive, or in the archive alone if that is unknown.
@@ -70,19 +70,19 @@ struct History {
     open: Vec<Loss>,
 }
 
-impl History {
+impl LossHistory {
     /// Finds the unaccepted losses among these archives of one collection, which must be oldest first. Archives that
     /// are not in good condition are ignored.
-    fn of(steps: &[Step<'_>]) -> Self {
+    fn from_archives(steps: &[ArchiveInHistory<'_>]) -> Self {
         let good = Vec::from_iter(steps.iter().filter(|it| it.is_good));
-        let count = |it: &&Step<'_>| it.point_objects.unwrap_or(it.entry.object_count);
+        let count = |it: &&ArchiveInHistory<'_>| it.point_objects.unwrap_or(it.entry.object_count);
         let counts = Vec::from_iter(good.iter().map(count));
         // An accepted archive can still be the one that shows an earlier loss.
-        let mut open = losses(good.len(), |before, after| {
-            good[before].is_lost_in(good[after])
+        let mut open = find_losses(good.len(), |before, after| {
+            good[before].has_lost_half_of_objects_in(good[after])
         });
         open.retain(|it| !good[it.before].is_accepted);
-        History {
+        LossHistory {
             places: good.iter().map(|it| it.place).collect(),
             counts,
             open,
@@ -92,7 +92,7 @@ impl History {
     /// Picks from the losses in `open` those for which archives are kept: the first one, the one that began with the
     /// most objects, and the last one. Keeping all would be too much, since a collection may be emptied every other
     /// day.
-    fn that_count(&self, open: &[Loss]) -> Vec<OpenLoss> {
+    fn first_largest_and_last_loss(&self, open: &[Loss]) -> Vec<OpenLoss> {
         let largest = open.iter().max_by_key(|it| self.counts[it.before]);
         let mut all = Vec::from_iter([open.first(), largest, open.last()].into_iter().flatten());
         all.dedup();
@@ -104,7 +104,7 @@ impl History {
     }
 
     /// The unaccepted losses of this history that had happened by the time of the archive `place`.
-    fn up_to(&self, place: usize) -> &[Loss] {
+    fn open_losses_up_to_archive(&self, place: usize) -> &[Loss] {
         let at = self.places.iter().position(|it| *it == place);
         &self.open[..self.open.partition_point(|it| Some(it.after) <= at)]
     }
@@ -115,7 +115,7 @@ impl History {
 #[derive(Default)]
 pub(crate) struct Losses {
     /// The histories of archives that have at least one unaccepted loss.
-    histories: Vec<History>,
+    histories: Vec<LossHistory>,
     /// For each archive, the indexes of the histories that contain it: that of its collection, and that of the alias by
     /// which it was saved.
     of_archive: HashMap<usize, Vec<usize>>,
@@ -124,27 +124,28 @@ pub(crate) struct Losses {
 impl Losses {
     /// Finds the unaccepted losses among the archives of a destination, which `steps` must yield oldest first. Renamed
     /// and schema-only archives are ignored.
-    pub(super) fn among<'a>(steps: impl Iterator<Item = Step<'a>>) -> Self {
-        let mut groups: BTreeMap<[&str; 3], Vec<Step<'a>>> = BTreeMap::new();
+    pub(super) fn find_in_archives<'a>(steps: impl Iterator<Item = ArchiveInHistory<'a>>) -> Self {
+        let mut groups: BTreeMap<[&str; 3], Vec<ArchiveInHistory<'a>>> = BTreeMap::new();
         for step in steps.filter(|it| it.entry.contents == "full" && it.entry.has_given_name()) {
             let entry = step.entry;
             for name in [entry.collection.as_str()].into_iter().chain(entry.alias()) {
-                let group = [name, &entry.cluster, entry.chosen_part()];
+                let group = [name, &entry.cluster, entry.selection_by_user()];
                 groups.entry(group).or_default().push(step);
             }
         }
         let mut found = Losses::default();
         for steps in groups.values() {
-            let sources = Sources::of(steps.iter().enumerate().map(|(at, it)| {
-                let traits = if it.is_accepted { &[] } else { it.traits };
-                (at, traits)
-            }));
+            let sources =
+                ArchivesBySource::from_shared_traits(steps.iter().enumerate().map(|(at, it)| {
+                    let traits = if it.is_accepted { &[] } else { it.traits };
+                    (at, traits)
+                }));
             let by_alias = |at: usize| {
                 let entry = steps[at].entry;
                 entry.alias().map(|_| entry.collection.as_str())
             };
-            for own in sources.histories(by_alias) {
-                found.add(History::of(&Vec::from_iter(
+            for own in sources.interchangeable_archives(by_alias) {
+                found.add_history_with_open_losses(LossHistory::from_archives(&Vec::from_iter(
                     own.iter().map(|at| steps[*at]),
                 )));
             }
@@ -153,7 +154,7 @@ impl Losses {
     }
 
     /// Stores a history of archives if it has an unaccepted loss.
-    fn add(&mut self, history: History) {
+    fn add_history_with_open_losses(&mut self, history: LossHistory) {
         if !history.open.is_empty() {
             for place in &history.places {
                 let own = self.of_archive.entry(*place).or_default();
@@ -164,22 +165,27 @@ impl Losses {
     }
 
     /// The histories with unaccepted losses that contain the archive `place`.
-    fn with(&self, place: usize) -> impl Iterator<Item = &History> {
+    fn histories_containing_archive(&self, place: usize) -> impl Iterator<Item = &LossHistory> {
         let own = self.of_archive.get(&place).into_iter().flatten();
         own.map(|at| &self.histories[*at])
     }
 
     /// The unaccepted losses for which retention keeps archives: the first, the largest and the last one of each
     /// history. One loss may appear twice, with two different archives as its proof.
-    pub fn all(&self) -> BTreeSet<OpenLoss> {
-        let each = self.histories.iter().map(|it| it.that_count(&it.open));
+    pub fn losses_that_keep_archives(&self) -> BTreeSet<OpenLoss> {
+        let each = self
+            .histories
+            .iter()
+            .map(|it| it.first_largest_and_last_loss(&it.open));
         each.flatten().collect()
     }
 
     /// The unaccepted losses that had happened by the time of the archive `place`: the first, the largest and the last
     /// one of each history that contains it.
-    pub fn before(&self, place: usize) -> Vec<OpenLoss> {
-        let each = self.with(place).map(|it| it.that_count(it.up_to(place)));
+    pub fn open_losses_before_archive(&self, place: usize) -> Vec<OpenLoss> {
+        let each = self
+            .histories_containing_archive(place)
+            .map(|it| it.first_largest_and_last_loss(it.open_losses_up_to_archive(place)));
         let mut all = Vec::from_iter(each.flatten());
         all.sort_unstable();
         all.dedup_by_key(|it| it.before);
@@ -188,30 +194,40 @@ impl Losses {
 
     /// If the archive `place` follows an unaccepted loss: the archive to restore instead. That is the last one before
     /// the loss, or before its first step if the objects were lost in several steps.
-    pub fn last_intact(&self, place: usize) -> Option<usize> {
-        let intact = |history: &History| {
-            let mut earlier = history.up_to(place).iter().rev().map(|it| it.before);
+    pub fn last_archive_before_loss(&self, place: usize) -> Option<usize> {
+        let intact = |history: &LossHistory| {
+            let mut earlier = history
+                .open_losses_up_to_archive(place)
+                .iter()
+                .rev()
+                .map(|it| it.before);
             let mut last = earlier.next()?;
             for before in earlier {
-                if !is_loss(history.counts[before], history.counts[last]) {
+                if !is_half_or_more_lost(history.counts[before], history.counts[last]) {
                     break;
                 }
                 last = before;
             }
             Some((history.counts[last], history.places[last]))
         };
-        self.with(place).filter_map(intact).max().map(|it| it.1)
+        self.histories_containing_archive(place)
+            .filter_map(intact)
+            .max()
+            .map(|it| it.1)
     }
 
     /// If the archive `place` is the last one before an unaccepted loss: the archives since the previous loss,
     /// including `place`. Retention would keep one of the others instead if only `place` were accepted.
-    pub fn substitutes(&self, place: usize) -> Vec<usize> {
-        let of = |history: &History| {
+    pub fn archives_to_accept_together(&self, place: usize) -> Vec<usize> {
+        let of = |history: &LossHistory| {
             let mut open = history.open.iter();
             let loss = open.find(|it| history.places[it.before] == place)?;
             Some(history.places[loss.since..loss.after].to_vec())
         };
-        self.with(place).filter_map(of).flatten().collect()
+        self.histories_containing_archive(place)
+            .filter_map(of)
+            .flatten()
+            .collect()
     }
 }
 
@@ -232,7 +248,7 @@ struct Loss {
 
 /// Finds the losses in a history of `length` archives, oldest first. `is_loss` is given the positions of an earlier and
 /// a later archive, and says whether half of the objects are gone between them.
-fn losses(length: usize, is_loss: impl Fn(usize, usize) -> bool) -> Vec<Loss> {
+fn find_losses(length: usize, is_loss: impl Fn(usize, usize) -> bool) -> Vec<Loss> {
     let mut found: Vec<Loss> = Vec::new();
     for after in 0..length {
         let since = found.last().map_or(0, |last| last.after);
@@ -262,8 +278,8 @@ mod tests {
     use super::*;
 
     fn losses(counts: &[u64]) -> Vec<Loss> {
-        super::losses(counts.len(), |before, after| {
-            is_loss(counts[before], counts[after])
+        super::find_losses(counts.len(), |before, after| {
+            is_half_or_more_lost(counts[before], counts[after])
         })
     }
 

@@ -12,37 +12,37 @@ use crate::storage::{MANIFEST, Storage};
 
 /// The time within which a prune deletes an archive after it has announced the deletion. An older announcement, or an
 /// older deletion mark beside an intact archive, is left over from a prune that was killed.
-pub(super) const STALE: SignedDuration = SignedDuration::from_mins(10);
+pub(super) const DELETION_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
 /// The suffix of the file name of a deletion mark.
 const ENDING: &str = ".deleted";
 
 /// The content of the file `.ARCHIVE.deleted`, which records when the deletion of an archive began.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Mark {
+pub(super) struct DeletionMark {
     version: u32,
     #[serde(with = "rfc3339")]
     time: Timestamp,
 }
 
-impl Mark {
+impl DeletionMark {
     pub fn at(time: Timestamp) -> Self {
-        Mark { version: 1, time }
+        DeletionMark { version: 1, time }
     }
 
     /// The name of the file that holds the deletion mark of `archive`.
-    pub fn key(archive: &str) -> String {
+    pub fn file_name(archive: &str) -> String {
         format!(".{archive}{ENDING}")
     }
 
     /// Reads the deletion mark of `archive`. Returns `None` if there is no mark that this release understands.
-    pub fn of(storage: &dyn Storage, archive: &str) -> Result<Option<Self>> {
-        let mark: Option<Mark> = read(storage, &Mark::key(archive))?;
+    pub fn read(storage: &dyn Storage, archive: &str) -> Result<Option<Self>> {
+        let mark: Option<DeletionMark> = read(storage, &DeletionMark::file_name(archive))?;
         Ok(mark.filter(|mark| mark.version == 1))
     }
 
     pub fn save(&self, storage: &dyn Storage, archive: &str) -> Result<()> {
-        storage.put(&Mark::key(archive), &to_bytes(self)?)
+        storage.put(&DeletionMark::file_name(archive), &to_bytes(self)?)
     }
 
     /// The time between the start of the deletion and `now`. The value is absolute, so that a mark which a wrong clock
@@ -54,7 +54,7 @@ impl Mark {
 
 /// True if `archive` exists at the destination as something that can be opened: a single file, or a folder with a
 /// manifest.
-pub(crate) fn is_there(storage: &dyn Storage, archive: &str) -> Result<bool> {
+pub(crate) fn archive_exists(storage: &dyn Storage, archive: &str) -> Result<bool> {
     match storage.is_folder(archive)? {
         true => storage.exists(&format!("{archive}/{MANIFEST}")),
         false => storage.exists(archive),

@@ -40,29 +40,33 @@ mod tenants;
 mod timeline;
 mod verification;
 
-pub(crate) use awaited::AwaitedMark;
+pub(crate) use awaited::AwaitedTenantsMark;
 pub use cache::{FILE, cached, remember};
 pub(crate) use choice::{
-    Absence, Choice, Chosen, MOST_SECONDS_BACK, Obstacle, choose, choose_each,
+    Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS, Obstacle, choose,
+    choose_for_each_server,
 };
 pub(crate) use drill::DrillMark;
 pub(crate) use entry::{
-    ALIAS_TAG, HALF_FILLED_TAG, is_differential, is_in_future, split_name, twin_of, without_tenants,
+    ALIAS_TAG, HALF_FILLED_TAG, describe_left_out_tenants, is_differential, is_in_future,
+    split_archive_name, swap_full_and_diff_in_name,
 };
 pub use entry::{Entry, Group};
 pub(crate) use holdings::histories::TenantCounts;
-pub(crate) use holdings::{Condition, Holding, Holdings, Links};
-pub(crate) use losses::{OpenLoss, is_loss};
-pub(crate) use mark::is_there;
+pub(crate) use holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};
+pub(crate) use losses::{OpenLoss, is_half_or_more_lost};
+pub(crate) use mark::archive_exists;
 pub use mark::leftovers;
 pub use naming::select;
-pub(crate) use naming::{find, latest};
+pub(crate) use naming::{find_archive_index, find_latest_archive};
 pub use readers::{Reading, reader_of, used};
-pub(crate) use removal::{REPEATED, abandon, accepted_key, locked_until};
+pub(crate) use removal::{
+    REPEATED_SUFFIX, accepted_loss_file_name, locked_until, mark_unfinished_for_deletion,
+};
 pub use removal::{Removal, remove, remove_rest};
-pub(crate) use restore_point::PointRole;
+pub(crate) use restore_point::RestorePointRole;
 pub use retention::{Candidate, Policy, Reason};
-pub(crate) use runs::{RunEnd, RunFiles, RunMember, RunRecord, current};
-pub(crate) use sources::Sources;
-pub(crate) use tenants::{TenantHash, TenantSearch, Tenants};
+pub(crate) use runs::{RunEnd, RunFiles, RunMember, RunRecord, runs_not_superseded};
+pub(crate) use sources::ArchivesBySource;
+pub(crate) use tenants::{TenantHash, TenantSearch, TenantsOfArchive};
 pub use verification::Verification;

@@ -5,9 +5,9 @@
 
 use jiff::Timestamp;
 
-use super::choice::{Choice, Chosen, choose_each};
+use super::choice::{Choice, CollectionChoice, choose_for_each_server};
 use super::entry::Entry;
-use super::holdings::{Condition, Holding, Holdings};
+use super::holdings::{CatalogArchive, Condition, Holdings};
 use crate::error::{Error, Kind, Result};
 
 /// Finds the entry of the archive that a user names with `wanted`: `latest`, `latest:COLLECTION`, the start of an id,
@@ -20,19 +20,19 @@ pub fn select<'a>(
     is_good: impl Fn(&Entry) -> bool,
 ) -> Result<&'a Entry> {
     let holding = |entry: &Entry| match is_good(entry) {
-        true => Holding::new(entry.clone(), Condition::Good),
-        false => Holding::new(entry.clone(), Condition::Incomplete),
+        true => CatalogArchive::new(entry.clone(), Condition::Good),
+        false => CatalogArchive::new(entry.clone(), Condition::Incomplete),
     };
     let all = entries.iter().map(holding).collect();
     let holdings = Holdings::new(all, Vec::new(), Timestamp::MAX);
-    find(&holdings, wanted).map(|place| &entries[place])
+    find_archive_index(&holdings, wanted).map(|place| &entries[place])
 }
 
 /// The index in `holdings.archives` of the archive that a user names with `wanted`, in any form that [`select`]
 /// accepts. Archives that could not be opened are not found.
-pub(crate) fn find(holdings: &Holdings, wanted: &str) -> Result<usize> {
+pub(crate) fn find_archive_index(holdings: &Holdings, wanted: &str) -> Result<usize> {
     let mut opened = Vec::from_iter(0..holdings.archives.len());
-    opened.retain(|at| holdings.archives[*at].is_opened());
+    opened.retain(|at| holdings.archives[*at].could_be_opened());
     let entries = || opened.iter().map(|at| (*at, holdings.entry(*at)));
     if let Some((place, _)) = entries().find(|it| it.1.file == wanted) {
         return Ok(place);
@@ -42,12 +42,14 @@ pub(crate) fn find(holdings: &Holdings, wanted: &str) -> Result<usize> {
         _ => wanted.strip_prefix("latest:"),
     };
     if let Some(name) = name {
-        return latest(&choose_each(holdings), name).map(|it| it.2);
+        return find_latest_archive(&choose_for_each_server(holdings), name).map(|it| it.2);
     }
     let found = entries().filter(|it| !wanted.is_empty() && it.1.id.starts_with(wanted));
     match Vec::from_iter(found)[..] {
         [(place, _)] => Ok(place),
-        [] => Err(missing(format!("there is no archive `{wanted}`"))),
+        [] => Err(archive_not_found_error(format!(
+            "there is no archive `{wanted}`"
+        ))),
         [(_, first), (_, second), ..] => Err(Error::new(
             Kind::Usage,
             format!(
@@ -63,7 +65,7 @@ pub(crate) fn find(holdings: &Holdings, wanted: &str) -> Result<usize> {
 /// they belong to several collections.
 fn only_collection<'a>(mut entries: impl Iterator<Item = &'a Entry>) -> Result<&'a str> {
     let first = entries.next();
-    let first = first.ok_or_else(|| missing("there is no archive".to_owned()))?;
+    let first = first.ok_or_else(|| archive_not_found_error("there is no archive".to_owned()))?;
     let one = first.collection.as_str();
     match entries.find(|it| it.collection != one) {
         None => Ok(one),
@@ -77,26 +79,34 @@ fn only_collection<'a>(mut entries: impl Iterator<Item = &'a Entry>) -> Result<&
 
 /// Finds the newest usable archive of the collection or alias `name`. Returns the choice for its server, the choice for
 /// its collection, and the index of the archive. Fails if there is no such archive, or if several servers have one.
-pub(crate) fn latest<'c, 'a>(
+pub(crate) fn find_latest_archive<'c, 'a>(
     choices: &'c [Choice<'a>],
     name: &str,
-) -> Result<(&'c Choice<'a>, &'c Chosen<'a>, usize)> {
-    let known = Vec::from_iter(choices.iter().flat_map(|it| Some((it, it.named(name)?))));
+) -> Result<(&'c Choice<'a>, &'c CollectionChoice<'a>, usize)> {
+    let known = Vec::from_iter(
+        choices
+            .iter()
+            .flat_map(|it| Some((it, it.collection_by_name_or_alias(name)?))),
+    );
     if known.iter().all(|it| it.1.archives.is_empty()) {
-        return Err(missing(format!("there is no archive of `{name}`")));
+        return Err(archive_not_found_error(format!(
+            "there is no archive of `{name}`"
+        )));
     }
     let with_latest = known.iter().flat_map(|it| Some((it.0, it.1, it.1.newest?)));
     let mut found = Vec::from_iter(with_latest);
-    found.sort_by_key(|it| it.0.holdings.timeline.order(it.2));
+    found.sort_by_key(|it| it.0.holdings.timeline.sort_key(it.2));
     let Some(last) = found.pop() else {
-        return Err(missing(format!("there is no complete archive of `{name}`")));
+        return Err(archive_not_found_error(format!(
+            "there is no complete archive of `{name}`"
+        )));
     };
     let holdings = last.0.holdings;
     let own = holdings.entry(last.2);
     let others = found.iter().flat_map(|it| &it.1.archives);
     let others = others
         .map(|at| &holdings.archives[*at])
-        .filter(|it| it.is_usable());
+        .filter(|it| it.is_usable_for_restore());
     let mut others = others.map(|it| &it.entry);
     // Archives of earlier releases do not name their cluster, so they cause no ambiguity.
     match others.rfind(|it| !it.cluster.is_empty() && !own.cluster.is_empty()) {
@@ -116,7 +126,7 @@ pub(crate) fn latest<'c, 'a>(
 }
 
 /// An error of kind `NotFound` with this message, and the hint to list the archives.
-fn missing(message: String) -> Error {
+fn archive_not_found_error(message: String) -> Error {
     Error::new(Kind::NotFound, message)
         .with_hint("run `elysiactl backups ls` for a list of archives")
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::mark::{STALE, is_there};
+use super::mark::{DELETION_TIMEOUT, archive_exists};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::storage::Storage;
 use crate::storage::small_file::{read, rfc3339, to_bytes};
@@ -21,34 +21,34 @@ use crate::sync::Heartbeat;
 
 /// How often the reader of an archive rewrites the file that protects the archive from a prune. The interval is much
 /// shorter than the time for which the file is valid.
-const RENEWAL: Duration = Duration::from_hours(1);
+const RENEWAL_INTERVAL: Duration = Duration::from_hours(1);
 
 /// How often the file of a reader or a prune is tried to be written while others keep removing its empty folder. The
 /// number is high because a prune deletes several archives at a time.
-const TRIES: u32 = 100;
+const MAX_WRITE_TRIES: u32 = 100;
 
 /// How many times a new reader pauses for a prune that has announced the deletion of the archive, but may still decide
 /// to keep it.
-const PATIENCE: u32 = 20;
+const MAX_PAUSES_FOR_PRUNE: u32 = 20;
 /// The pause between two checks whether a prune still announces the deletion of an archive.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// The prefix of the name of the file by which a prune announces a deletion. The names of readers' files are
 /// hexadecimal.
-const PRUNE: &str = "prune-";
+const PRUNE_PREFIX: &str = "prune-";
 
 /// The suffix of the name of a file that cancels a prune's announcement. A prune writes it if it may not delete the
 /// announcement itself.
-const WITHDRAWN: &str = "-withdrawn";
+const WITHDRAWN_SUFFIX: &str = "-withdrawn";
 
 /// The longest remaining validity that is believed of a prune's announcement. A longer one comes from a wrong clock,
 /// and would keep readers out for ever.
-const LONGEST_PRUNE: SignedDuration = SignedDuration::from_hours(24);
+const MAX_ANNOUNCEMENT_VALIDITY: SignedDuration = SignedDuration::from_hours(24);
 
 /// The content of a file in `.readers/ARCHIVE/`: who reads the archive or is about to delete it, and until when that
 /// holds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Note {
+struct UsageNote {
     version: u32,
     /// A description of the reader or the prune for the user, such as "restore into `Article` on host a".
     reader: String,
@@ -67,7 +67,7 @@ pub struct Reading {
 }
 
 /// The folder at the destination that holds the files of the readers and prunes of `archive`.
-fn folder(archive: &str) -> String {
+fn readers_folder(archive: &str) -> String {
     format!(".readers/{archive}")
 }
 
@@ -83,9 +83,9 @@ impl Reading {
         (id, reader): (&str, &str),
         kept: SignedDuration,
     ) -> Result<Reading> {
-        let folder = folder(archive);
+        let folder = readers_folder(archive);
         let key = format!("{folder}/{id}");
-        write(&**storage, &folder, &key, reader, Timestamp::now() + kept)?;
+        write_usage_note(&**storage, &folder, &key, reader, Timestamp::now() + kept)?;
         let mut reading = Reading {
             storage: storage.clone(),
             folder,
@@ -93,15 +93,15 @@ impl Reading {
             heart: None,
         };
         // A prune that finds the reader's file keeps the archive, and withdraws its announcement.
-        for _ in 0..PATIENCE {
-            if !is_announced(&**storage, archive, Timestamp::now())? {
+        for _ in 0..MAX_PAUSES_FOR_PRUNE {
+            if !is_deletion_announced(&**storage, archive, Timestamp::now())? {
                 break;
             }
             std::thread::sleep(PAUSE);
         }
         // The announcement is checked before the archive, because a prune withdraws it only after deleting the archive.
-        let is_free = !is_announced(&**storage, archive, Timestamp::now())?;
-        if !is_free || !is_there(&**storage, archive)? {
+        let is_free = !is_deletion_announced(&**storage, archive, Timestamp::now())?;
+        if !is_free || !archive_exists(&**storage, archive)? {
             reading.end()?;
             let path = storage.path(archive);
             return Err(Error::new(
@@ -110,18 +110,18 @@ impl Reading {
             )
             .with_hint("choose another archive; `elysiactl backups ls` lists them"));
         }
-        reading.heart = Some(reading.beat(reader.to_owned(), kept)?);
+        reading.heart = Some(reading.start_renewal_thread(reader.to_owned(), kept)?);
         Ok(reading)
     }
 
     /// Starts the thread that regularly rewrites the reader's file, each time valid for the duration `kept`.
-    fn beat(&self, reader: String, kept: SignedDuration) -> Result<Heartbeat> {
+    fn start_renewal_thread(&self, reader: String, kept: SignedDuration) -> Result<Heartbeat> {
         let storage = self.storage.clone();
         let folder = self.folder.clone();
         let key = self.key.clone();
-        let heart = Heartbeat::start("reader", RENEWAL, move || {
+        let heart = Heartbeat::start("reader", RENEWAL_INTERVAL, move || {
             // A missed renewal does no harm: the file is valid for much longer.
-            let _ = write(&*storage, &folder, &key, &reader, Timestamp::now() + kept);
+            let _ = write_usage_note(&*storage, &folder, &key, &reader, Timestamp::now() + kept);
             ControlFlow::Continue(())
         });
         heart.doing(|| "cannot start the thread of a reader".to_owned())
@@ -130,37 +130,37 @@ impl Reading {
     /// Ends the registration as a reader and removes its file, so that a prune may delete the archive.
     pub fn end(mut self) -> Result<()> {
         self.heart = None;
-        remove(&*self.storage, &self.folder, &self.key)
+        remove_usage_note(&*self.storage, &self.folder, &self.key)
     }
 
     /// Removes the registration that the killed reader with this `id` has left for `archive`.
     pub fn forget(storage: &dyn Storage, archive: &str, id: &str) -> Result<()> {
-        let folder = folder(archive);
-        remove(storage, &folder, &format!("{folder}/{id}"))
+        let folder = readers_folder(archive);
+        remove_usage_note(storage, &folder, &format!("{folder}/{id}"))
     }
 }
 
 /// Removes the file of a reader or a prune, and then its folder and `.readers` if they are empty.
-fn remove(storage: &dyn Storage, folder: &str, key: &str) -> Result<()> {
+fn remove_usage_note(storage: &dyn Storage, folder: &str, key: &str) -> Result<()> {
     storage.remove(key)?;
     storage.remove_empty(folder)?;
     storage.remove_empty(".readers")
 }
 
 /// Writes the file `key` of a reader or a prune, valid until `until`, and creates its `folder` if necessary.
-pub(super) fn write(
+pub(super) fn write_usage_note(
     storage: &dyn Storage,
     folder: &str,
     key: &str,
     reader: &str,
     until: Timestamp,
 ) -> Result<()> {
-    let note = to_bytes(&Note {
+    let note = to_bytes(&UsageNote {
         version: 1,
         reader: reader.to_owned(),
         until,
     })?;
-    let mut tries = TRIES;
+    let mut tries = MAX_WRITE_TRIES;
     loop {
         tries -= 1;
         // Another reader may have removed the folder in between, because it was empty.
@@ -183,14 +183,14 @@ pub fn used(storage: &dyn Storage) -> Result<BTreeSet<String>> {
 /// Describes, for the user, a run that reads `archive` or may still resume reading it. Returns `None` if no reader's
 /// registration is valid at `now`.
 pub fn reader_of(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<Option<String>> {
-    let folder = folder(archive);
+    let folder = readers_folder(archive);
     for (name, _) in storage.list(&folder)? {
         // A hidden file is one that is still being written, so its run has yet to look for prunes.
-        if name.starts_with(PRUNE) || name.starts_with('.') {
+        if name.starts_with(PRUNE_PREFIX) || name.starts_with('.') {
             continue;
         }
         // `None` if the file is not completely written yet, or is gone by now.
-        let note: Option<Note> = read(storage, &format!("{folder}/{name}"))?;
+        let note: Option<UsageNote> = read(storage, &format!("{folder}/{name}"))?;
         match note {
             Some(note) if note.until < now => {}
             Some(note) => return Ok(Some(note.reader)),
@@ -203,33 +203,39 @@ pub fn reader_of(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result
 }
 
 /// A prune's announcement that it is about to delete an archive: a file at the destination that keeps new readers away.
-pub(super) struct Announcement {
+pub(super) struct DeletionAnnouncement {
     folder: String,
     key: String,
 }
 
-impl Announcement {
+impl DeletionAnnouncement {
     /// Prepares the announcement that one prune will delete `archive`, under a unique file name. Nothing is written
     /// yet.
     pub fn new(archive: &str) -> Self {
-        let folder = folder(archive);
-        let key = format!("{folder}/{PRUNE}{}", uuid::Uuid::new_v4().simple());
-        Announcement { folder, key }
+        let folder = readers_folder(archive);
+        let key = format!("{folder}/{PRUNE_PREFIX}{}", uuid::Uuid::new_v4().simple());
+        DeletionAnnouncement { folder, key }
     }
 
     pub fn write(&self, storage: &dyn Storage, now: Timestamp) -> Result<()> {
-        write(storage, &self.folder, &self.key, "a prune", now + STALE)
+        write_usage_note(
+            storage,
+            &self.folder,
+            &self.key,
+            "a prune",
+            now + DELETION_TIMEOUT,
+        )
     }
 
     /// Takes back the announcement of the deletion by removing its file. If the storage refuses that, a second file is
     /// written that cancels the first.
     pub fn withdraw(&self, storage: &dyn Storage) -> Result<()> {
-        remove(storage, &self.folder, &self.key).or_else(|error| {
-            let key = format!("{}{WITHDRAWN}", self.key);
+        remove_usage_note(storage, &self.folder, &self.key).or_else(|error| {
+            let key = format!("{}{WITHDRAWN_SUFFIX}", self.key);
             let past = Timestamp::UNIX_EPOCH;
             match error.kind() {
                 Kind::Exhausted | Kind::Interrupted => Err(error),
-                _ => write(storage, &self.folder, &key, "a prune", past),
+                _ => write_usage_note(storage, &self.folder, &key, "a prune", past),
             }
         })
     }
@@ -237,17 +243,21 @@ impl Announcement {
 
 /// True if a prune has announced that it is about to delete `archive`. The announcement of a killed prune counts for a
 /// short time only.
-pub(super) fn is_announced(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<bool> {
-    let folder = folder(archive);
+pub(super) fn is_deletion_announced(
+    storage: &dyn Storage,
+    archive: &str,
+    now: Timestamp,
+) -> Result<bool> {
+    let folder = readers_folder(archive);
     let files = storage.list(&folder)?.into_iter();
     let names: BTreeSet<String> = files.map(|(name, _)| name).collect();
     for name in &names {
-        if !name.starts_with(PRUNE) || names.contains(&format!("{name}{WITHDRAWN}")) {
+        if !name.starts_with(PRUNE_PREFIX) || names.contains(&format!("{name}{WITHDRAWN_SUFFIX}")) {
             continue;
         }
-        let note: Option<Note> = read(storage, &format!("{folder}/{name}"))?;
+        let note: Option<UsageNote> = read(storage, &format!("{folder}/{name}"))?;
         let left = note.map(|note| note.until.duration_since(now));
-        if left.is_some_and(|left| left.is_positive() && left < LONGEST_PRUNE) {
+        if left.is_some_and(|left| left.is_positive() && left < MAX_ANNOUNCEMENT_VALIDITY) {
             return Ok(true);
         }
     }
@@ -255,7 +265,7 @@ pub(super) fn is_announced(storage: &dyn Storage, archive: &str, now: Timestamp)
 }
 
 /// Removes the files of all readers and prunes of an archive that is deleted.
-pub(super) fn forget_all(storage: &dyn Storage, archive: &str) -> Result<()> {
-    storage.remove(&folder(archive))?;
+pub(super) fn remove_all_usage_notes(storage: &dyn Storage, archive: &str) -> Result<()> {
+    storage.remove(&readers_folder(archive))?;
     storage.remove_empty(".readers")
 }

@@ -12,16 +12,16 @@ use std::time::Instant;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::awaited::AwaitedMark;
-use super::mark::{Mark, STALE, is_there};
-use super::readers::{Announcement, forget_all, reader_of};
+use super::awaited::AwaitedTenantsMark;
+use super::mark::{DELETION_TIMEOUT, DeletionMark, archive_exists};
+use super::readers::{DeletionAnnouncement, reader_of, remove_all_usage_notes};
 use super::verification::Verification;
 use crate::error::{Error, Kind, Result};
 use crate::storage::{MANIFEST, Staging, Storage};
 
 /// How long the other files of a folder archive stay after its manifest was deleted, so that a reader which could not
 /// register itself can finish.
-const REST: SignedDuration = SignedDuration::from_hours(1);
+const FOLDER_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 
 /// The outcome of an attempt to delete an archive with [`remove`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub enum Removal {
 pub fn remove(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<Removal> {
     let mut deletion = Deletion::new(storage, archive, now);
     loop {
-        match deletion.step() {
+        match deletion.run_next_step() {
             Ok(None) => {}
             Ok(Some(removal)) => return Ok(removal),
             // The storage may still carry out the deletion, so the announcement stays until it expires.
@@ -52,7 +52,7 @@ pub fn remove(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<Re
             Err(error) => {
                 // The storage's refusal is the error to report. An announcement or a mark that remains expires by
                 // itself.
-                let _ = deletion.give_up();
+                let _ = deletion.withdraw_after_failure();
                 return Err(error);
             }
         }
@@ -65,12 +65,12 @@ struct Deletion<'a> {
     archive: &'a str,
     now: Timestamp,
     began: Instant,
-    announcement: Announcement,
-    next: Step,
+    announcement: DeletionAnnouncement,
+    next: DeletionStep,
 }
 
 /// The steps of the deletion of an archive, in their order.
-enum Step {
+enum DeletionStep {
     /// Write the file that tells readers about the coming deletion.
     Announce,
     /// Check that no run reads the archive, and that it still exists.
@@ -88,25 +88,29 @@ impl<'a> Deletion<'a> {
             archive,
             now,
             began: Instant::now(),
-            announcement: Announcement::new(archive),
-            next: Step::Announce,
+            announcement: DeletionAnnouncement::new(archive),
+            next: DeletionStep::Announce,
         }
     }
 
     /// Performs the next step of the deletion. Returns the outcome after the last step, and `None` before.
-    fn step(&mut self) -> Result<Option<Removal>> {
+    fn run_next_step(&mut self) -> Result<Option<Removal>> {
         self.next = match &self.next {
-            Step::Announce => {
-                fits(self.announcement.write(self.storage, self.now))?;
-                Step::LookForReaders
+            DeletionStep::Announce => {
+                written_unless_disk_full(self.announcement.write(self.storage, self.now))?;
+                DeletionStep::LookForReaders
             }
-            Step::LookForReaders => match reader_of(self.storage, self.archive, self.now)? {
-                Some(reader) => Step::Withdraw(Removal::Read(reader)),
-                None if !is_there(self.storage, self.archive)? => Step::Withdraw(Removal::Gone),
-                None => Step::Delete,
-            },
-            Step::Delete => Step::Withdraw(self.delete()?),
-            Step::Withdraw(removal) => {
+            DeletionStep::LookForReaders => {
+                match reader_of(self.storage, self.archive, self.now)? {
+                    Some(reader) => DeletionStep::Withdraw(Removal::Read(reader)),
+                    None if !archive_exists(self.storage, self.archive)? => {
+                        DeletionStep::Withdraw(Removal::Gone)
+                    }
+                    None => DeletionStep::Delete,
+                }
+            }
+            DeletionStep::Delete => DeletionStep::Withdraw(self.mark_and_delete()?),
+            DeletionStep::Withdraw(removal) => {
                 self.announcement.withdraw(self.storage)?;
                 return Ok(Some(removal.clone()));
             }
@@ -116,20 +120,21 @@ impl<'a> Deletion<'a> {
 
     /// Withdraws the announcement after the storage has refused the deletion, so that others can read the archive
     /// again. The deletion mark is removed too, if the archive still exists.
-    fn give_up(&self) -> Result<()> {
+    fn withdraw_after_failure(&self) -> Result<()> {
         self.announcement.withdraw(self.storage)?;
-        if is_there(self.storage, self.archive)? {
-            self.storage.remove(&Mark::key(self.archive))?;
+        if archive_exists(self.storage, self.archive)? {
+            self.storage
+                .remove(&DeletionMark::file_name(self.archive))?;
         }
         Ok(())
     }
 
     /// Writes the deletion mark, and deletes a single-file archive or the manifest of a folder archive. If the disk is
     /// too full for the mark, the whole folder is deleted at once. Fails if the announcement is close to expiring.
-    fn delete(&self) -> Result<Removal> {
+    fn mark_and_delete(&self) -> Result<Removal> {
         let storage = self.storage;
         let archive = self.archive;
-        if self.began.elapsed() > STALE.unsigned_abs() / 2 {
+        if self.began.elapsed() > DELETION_TIMEOUT.unsigned_abs() / 2 {
             // Readers are about to ignore the announcement.
             let path = storage.path(archive);
             return Err(Error::new(
@@ -142,7 +147,8 @@ impl<'a> Deletion<'a> {
             .with_hint("run `elysiactl backups prune` again later"));
         }
         // Once the mark is written, the next prune deletes whatever remains of the archive.
-        let is_marked = fits(Mark::at(self.now).save(storage, archive))?;
+        let is_marked =
+            written_unless_disk_full(DeletionMark::at(self.now).save(storage, archive))?;
         if storage.is_folder(archive)? {
             storage.remove_file(&format!("{archive}/{MANIFEST}"))?;
             if is_marked {
@@ -151,17 +157,17 @@ impl<'a> Deletion<'a> {
             // A power cut must not bring back a manifest without its files.
             storage.sync_folder(archive)?;
         }
-        remove_all(storage, archive)?;
+        remove_archive_and_side_files(storage, archive)?;
         Ok(Removal::Done)
     }
 }
 
 /// Writes a deletion mark for an unfinished folder archive at an append-only destination, so that a later prune deletes
 /// its files. Does nothing if the archive has a manifest, or its backup has finished.
-pub(crate) fn abandon(storage: &dyn Storage, archive: &str) -> Result<()> {
+pub(crate) fn mark_unfinished_for_deletion(storage: &dyn Storage, archive: &str) -> Result<()> {
     let staging = Staging::of(storage, archive);
     if staging.lacks_manifest()? && !staging.was_finished()? {
-        Mark::at(Timestamp::now()).save(storage, archive)?;
+        DeletionMark::at(Timestamp::now()).save(storage, archive)?;
     }
     Ok(())
 }
@@ -173,7 +179,7 @@ pub(crate) fn locked_until(storage: &dyn Storage, archive: &str) -> Result<Optio
 }
 
 /// Turns the result of a write into true if it succeeded, and false if the disk is full. Other errors are passed on.
-fn fits(written: Result<()>) -> Result<bool> {
+fn written_unless_disk_full(written: Result<()>) -> Result<bool> {
     match written {
         Err(error) if error.is_disk_full() => Ok(false),
         written => written.map(|()| true),
@@ -182,29 +188,34 @@ fn fits(written: Result<()>) -> Result<bool> {
 
 /// The suffix of the hidden file `.ARCHIVE.repeated`. That file marks an archive as a repetition: its backup run had
 /// already made an archive of the same collection.
-pub(crate) const REPEATED: &str = "repeated";
+pub(crate) const REPEATED_SUFFIX: &str = "repeated";
 
 /// The name of the hidden file which says that somebody has accepted the loss of the objects that only `archive` still
 /// holds.
-pub(crate) fn accepted_key(archive: &str) -> String {
+pub(crate) fn accepted_loss_file_name(archive: &str) -> String {
     format!(".{archive}.accepted")
 }
 
 /// Deletes all files of an archive and the hidden files beside it, except the result of a drill. The deletion mark goes
 /// last, so that after a crash the next prune finds what remains.
-fn remove_all(storage: &dyn Storage, archive: &str) -> Result<()> {
+fn remove_archive_and_side_files(storage: &dyn Storage, archive: &str) -> Result<()> {
     storage.remove(archive)?;
-    for suffix in ["report.json", "report.html", "rejects.jsonl", REPEATED] {
+    for suffix in [
+        "report.json",
+        "report.html",
+        "rejects.jsonl",
+        REPEATED_SUFFIX,
+    ] {
         storage.remove_file(&format!(".{archive}.{suffix}"))?;
-        if suffix != REPEATED {
+        if suffix != REPEATED_SUFFIX {
             storage.remove_file(&format!(".{archive}.{suffix}.age"))?;
         }
     }
     storage.remove_file(&Verification::key(archive))?;
-    storage.remove_file(&accepted_key(archive))?;
-    storage.remove_file(&AwaitedMark::key(archive))?;
-    forget_all(storage, archive)?;
-    storage.remove_file(&Mark::key(archive))
+    storage.remove_file(&accepted_loss_file_name(archive))?;
+    storage.remove_file(&AwaitedTenantsMark::file_name(archive))?;
+    remove_all_usage_notes(storage, archive)?;
+    storage.remove_file(&DeletionMark::file_name(archive))
 }
 
 /// Finishes the deletion of an archive that an earlier prune has begun. Returns true if the remaining files are now
@@ -214,21 +225,23 @@ fn remove_all(storage: &dyn Storage, archive: &str) -> Result<()> {
 /// archive that can still be opened is never deleted here; only its outdated deletion mark is.
 pub fn remove_rest(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<bool> {
     // Another prune may have removed the mark. A file of that name that is no valid mark was written by somebody else.
-    let Some(mark) = Mark::of(storage, archive)? else {
+    let Some(mark) = DeletionMark::read(storage, archive)? else {
         return Ok(false);
     };
     let age = mark.age(now);
-    if is_there(storage, archive)? {
+    if archive_exists(storage, archive)? {
         // A prune was killed before it deleted anything, or is about to. The archive is as good as any other.
-        if age > STALE {
-            storage.remove(&Mark::key(archive))?;
+        if age > DELETION_TIMEOUT {
+            storage.remove(&DeletionMark::file_name(archive))?;
         }
         return Ok(false);
     }
-    if storage.is_folder(archive)? && age < REST || reader_of(storage, archive, now)?.is_some() {
+    if storage.is_folder(archive)? && age < FOLDER_GRACE_PERIOD
+        || reader_of(storage, archive, now)?.is_some()
+    {
         return Ok(false);
     }
-    remove_all(storage, archive)?;
+    remove_archive_and_side_files(storage, archive)?;
     Ok(true)
 }
 
@@ -236,7 +249,7 @@ pub fn remove_rest(storage: &dyn Storage, archive: &str, now: Timestamp) -> Resu
 mod tests {
     use std::sync::Arc;
 
-    use super::super::readers::{Reading, is_announced, write};
+    use super::super::readers::{Reading, is_deletion_announced, write_usage_note};
     use super::*;
     use crate::archive::tests::memory::Memory;
     use crate::error::IoContext as _;
@@ -268,7 +281,7 @@ mod tests {
         std::thread::scope(|scope| {
             for archive in ["a", "b", "c", "d"] {
                 let storage = &*storage;
-                let announcement = Announcement::new(archive);
+                let announcement = DeletionAnnouncement::new(archive);
                 scope.spawn(move || {
                     for _ in 0..150 {
                         announcement.write(storage, Timestamp::now()).unwrap();
@@ -284,7 +297,7 @@ mod tests {
     fn a_full_disk_is_freed_of_archives_that_nobody_reads() {
         let (_folder, storage) = destination();
         let now = Timestamp::now();
-        write(
+        write_usage_note(
             &*storage,
             ".readers/a",
             ".readers/a/1",
@@ -348,15 +361,15 @@ mod tests {
         let now = Timestamp::now();
         for archive in ["a", "b"] {
             let mut killed = Deletion::new(&*storage, archive, now);
-            killed.step().unwrap();
-            let is_announced = |time| is_announced(&*storage, archive, time).unwrap();
+            killed.run_next_step().unwrap();
+            let is_announced = |time| is_deletion_announced(&*storage, archive, time).unwrap();
             assert!(is_announced(now) && !is_announced(now + MINUTE * 11));
-            Mark::at(now - MINUTE * 11)
+            DeletionMark::at(now - MINUTE * 11)
                 .save(&*storage, archive)
                 .unwrap();
             assert!(!remove_rest(&*storage, archive, now).unwrap());
-            assert!(!storage.exists(&Mark::key(archive)).unwrap());
-            assert!(is_there(&*storage, archive).unwrap());
+            assert!(!storage.exists(&DeletionMark::file_name(archive)).unwrap());
+            assert!(archive_exists(&*storage, archive).unwrap());
             // The next prune leaves nothing of the killed one.
             remove(&*storage, archive, now).unwrap();
             remove_rest(&*storage, archive, now + MINUTE * 61).unwrap();
@@ -399,18 +412,19 @@ mod tests {
                 let mut is_used = false;
                 for run in order {
                     if let Some(prune) = prunes.get_mut(*run) {
-                        prune.take_if(|prune| prune.step().unwrap().is_some());
+                        prune.take_if(|prune| prune.run_next_step().unwrap().is_some());
                         continue;
                     }
                     let note = (".readers/a", ".readers/a/x");
                     match step {
-                        0 => write(&storage, note.0, note.1, "a restore", now + DAY).unwrap(),
-                        1 => is_used = !is_announced(&storage, "a", now).unwrap(),
-                        _ => is_used &= is_there(&storage, "a").unwrap(),
+                        0 => write_usage_note(&storage, note.0, note.1, "a restore", now + DAY)
+                            .unwrap(),
+                        1 => is_used = !is_deletion_announced(&storage, "a", now).unwrap(),
+                        _ => is_used &= archive_exists(&storage, "a").unwrap(),
                     }
                     step += 1;
                 }
-                let is_left = is_there(&storage, "a").unwrap();
+                let is_left = archive_exists(&storage, "a").unwrap();
                 assert!(is_left || !is_used, "{order:?}");
                 used += u32::from(is_used);
                 deleted += u32::from(!is_left);

@@ -11,16 +11,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::holdings::histories::{
-    History, HolderCounter, TenantCounts, histories_with_gaps, is_searched,
+    History, HolderCounter, TenantCounts, histories_with_left_out_tenants, is_searched_for_holders,
 };
-use super::holdings::{Condition, Holding, Holdings};
-use super::losses::is_loss;
-use super::sources::Sources;
+use super::holdings::{CatalogArchive, Condition, Holdings};
+use super::losses::is_half_or_more_lost;
+use super::sources::ArchivesBySource;
 use super::tenants::{TenantHash, TenantSearch};
 
 /// The reason why the restore point of a kept archive needs an older archive, which retention must therefore keep too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum PointRole {
+pub(crate) enum RestorePointRole {
     /// The archive does not list a left-out tenant, and so shows that the tenant of that name in a still older archive
     /// was deleted.
     EndsSearch,
@@ -31,30 +31,36 @@ pub(crate) enum PointRole {
 
 impl Holdings {
     /// The indexes of the earlier archives in which the holders of the archive `place` are searched, newest first.
-    pub fn searched_before(&self, place: usize) -> Vec<usize> {
+    pub fn earlier_holder_candidates(&self, place: usize) -> Vec<usize> {
         let mut all = Vec::from_iter(0..self.archives.len());
-        all.retain(|at| is_searched(&self.archives[*at]) && self.precedes(*at, place));
-        all.sort_by_key(|at| std::cmp::Reverse(self.timeline.order(*at)));
+        all.retain(|at| {
+            is_searched_for_holders(&self.archives[*at])
+                && self.is_earlier_in_same_history(*at, place)
+        });
+        all.sort_by_key(|at| std::cmp::Reverse(self.timeline.sort_key(*at)));
         all
     }
 
     /// The indexes of the later archives that a search for a holder may visit before it reaches the archive `place`,
     /// oldest first.
-    pub fn searched_after(&self, place: usize) -> Vec<usize> {
+    pub fn later_holder_candidates(&self, place: usize) -> Vec<usize> {
         let mut all = Vec::from_iter(0..self.archives.len());
-        all.retain(|at| is_searched(&self.archives[*at]) && self.precedes(place, *at));
-        all.sort_by_key(|at| self.timeline.order(*at));
+        all.retain(|at| {
+            is_searched_for_holders(&self.archives[*at])
+                && self.is_earlier_in_same_history(place, *at)
+        });
+        all.sort_by_key(|at| self.timeline.sort_key(*at));
         all
     }
 
     /// True if the archive `earlier` is older than the archive `later`, and has the same collection, cluster and
     /// selection.
-    fn precedes(&self, earlier: usize, later: usize) -> bool {
+    fn is_earlier_in_same_history(&self, earlier: usize, later: usize) -> bool {
         let (one, two) = (self.entry(earlier), self.entry(later));
         one.collection == two.collection
-            && one.chosen_part() == two.chosen_part()
+            && one.selection_by_user() == two.selection_by_user()
             && ["", &two.cluster].contains(&one.cluster.as_str())
-            && self.timeline.order(earlier) < self.timeline.order(later)
+            && self.timeline.sort_key(earlier) < self.timeline.sort_key(later)
     }
 
     /// The older archives that the restore points of the `kept` archives need, each with the reason. Tenants that a
@@ -62,8 +68,11 @@ impl Holdings {
     ///
     /// A renamed holder may be deleted as a mere copy, and an unverified one may be damaged. So the holder that would
     /// take the place of each is needed, too.
-    pub fn parts_of_points(&self, kept: &BTreeSet<usize>) -> BTreeMap<usize, PointRole> {
-        let filters: [fn(&Holding) -> bool; 3] = [
+    pub fn archives_needed_by_restore_points(
+        &self,
+        kept: &BTreeSet<usize>,
+    ) -> BTreeMap<usize, RestorePointRole> {
+        let filters: [fn(&CatalogArchive) -> bool; 3] = [
             |_| true,
             |it| it.entry.has_given_name(),
             |it| it.entry.has_given_name() && it.is_verified,
@@ -71,7 +80,7 @@ impl Holdings {
         let mut parts = BTreeMap::new();
         for history in self.histories_of_each_source() {
             for counts in filters {
-                for (place, role) in self.parts_in(&history, kept, counts) {
+                for (place, role) in self.needed_archives_in_history(&history, kept, counts) {
                     let known = parts.entry(place).or_insert(role);
                     *known = role.max(*known);
                 }
@@ -83,28 +92,28 @@ impl Holdings {
     /// The archives of one history that the restore points of its `kept` archives need. The left-out tenants of all
     /// kept archives are searched in one walk from newest to oldest. Only archives that `counts` accepts can be
     /// returned.
-    fn parts_in(
+    fn needed_archives_in_history(
         &self,
         history: &[usize],
         kept: &BTreeSet<usize>,
-        counts: fn(&Holding) -> bool,
-    ) -> Vec<(usize, PointRole)> {
+        counts: fn(&CatalogArchive) -> bool,
+    ) -> Vec<(usize, RestorePointRole)> {
         let mut parts = Vec::new();
         let mut search = TenantSearch::default();
         let mut ended_by: BTreeMap<TenantHash, Vec<usize>> = BTreeMap::new();
         for &place in history {
             let archive = &self.archives[place];
-            if is_searched(archive) && counts(archive) {
+            if is_searched_for_holders(archive) && counts(archive) {
                 let shadowed = ended_by.extract_if(.., |it, _| archive.tenants.may_hold(it));
                 let ends = shadowed.flat_map(|it| it.1);
-                parts.extend(ends.map(|end| (end, PointRole::EndsSearch)));
-                let met = search.visit(&archive.tenants, &archive.restored);
+                parts.extend(ends.map(|end| (end, RestorePointRole::EndsSearch)));
+                let met = search.search_in_archive(&archive.tenants, &archive.restored);
                 for tenant in met.unlisted {
                     ended_by.entry(tenant).or_default().push(place);
                 }
-                parts.extend((!met.held.is_empty()).then_some((place, PointRole::Holder)));
+                parts.extend((!met.held.is_empty()).then_some((place, RestorePointRole::Holder)));
                 if archive.condition == Condition::Good && archive.tenants.left_out.is_some() {
-                    search.end_for(&met.held);
+                    search.stop_searching_for(&met.held);
                 }
             }
             if kept.contains(&place) {
@@ -116,28 +125,31 @@ impl Holdings {
 
     /// For each tenant that the archive `place` has left out, the number of objects in its holder. Returns `None` if a
     /// holder hides its counts.
-    pub fn counts_in_holders(&self, place: usize) -> Option<TenantCounts> {
+    pub fn tenant_counts_in_holders(&self, place: usize) -> Option<TenantCounts> {
         let mut counter = HolderCounter::default();
-        for earlier in self.searched_before(place).into_iter().rev() {
-            counter.pass(&self.archives[earlier]);
+        for earlier in self.earlier_holder_candidates(place).into_iter().rev() {
+            counter.record_archive(&self.archives[earlier]);
         }
-        counter.left_out_by(&self.archives[place])
+        counter.counts_of_left_out_tenants(&self.archives[place])
     }
 
     /// The archives after which half of the objects that they have read themselves are gone, or may be. Either the
     /// restore point as a whole shows no loss, or nobody can tell without the counts of the tenants. Retention keeps
     /// these archives, but they cause no alarm.
-    pub fn before_possible_losses(&self) -> BTreeSet<usize> {
-        let of_read_tenants = self.losses_in_read_tenants.all().into_iter();
+    pub fn archives_before_possible_losses(&self) -> BTreeSet<usize> {
+        let of_read_tenants = self
+            .losses_in_read_tenants
+            .losses_that_keep_archives()
+            .into_iter();
         let mut kept = BTreeSet::from_iter(of_read_tenants.map(|it| it.before));
         for history in self.histories_of_each_source() {
             let archives = history.iter().map(|at| (*at, &self.archives[*at]));
-            let mut archives = archives.filter(|it| is_regular(it.1));
+            let mut archives = archives.filter(|it| is_good_and_not_renamed(it.1));
             let Some((_, mut later)) = archives.next() else {
                 continue;
             };
             for (place, it) in archives {
-                if is_loss(it.entry.object_count, later.entry.object_count) {
+                if is_half_or_more_lost(it.entry.object_count, later.entry.object_count) {
                     let is_unknown = it.tenants.objects_left_out_by(&later.tenants).is_none();
                     kept.extend((is_unknown && !it.is_accepted).then_some(place));
                     later = it;
@@ -151,11 +163,12 @@ impl Holdings {
     /// each cluster form a further history.
     fn histories_of_each_source(&self) -> BTreeSet<History> {
         let mut histories = BTreeSet::new();
-        for whole in histories_with_gaps(&self.archives, &self.timeline) {
+        for whole in histories_with_left_out_tenants(&self.archives, &self.timeline) {
             let mut regular = Vec::from_iter(whole.iter().rev().copied());
-            regular.retain(|at| is_regular(&self.archives[*at]));
+            regular.retain(|at| is_good_and_not_renamed(&self.archives[*at]));
             let traits = regular.iter().map(|at| &self.archives[*at].traits[..]);
-            let sources = Sources::of(traits.enumerate()).histories(|_| None);
+            let sources = ArchivesBySource::from_shared_traits(traits.enumerate())
+                .interchangeable_archives(|_| None);
             for own in sources.iter().filter(|_| sources.len() > 1) {
                 histories.insert(Vec::from_iter(own.iter().rev().map(|nth| regular[*nth])));
             }
@@ -166,6 +179,6 @@ impl Holdings {
 }
 
 /// True if the archive is in good condition and still has the name that its backup gave it.
-fn is_regular(archive: &Holding) -> bool {
+fn is_good_and_not_renamed(archive: &CatalogArchive) -> bool {
     archive.condition == Condition::Good && archive.entry.has_given_name()
 }

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::entry::{Entry, is_in_future, split_name};
+use super::entry::{Entry, is_in_future, split_archive_name};
 use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
 use crate::storage::Storage;
@@ -24,7 +24,7 @@ const END: &str = "end.json";
 const VERSION: u32 = 1;
 
 /// The largest size, in bytes, of a run's file that is read. It is enough for a record of 100,000 collections.
-const LONGEST: u64 = 64 << 20;
+const MAX_FILE_BYTES: u64 = 64 << 20;
 
 /// The record of a backup run that is stored at the destination: which collections the run was to save, which archives
 /// it made, and how it ended.
@@ -94,14 +94,17 @@ struct Attachment {
 impl RunMember {
     /// False if the backup job found that the server had no such collection. True otherwise, also if the job has not
     /// ended.
-    pub fn existed(&self) -> bool {
+    pub fn existed_on_server(&self) -> bool {
         self.exit_code != Some(Kind::NotFound.exit_code())
     }
 
     /// The name by which the run selected this collection, followed by the name of the collection that was saved if
     /// that differs, as it does for an alias.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
-        let saved = self.archive.as_ref().and_then(|it| split_name(&it.file));
+    pub fn requested_and_saved_names(&self) -> impl Iterator<Item = &str> {
+        let saved = self
+            .archive
+            .as_ref()
+            .and_then(|it| split_archive_name(&it.file));
         let saved = saved.map(|it| it.0).filter(|it| *it != self.name);
         [self.name.as_str()].into_iter().chain(saved)
     }
@@ -139,12 +142,12 @@ impl RunRecord {
     }
 
     /// The run's entry for the collection or alias that it selected by this name.
-    pub fn member(&self, collection: &str) -> Option<&RunMember> {
+    pub fn find_collection(&self, collection: &str) -> Option<&RunMember> {
         self.collections.iter().find(|it| it.name == collection)
     }
 
     /// True if the run has made the archive with this seal.
-    pub fn has(&self, seal: &str) -> bool {
+    pub fn has_archive_with_seal(&self, seal: &str) -> bool {
         let mut saved = self.collections.iter().flat_map(|it| &it.archive);
         saved.any(|it| it.seal == seal)
     }
@@ -152,16 +155,28 @@ impl RunRecord {
     /// True if this run makes the run `other` unnecessary: it was to save each collection of `other` that `is_wanted`
     /// accepts, under whichever name, or has found that collection gone. Collections that did not exist for `other` are
     /// ignored.
-    pub fn covers(&self, other: &RunRecord, is_wanted: impl Fn(&RunMember) -> bool) -> bool {
-        let own: HashSet<&str> = self.collections.iter().flat_map(RunMember::names).collect();
-        let is_later = self.order() > other.order();
+    pub fn covers_collections_of(
+        &self,
+        other: &RunRecord,
+        is_wanted: impl Fn(&RunMember) -> bool,
+    ) -> bool {
+        let own: HashSet<&str> = self
+            .collections
+            .iter()
+            .flat_map(RunMember::requested_and_saved_names)
+            .collect();
+        let is_later = self.sort_key() > other.sort_key();
         let is_meant = |name: &str| own.contains(name) || is_later && self.selector.selects(name);
         let mut wanted = other.collections.iter();
-        wanted.all(|it| !it.existed() || it.names().any(is_meant) || !is_wanted(it))
+        wanted.all(|it| {
+            !it.existed_on_server()
+                || it.requested_and_saved_names().any(is_meant)
+                || !is_wanted(it)
+        })
     }
 
     /// A key that sorts runs in the order in which they followed each other, even if a clock was wrong.
-    pub fn order(&self) -> (i64, Timestamp) {
+    pub fn sort_key(&self) -> (i64, Timestamp) {
         let order = match self.order {
             Some(order) => order,
             None if is_in_future(self.started, Timestamp::now()) => 0,
@@ -172,15 +187,15 @@ impl RunRecord {
 
     /// Computes the number by which this run is sorted, from the records at the destination. A resumed run keeps its
     /// number. A new run gets a higher one than the run with the latest start.
-    fn new_order(&self, storage: &dyn Storage) -> Result<i64> {
-        let all = RunFiles::all(storage)?;
+    fn compute_order_number(&self, storage: &dyn Storage) -> Result<i64> {
+        let all = RunFiles::list_all(storage)?;
         let known = all
             .iter()
             .max_by_key(|it| (it.id == self.id, it.files.first().map(|file| &file.name)));
         let own = self.started.as_microsecond();
-        match known.map_or(Ok(None), |it| it.read(storage, |_| ())) {
-            Ok(Some(run)) if run.id == self.id => Ok(run.order().0),
-            Ok(Some(run)) => Ok(own.max(run.order().0.saturating_add(1))),
+        match known.map_or(Ok(None), |it| it.read_newest_record(storage, |_| ())) {
+            Ok(Some(run)) if run.id == self.id => Ok(run.sort_key().0),
+            Ok(Some(run)) => Ok(own.max(run.sort_key().0.saturating_add(1))),
             Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => Err(error),
             // No command uses a record that it cannot read.
             _ => Ok(own),
@@ -191,17 +206,23 @@ impl RunRecord {
     /// record has an end, and otherwise a `start.json`.
     pub fn save(&mut self, storage: &dyn Storage) -> Result<()> {
         if self.order.is_none() {
-            self.order = Some(self.new_order(storage)?);
+            self.order = Some(self.compute_order_number(storage)?);
         }
         let kind = self.end.map_or(START, |_| END);
-        self.add_file(storage, kind, &to_bytes(self)?).map(drop)
+        self.write_next_file(storage, kind, &to_bytes(self)?)
+            .map(drop)
     }
 
     /// Stores `bytes` as a further file of the run, such as its roles and users, and reads the file back to check it.
     /// The file belongs to the run only once the record is saved.
-    pub fn attach(&mut self, storage: &dyn Storage, kind: &str, bytes: &[u8]) -> Result<()> {
+    pub fn write_attachment(
+        &mut self,
+        storage: &dyn Storage,
+        kind: &str,
+        bytes: &[u8],
+    ) -> Result<()> {
         let attachment = Attachment {
-            file: self.add_file(storage, kind, bytes)?,
+            file: self.write_next_file(storage, kind, bytes)?,
             blake3: blake3::hash(bytes).to_hex().to_string(),
         };
         self.attachments.insert(kind.to_owned(), attachment);
@@ -212,22 +233,22 @@ impl RunRecord {
     /// its checksum.
     pub fn check_attachments(&self, storage: &dyn Storage) -> Result<()> {
         let mut kinds = self.attachments.keys();
-        let checked = kinds.try_for_each(|kind| self.attachment(storage, kind).map(drop));
+        let checked = kinds.try_for_each(|kind| self.read_attachment(storage, kind).map(drop));
         checked
             .map_err(|error| error.within(format_args!("the roles and users of run {}", self.id)))
     }
 
     /// Reads the file of this kind that the run has attached to its record, or returns `None` if it has none. A missing
     /// or damaged file is an error of kind `Difference`.
-    pub fn attachment(&self, storage: &dyn Storage, kind: &str) -> Result<Option<Vec<u8>>> {
+    pub fn read_attachment(&self, storage: &dyn Storage, kind: &str) -> Result<Option<Vec<u8>>> {
         let Some(Attachment { file, blake3: hash }) = self.attachments.get(kind) else {
             return Ok(None);
         };
-        let key = key(file);
+        let key = run_file_key(file);
         let bytes = if file.contains('/') {
             None
         } else {
-            read_bytes(storage, &key, LONGEST)?
+            read_bytes(storage, &key, MAX_FILE_BYTES)?
         };
         match bytes {
             Some(bytes) if blake3::hash(&bytes).to_hex().as_str() == hash => Ok(Some(bytes)),
@@ -240,8 +261,8 @@ impl RunRecord {
     }
 
     /// Writes `bytes` as a new file of this run, with the next free number. Returns the name of the file.
-    fn add_file(&self, storage: &dyn Storage, kind: &str, bytes: &[u8]) -> Result<String> {
-        let own = RunFiles::all(storage)?.into_iter();
+    fn write_next_file(&self, storage: &dyn Storage, kind: &str, bytes: &[u8]) -> Result<String> {
+        let own = RunFiles::list_all(storage)?.into_iter();
         let own = own
             .filter(|run| run.id == self.id)
             .flat_map(|run| run.files);
@@ -249,14 +270,14 @@ impl RunRecord {
         let start = self.started.strftime("%Y%m%d_%H%M%S");
         let name = format!("{start}_{}.{}.{kind}", self.id, number.saturating_add(1));
         storage.make_folder(FOLDER)?;
-        storage.put(&key(&name), bytes)?;
+        storage.put(&run_file_key(&name), bytes)?;
         Ok(name)
     }
 }
 
 /// The backup runs that no later run has superseded, in the order of `newest_first`. An ended run supersedes the
 /// earlier runs of its cluster that have the same selection, and those whose `is_wanted` collections it covers.
-pub(crate) fn current<'a>(
+pub(crate) fn runs_not_superseded<'a>(
     newest_first: impl Iterator<Item = &'a RunRecord>,
     is_wanted: impl Fn(&RunMember) -> bool,
 ) -> Vec<&'a RunRecord> {
@@ -264,7 +285,9 @@ pub(crate) fn current<'a>(
     let mut ended = BTreeSet::new();
     for run in newest_first {
         let covers = |later: &&RunRecord| {
-            later.end.is_some() && later.cluster == run.cluster && later.covers(run, &is_wanted)
+            later.end.is_some()
+                && later.cluster == run.cluster
+                && later.covers_collections_of(run, &is_wanted)
         };
         let group = (&run.cluster, &run.selector);
         if !ended.contains(&group) && !found.iter().any(covers) {
@@ -276,7 +299,7 @@ pub(crate) fn current<'a>(
 }
 
 /// The storage key of a file in the `.runs` folder.
-fn key(file: &str) -> String {
+fn run_file_key(file: &str) -> String {
     format!("{FOLDER}/{file}")
 }
 
@@ -296,7 +319,7 @@ struct RunFile {
 
 impl RunFiles {
     /// Lists the files of all runs at a destination, grouped by run. Other files in the `.runs` folder are ignored.
-    pub fn all(storage: &dyn Storage) -> Result<Vec<RunFiles>> {
+    pub fn list_all(storage: &dyn Storage) -> Result<Vec<RunFiles>> {
         let parse = |name: &str| {
             let (stem, rest) = name.split_once('.')?;
             let (number, kind) = rest.split_once('.')?;
@@ -328,10 +351,14 @@ impl RunFiles {
 
     /// Reads the newest valid record of the run. `ignore` is called with the key of each newer record that is skipped
     /// because it is damaged or of another version.
-    pub fn read(&self, storage: &dyn Storage, ignore: impl Fn(&str)) -> Result<Option<RunRecord>> {
+    pub fn read_newest_record(
+        &self,
+        storage: &dyn Storage,
+        ignore: impl Fn(&str),
+    ) -> Result<Option<RunRecord>> {
         for file in self.files.iter().rev().filter(|file| file.is_record) {
-            let key = key(&file.name);
-            let Some(bytes) = read_bytes(storage, &key, LONGEST)? else {
+            let key = run_file_key(&file.name);
+            let Some(bytes) = read_bytes(storage, &key, MAX_FILE_BYTES)? else {
                 continue;
             };
             match serde_json::from_slice::<RunRecord>(&bytes) {
@@ -347,9 +374,9 @@ impl RunFiles {
     /// Deletes all files of the runs with these ids. The last file of a run is deleted last, so that a crash cannot
     /// bring back an older version of its record.
     pub fn remove(storage: &dyn Storage, ids: &[&str]) -> Result<()> {
-        let all = RunFiles::all(storage)?;
+        let all = RunFiles::list_all(storage)?;
         let chosen = all.iter().filter(|run| ids.contains(&run.id.as_str()));
         let mut files = chosen.flat_map(|run| &run.files);
-        files.try_for_each(|file| storage.remove(&key(&file.name)))
+        files.try_for_each(|file| storage.remove(&run_file_key(&file.name)))
     }
 }

@@ -9,13 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The archives of one retention group, divided by the actual collection (the source) that each was made of. Each
 /// source has the rising indexes of its archives, and the source that began first comes first.
-pub(crate) struct Sources(Vec<Vec<usize>>);
+pub(crate) struct ArchivesBySource(Vec<Vec<usize>>);
 
-impl Sources {
+impl ArchivesBySource {
     /// Divides archives into sources: archives that share a trait, such as a shard name, have the same source.
     /// `archives` yields rising indexes, each with the traits of that archive. An archive without traits joins the
     /// source of its neighbour.
-    pub fn of<'a>(archives: impl Iterator<Item = (usize, &'a [String])>) -> Self {
+    pub fn from_shared_traits<'a>(archives: impl Iterator<Item = (usize, &'a [String])>) -> Self {
         let mut sources = vec![Vec::new()];
         let mut last = 0;
         let mut source_of: BTreeMap<&String, usize> = BTreeMap::new();
@@ -41,13 +41,16 @@ impl Sources {
         }
         sources.retain(|places| !places.is_empty());
         sources.iter_mut().for_each(|places| places.sort_unstable());
-        Sources(sources)
+        ArchivesBySource(sources)
     }
 
     /// True if there are several sources because an alias has moved between collections, perhaps back and forth.
     /// `by_alias` gives the collection of an archive that was saved by an alias, and `None` for other archives.
-    pub fn is_switched<'a>(&self, by_alias: impl Fn(usize) -> Option<&'a str>) -> bool {
-        let ends = self.ends();
+    pub fn has_alias_moved_between_sources<'a>(
+        &self,
+        by_alias: impl Fn(usize) -> Option<&'a str>,
+    ) -> bool {
+        let ends = self.newest_archive_of_each_source();
         let names = BTreeSet::from_iter(ends.iter().filter_map(|at| by_alias(*at)));
         ends.len() > 1 && names.len() == ends.len()
     }
@@ -55,16 +58,19 @@ impl Sources {
     /// Lists the archives that can replace each other, oldest first: one list for each of the sources that exist at the
     /// same time. Sources between which an alias has moved share one list. `by_alias` gives the collection of an
     /// archive that was saved by an alias.
-    pub fn histories<'a>(&self, by_alias: impl Fn(usize) -> Option<&'a str>) -> Vec<Vec<usize>> {
-        if self.is_switched(by_alias) {
+    pub fn interchangeable_archives<'a>(
+        &self,
+        by_alias: impl Fn(usize) -> Option<&'a str>,
+    ) -> Vec<Vec<usize>> {
+        if self.has_alias_moved_between_sources(by_alias) {
             return vec![Vec::from_iter(BTreeSet::from_iter(self.0.concat()))];
         }
-        self.overlapping()
+        self.join_consecutive_sources()
     }
 
     /// Joins the archives of sources that follow each other in time. Sources that overlap in time stay in separate
     /// lists.
-    fn overlapping(&self) -> Vec<Vec<usize>> {
+    fn join_consecutive_sources(&self) -> Vec<Vec<usize>> {
         let mut histories: Vec<Vec<usize>> = Vec::new();
         for source in &self.0 {
             let ended = histories.iter_mut().filter(|it| it.last() < source.first());
@@ -78,7 +84,7 @@ impl Sources {
 
     /// The archives that retention must keep to show that two sources existed at the same time. For each history that
     /// ends while another source goes on, these are that source's last archive before the end, and its newest one.
-    pub fn proofs(&self) -> Vec<usize> {
+    pub fn archives_proving_overlap(&self) -> Vec<usize> {
         let around = |history: &Vec<usize>| {
             let end = history.last()?;
             self.0.iter().find_map(|other| {
@@ -86,7 +92,7 @@ impl Sources {
                 Some([*other.iter().rfind(|it| *it < end)?, *after])
             })
         };
-        self.overlapping()
+        self.join_consecutive_sources()
             .iter()
             .filter_map(around)
             .flatten()
@@ -94,14 +100,14 @@ impl Sources {
     }
 
     /// The index of the newest archive of each source, newest first.
-    pub fn ends(&self) -> Vec<usize> {
+    pub fn newest_archive_of_each_source(&self) -> Vec<usize> {
         let mut ends: Vec<usize> = self.0.iter().filter_map(|it| it.last().copied()).collect();
         ends.sort_unstable_by_key(|end| std::cmp::Reverse(*end));
         ends
     }
 
     /// The indexes of all archives that have the same source as the archive `place`, including that archive.
-    pub fn of_archive(&self, place: usize) -> &[usize] {
+    pub fn archives_with_same_source(&self, place: usize) -> &[usize] {
         let source = self.0.iter().find(|it| it.contains(&place));
         source.map_or(&[], Vec::as_slice)
     }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub(crate) struct TenantHash(u64);
 
 impl TenantHash {
-    pub fn of(name: &str) -> Self {
+    pub fn from_name(name: &str) -> Self {
         let hash = blake3::hash(name.as_bytes());
         let start = hash.as_bytes().iter().take(8);
         TenantHash(start.fold(0, |all, byte| (all << 8) | u64::from(*byte)))
@@ -48,7 +48,7 @@ impl<'de> Deserialize<'de> for TenantHash {
 /// Which tenants an archive has read, and which its backup has left out, as far as the archive shows that. In the
 /// default value, both are unknown.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Tenants {
+pub(crate) struct TenantsOfArchive {
     /// The tenants that existed, but that the backup has not read. It is `None` for encrypted archives of earlier
     /// releases, which hide them.
     pub left_out: Option<BTreeSet<TenantHash>>,
@@ -59,7 +59,7 @@ pub(crate) struct Tenants {
     pub lacks_offloaded: bool,
 }
 
-impl Tenants {
+impl TenantsOfArchive {
     /// True if the archive has read this tenant, or may have. False only if it is known not to have read it.
     pub fn may_hold(&self, tenant: &TenantHash) -> bool {
         match &self.held {
@@ -76,7 +76,7 @@ impl Tenants {
     /// The number of objects by which the tenants of this archive have shrunk in the `later` archive, if that is known.
     /// The growth of one tenant does not make up for the loss in another, and tenants that `later` has left out do not
     /// count.
-    pub fn shrinkage_in(&self, later: &Tenants) -> Option<u64> {
+    pub fn objects_lost_in_later_archive(&self, later: &TenantsOfArchive) -> Option<u64> {
         let now = later.held.as_ref()?;
         let left_out = later.left_out.as_ref()?;
         let held = self.held.as_ref().filter(|it| !it.is_empty())?;
@@ -91,7 +91,7 @@ impl Tenants {
 
     /// The number of objects that this archive has in the tenants which the `later` archive has left out, if that is
     /// known.
-    pub(super) fn objects_left_out_by(&self, later: &Tenants) -> Option<u64> {
+    pub(super) fn objects_left_out_by(&self, later: &TenantsOfArchive) -> Option<u64> {
         let mut newly = later.left_out.as_ref()?.difference(self.left_out.as_ref()?);
         newly.try_fold(0_u64, |sum, tenant| {
             let count = self.held.as_ref()?.get(tenant).copied();
@@ -107,7 +107,7 @@ pub(crate) struct TenantSearch(BTreeSet<TenantHash>);
 
 /// The result of looking for wanted tenants in one archive: those that the archive has not left out, divided by whether
 /// it may have read them.
-pub(crate) struct MetTenants {
+pub(crate) struct TenantSearchResult {
     /// The wanted tenants that the archive may have read. The caller decides whether the archive can be their holder.
     pub held: Vec<TenantHash>,
     /// The wanted tenants that did not exist at the time of the archive, so that the search for them is over.
@@ -122,22 +122,26 @@ impl TenantSearch {
 
     /// True if the search can skip this archive, because it is known to have left out every tenant that is still
     /// wanted.
-    pub fn passes(&self, archive: &Tenants) -> bool {
+    pub fn can_skip_archive(&self, archive: &TenantsOfArchive) -> bool {
         self.0.iter().all(|it| archive.leaves_out(it))
     }
 
     /// Looks for the wanted tenants in the next older archive, and stops searching for those that did not exist at its
     /// time. The search continues for the tenants in `restored`, which a restore brought back after that archive.
-    pub fn visit(&mut self, archive: &Tenants, restored: &BTreeSet<TenantHash>) -> MetTenants {
+    pub fn search_in_archive(
+        &mut self,
+        archive: &TenantsOfArchive,
+        restored: &BTreeSet<TenantHash>,
+    ) -> TenantSearchResult {
         let met = self.0.difference(restored);
         let met = met.filter(|it| !archive.leaves_out(it));
         let (held, unlisted): (Vec<_>, Vec<_>) = met.copied().partition(|it| archive.may_hold(it));
-        self.end_for(&unlisted);
-        MetTenants { held, unlisted }
+        self.stop_searching_for(&unlisted);
+        TenantSearchResult { held, unlisted }
     }
 
     /// Ends the search for these tenants.
-    pub fn end_for(&mut self, tenants: &[TenantHash]) {
+    pub fn stop_searching_for(&mut self, tenants: &[TenantHash]) {
         for tenant in tenants {
             self.0.remove(tenant);
         }

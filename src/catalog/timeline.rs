@@ -20,10 +20,10 @@ const TOLERATED_SECONDS: i64 = 60;
 type Moment = (i64, u32);
 
 /// The position in time of an archive whose true date is unknown. It sorts before every other position.
-const UNKNOWN: Moment = (i64::MIN, 0);
+const UNKNOWN_MOMENT: Moment = (i64::MIN, 0);
 
 /// The input of the timeline for one archive: its entry, and the time at which its backup finished.
-pub(super) struct Dated<'a> {
+pub(super) struct DatedArchive<'a> {
     pub entry: &'a Entry,
     pub finished: Timestamp,
 }
@@ -31,12 +31,12 @@ pub(super) struct Dated<'a> {
 /// The order in which the archives and runs of a destination were made, corrected for wrong clocks. Archives and runs
 /// have the same indexes as in `Holdings`.
 pub(crate) struct Timeline {
-    archives: Vec<Placed>,
+    archives: Vec<ArchivePosition>,
     runs: Vec<Moment>,
 }
 
 /// The position of one archive in the timeline.
-struct Placed {
+struct ArchivePosition {
     moment: Moment,
     finished: Timestamp,
     /// The index of the run that made the archive, if a record names it.
@@ -48,7 +48,7 @@ struct Placed {
 
 /// The backup runs of one server that have been put on the timeline so far.
 #[derive(Default)]
-struct Clock {
+struct ServerRunTimes {
     /// The corrected start and the index of each run, oldest first.
     starts: Vec<(Moment, usize)>,
     /// The latest Unix second at which one of the server's runs started or began an archive.
@@ -58,25 +58,28 @@ struct Clock {
 impl Timeline {
     /// Puts archives and runs in order of time. `runs` must be oldest first. A run's clock counts as wrong if its start
     /// lies in the future, or well before that of the server's previous run.
-    pub(super) fn of(archives: &[Dated<'_>], runs: &[RunRecord], now: Timestamp) -> Self {
+    pub(super) fn new(archives: &[DatedArchive<'_>], runs: &[RunRecord], now: Timestamp) -> Self {
         // If all archives are dated in the future, it is the local clock that is wrong.
         let has_present = archives
             .iter()
             .any(|it| !is_in_future(it.entry.timestamp, now));
         let is_ahead = |time| has_present && is_in_future(time, now);
-        let mut placed = Vec::from_iter(archives.iter().zip(runs_of(archives, runs)).map(
-            |(it, run)| Placed {
-                moment: UNKNOWN,
-                finished: it.finished,
-                run,
-                follows: run,
-            },
-        ));
+        let mut placed = Vec::from_iter(
+            archives
+                .iter()
+                .zip(run_of_each_archive(archives, runs))
+                .map(|(it, run)| ArchivePosition {
+                    moment: UNKNOWN_MOMENT,
+                    finished: it.finished,
+                    run,
+                    follows: run,
+                }),
+        );
         let mut made = vec![Vec::new(); runs.len()];
         for (place, it) in placed.iter().enumerate() {
             it.run.inspect(|run| made[*run].push(place));
         }
-        let mut clocks = HashMap::<&str, Clock>::new();
+        let mut clocks = HashMap::<&str, ServerRunTimes>::new();
         let mut starts = Vec::new();
         for (run, made) in runs.iter().zip(made) {
             let clock = clocks.entry(&run.cluster).or_default();
@@ -100,7 +103,7 @@ impl Timeline {
             clock.starts.push((start, starts.len()));
             starts.push(start);
         }
-        for (Dated { entry, .. }, it) in archives.iter().zip(&mut placed) {
+        for (DatedArchive { entry, .. }, it) in archives.iter().zip(&mut placed) {
             if it.run.is_none() && !is_ahead(entry.timestamp) {
                 let second = entry.timestamp.as_second();
                 let clock = clocks.get(entry.cluster.as_str());
@@ -117,14 +120,14 @@ impl Timeline {
     }
 
     /// A key that sorts the archives of one collection, oldest first.
-    pub fn order(&self, archive: usize) -> impl Ord + Copy + use<> {
+    pub fn sort_key(&self, archive: usize) -> impl Ord + Copy + use<> {
         let it = &self.archives[archive];
         (it.moment, it.follows, archive)
     }
 
     /// A key that sorts archives of different collections, oldest first. Within one second and run, the end of the
     /// backup decides.
-    pub fn order_across(&self, archive: usize) -> impl Ord + Copy + use<> {
+    pub fn sort_key_across_collections(&self, archive: usize) -> impl Ord + Copy + use<> {
         let it = &self.archives[archive];
         (it.moment, it.follows, it.finished, archive)
     }
@@ -137,36 +140,36 @@ impl Timeline {
 
     /// True if the archive is dated in the future and no run says when it was made. Such an archive counts as the
     /// oldest one; otherwise it would hide every new archive until its date has come.
-    pub fn is_misdated(&self, archive: usize) -> bool {
-        self.archives[archive].moment == UNKNOWN
+    pub fn is_dated_in_future(&self, archive: usize) -> bool {
+        self.archives[archive].moment == UNKNOWN_MOMENT
     }
 
     /// The index of the run that made the archive, if the record of a run names it.
-    pub fn run_of(&self, archive: usize) -> Option<usize> {
+    pub fn run_that_made(&self, archive: usize) -> Option<usize> {
         self.archives[archive].run
     }
 
     /// True if the archive is known to be older than the run, and was not made for that run.
-    pub fn is_before(&self, archive: usize, run: usize) -> bool {
+    pub fn is_archive_older_than_run(&self, archive: usize, run: usize) -> bool {
         let it = &self.archives[archive];
         let start = self.runs[run];
         match it.run {
             Some(own) => own < run && it.moment.0 <= start.0.saturating_add(TOLERATED_SECONDS),
-            None => it.moment != UNKNOWN && it.moment < start,
+            None => it.moment != UNKNOWN_MOMENT && it.moment < start,
         }
     }
 }
 
 /// For each archive, the index of the run that has made it. An archive is matched by its seal, which also finds a
 /// renamed one, or by its name if it cannot be opened.
-fn runs_of(archives: &[Dated<'_>], runs: &[RunRecord]) -> Vec<Option<usize>> {
+fn run_of_each_archive(archives: &[DatedArchive<'_>], runs: &[RunRecord]) -> Vec<Option<usize>> {
     let mut made = HashMap::new();
     for (rank, run) in runs.iter().enumerate() {
         for saved in run.collections.iter().flat_map(|it| &it.archive) {
             made.extend([(saved.seal.as_str(), rank), (saved.file.as_str(), rank)]);
         }
     }
-    let run_of = |Dated { entry, .. }: &Dated<'_>| match entry.seal.as_str() {
+    let run_of = |DatedArchive { entry, .. }: &DatedArchive<'_>| match entry.seal.as_str() {
         "" => made.get(entry.file.as_str()).copied(),
         seal => made.get(seal).copied(),
     };

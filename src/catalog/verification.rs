@@ -49,7 +49,7 @@ impl Verification {
     }
 
     /// Returns this result with a record of whether a verification has decrypted the archive.
-    pub(crate) fn decrypted(self, is_decrypted: bool) -> Self {
+    pub(crate) fn with_decrypted(self, is_decrypted: bool) -> Self {
         Verification {
             is_decrypted,
             ..self

@@ -10,7 +10,9 @@ use crate::archive::{Archive, Told};
 use crate::commands::inventory::SAME_SERVER;
 use crate::commands::live::obligations::definition;
 use crate::commands::live::{lookup, permissions};
-use crate::commands::receiver::{bad_reference, check_handwritten, lacking_modules, lacking_nodes};
+use crate::commands::receiver::{
+    check_handwritten_schema, find_invalid_reference, find_missing_modules, too_few_nodes_error,
+};
 use crate::commands::restore::drill::is_scratch;
 use crate::error::{Error, IoContext, Kind, Remedy, Result};
 use crate::event::{Event, Plan};
@@ -61,10 +63,10 @@ pub(crate) async fn list_details(
     patterns: &[String],
 ) -> Result<(Vec<CollectionDetails>, Vec<CollectionName>)> {
     let client = Client::new(connection, Role::Source)?;
-    lookup::version(session, &client).await?;
+    lookup::connect_and_check_version(session, &client).await?;
     client.stop_waiting_for_shards();
     let (mut rows, mut names) = (Vec::new(), Vec::new());
-    for definition in session.at(&client).collections().await? {
+    for definition in session.server_handle(&client).collections().await? {
         let name = definition.name()?;
         if patterns.is_empty() || patterns.iter().any(|it| is_meant(it, name.as_str())) {
             rows.push(details(session, &client, &definition).await?);
@@ -78,9 +80,9 @@ pub(crate) async fn list_details(
 /// The definitions of all collections of a server, by name, without the scratch collections of drills. Nothing is counted.
 pub async fn definitions(session: &Session, connection: &Connection) -> Result<Vec<Definition>> {
     let client = Client::new(connection, Role::Source)?;
-    lookup::version(session, &client).await?;
+    lookup::connect_and_check_version(session, &client).await?;
     permissions::warn_of_hidden_collections(session, &client).await?;
-    let listed = session.at(&client).collections();
+    let listed = session.server_handle(&client).collections();
     let mut all = listed.await?;
     all.retain(|it| !it.name().is_ok_and(|name| is_scratch(&name)));
     Ok(all)
@@ -123,17 +125,23 @@ async fn details(
     };
     words.extend(vectors.named);
     let (count, tenants, inactive_tenants) = if definition.has_tenants()? {
-        let tenants = session.at(client).tenants(&name).await?;
+        let tenants = session.server_handle(client).tenants(&name).await?;
         let active: Vec<Tenant> = tenants
             .iter()
             .filter(|tenant| tenant.status == TenantStatus::Hot)
             .map(|tenant| Tenant::named(&tenant.name))
             .collect();
-        let count = unless_unloaded(session, session.at(client).count_in(&name, &active).await)?;
+        let count = unless_unloaded(
+            session,
+            session.server_handle(client).count_in(&name, &active).await,
+        )?;
         let inactive = tenants.len() - active.len();
         (count, Some(tenants.len()), Some(inactive))
     } else {
-        let count = session.at(client).count(&name, &Tenant::NONE).await;
+        let count = session
+            .server_handle(client)
+            .count(&name, &Tenant::NONE)
+            .await;
         (unless_unloaded(session, count).ok().flatten(), None, None)
     };
     let shards = definition.value()?["shardingConfig"]["desiredCount"].as_u64();
@@ -216,7 +224,9 @@ pub async fn show_collection(
     name: &CollectionName,
 ) -> Result<Definition> {
     let client = Client::new(connection, Role::Source)?;
-    Ok(lookup::find(session, &client, name).await?.definition)
+    Ok(lookup::connect_and_find_collection(session, &client, name)
+        .await?
+        .definition)
 }
 
 /// Creates a collection from a definition file or an archive. Without a `name`, all collections of the file are created,
@@ -261,7 +271,10 @@ pub async fn create_collection(
         made.push(create_defined(session, connection, first, Some(file)).await?);
     }
     for (name, property) in &postponed {
-        session.at(&client).add_property(name, property).await?;
+        session
+            .server_handle(&client)
+            .add_property(name, property)
+            .await?;
     }
     Definition::choose(made, names.last())
 }
@@ -279,9 +292,9 @@ async fn check_creatable(
     }
     let together: Vec<(&CollectionName, &Definition)> = names.iter().zip(all).collect();
     for definition in all {
-        check_handwritten(definition)?;
+        check_handwritten_schema(definition)?;
         check_server(session, client, definition, Some(file)).await?;
-        let bad = bad_reference(session, client, definition, &together).await?;
+        let bad = find_invalid_reference(session, client, definition, &together).await?;
         if let Some((target, message)) = bad {
             let hint =
                 format!("create `{target}` first, or create both from one file without --name");
@@ -304,11 +317,11 @@ async fn check_server(
         None => format!("pass {flag}"),
         Some(file) => restore_command(file, flag).unwrap_or_else(|| edit.to_owned()),
     };
-    let error = if let Some(lacking) = lacking_modules(session, client, definition).await? {
+    let error = if let Some(lacking) = find_missing_modules(session, client, definition).await? {
         let remedy = remedy("--vectorizer none", "remove it from the file");
         Error::new(Kind::TargetRefused, lacking.message)
             .with_hint(format!("enable the module on the server, or {remedy}"))
-    } else if let Some((nodes, error)) = lacking_nodes(session, client, definition).await? {
+    } else if let Some((nodes, error)) = too_few_nodes_error(session, client, definition).await? {
         let edit = format!("set `replicationConfig.factor` to {nodes} in the file");
         error.with_hint(remedy(&format!("--replication-factor {nodes}"), &edit))
     } else {
@@ -338,7 +351,7 @@ async fn refuse_any_existing(
 ) -> Result<()> {
     let (mut existing, mut missing) = (None, None);
     for name in names {
-        match session.at(client).collection(name).await? {
+        match session.server_handle(client).collection(name).await? {
             Collection::Missing => missing.get_or_insert(name),
             _ => existing.get_or_insert(name),
         };
@@ -362,7 +375,7 @@ fn exists_already(name: &CollectionName) -> Error {
 }
 
 async fn refuse_existing(session: &Session, client: &Client, name: &CollectionName) -> Result<()> {
-    match session.at(client).collection(name).await? {
+    match session.server_handle(client).collection(name).await? {
         Collection::Missing => Ok(()),
         _ => {
             Err(exists_already(name).with_hint("pass --name <NEW> to create it under another name"))
@@ -379,7 +392,7 @@ pub(crate) async fn create_defined(
 ) -> Result<Definition> {
     let name = wanted.name()?;
     let client = Client::new(connection, Role::Target)?;
-    let version = lookup::version(session, &client).await?;
+    let version = lookup::connect_and_check_version(session, &client).await?;
     let mut plan = Plan::new(format!("create collection `{name}`"));
     plan.server(client.address(), &version);
     if let Some(file) = file {
@@ -402,7 +415,7 @@ pub(crate) async fn create_defined(
         .for_each(|left_out| session.warn(left_out));
     let made = client.create(&creatable.create).await?;
     if let Some(update) = &creatable.then_update {
-        session.at(&client).update(&name, update).await?;
+        session.server_handle(&client).update(&name, update).await?;
     }
     let differences = definition_holds(&wanted, &made)?;
     if !differences.is_empty() {
@@ -446,7 +459,7 @@ fn read_definitions(file: &Path) -> Result<Vec<Definition>> {
         None
     };
     let read = |text: &str| {
-        let kept = definition::definition_in(text).map(|one| vec![one]);
+        let kept = definition::parse_saved_definition(text).map(|one| vec![one]);
         kept.or_else(|| Definition::all_in(text).ok())
     };
     if let Some(definitions) = text.as_deref().and_then(read) {

@@ -16,7 +16,7 @@ const PATCH: &str =
 /// Parses the input as a definition, and as a patch for a known definition.
 fn reshape(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input).into_owned();
-    let _ = crate::commands::live::obligations::definition::definition_in(&text);
+    let _ = crate::commands::live::obligations::definition::parse_saved_definition(&text);
     for definition in Definition::all_in(&text).unwrap_or_default() {
         let _ = (definition.translated(), definition.check_type_lists());
     }
@@ -29,9 +29,9 @@ fn reshape(input: &[u8]) -> bool {
         replication_factor: Some(2),
         shards: Some(3),
     };
-    let patched = reshape(patch).change(known).is_ok();
-    let changed =
-        Definition::parse(text).is_ok_and(|definition| reshape(None).change(definition).is_ok());
+    let patched = reshape(patch).apply_requested_changes(known).is_ok();
+    let changed = Definition::parse(text)
+        .is_ok_and(|definition| reshape(None).apply_requested_changes(definition).is_ok());
     patched | changed
 }
 
@@ -55,7 +55,7 @@ fn read_record(input: &[u8]) -> bool {
     let marks = Marks::parse(&String::from_utf8_lossy(input));
     let request = Request::load("job".as_ref(), |_| Ok(Some(input.to_vec())));
     let Ok(Some(request)) = request else {
-        return marks.map(|mut marks| marks.add([])).is_ok();
+        return marks.map(|mut marks| marks.add_witnesses([])).is_ok();
     };
     let _ = (request.work.needs(), request.check_for_checkpoint());
     true

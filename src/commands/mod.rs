@@ -46,11 +46,11 @@ pub use compare::diff::{
 pub(crate) use compare::diff::{diff_clusters, verify_cluster};
 pub use compare::verify::archive::{reseal, salvage, verify};
 pub use demo::demo;
-pub(crate) use driver::checkpoint::{fetch, use_index_key};
+pub(crate) use driver::checkpoint::{fetch_checkpoint_logs, use_index_key};
 pub(crate) use driver::partitioned::{
-    add_up_shares, delete_empty_logs, log_of_whole, logs_of_wholes,
+    delete_empty_logs, list_whole_job_logs, sum_up_share_progress, whole_job_log_name,
 };
-pub(crate) use driver::starts_over;
+pub(crate) use driver::starting_over_message;
 pub(crate) use inventory::{
     ArchiveChoice, CheckedCollection, CheckedScope, ChosenArchives, ListedRun, Remains,
     SAME_COMMAND, SAME_SERVER, WantedState, check_collections, choose_archives, list_drills,
@@ -66,7 +66,7 @@ pub use live::health::health;
 pub use live::identity::as_source as state_at_source;
 pub(crate) use live::indexes::Miss;
 pub use live::lookup::hint_for;
-pub(crate) use live::lookup::{absolute, sort_by_path};
+pub(crate) use live::lookup::{absolute_path, sort_by_path};
 pub use live::source::Inactive;
 pub use receiver::Reshape;
 pub use released::{
@@ -92,5 +92,7 @@ pub use session::pipes;
 pub(crate) use session::server::{Server, Servers};
 pub use session::subset::Subset;
 pub use session::{FIRST_LOOK, Outcome, Session, Unfinished};
-pub(crate) use session::{Running, apart};
-pub(crate) use status::{Finding, RemedyWords, StatusRequest, Trial, find_status};
+pub(crate) use session::{Running, run_on_blocking_thread};
+pub(crate) use status::{
+    BackupTrial, Finding, RemedyFlags, StatusRequest, collect_status_findings,
+};

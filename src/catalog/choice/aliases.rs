@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Absence, Choice, Chosen};
+use super::{Absence, Choice, CollectionChoice};
 
 impl<'a> Choice<'a> {
     /// Fills `aliases` from the chosen archives: each name goes to the collection whose archive is the newest one to
@@ -17,7 +17,7 @@ impl<'a> Choice<'a> {
             let own = chosen.collection;
             if let Some(place) = chosen.archive {
                 let names = holdings.archives[place].aliases().chain([own]);
-                let order = holdings.timeline.order_across(place);
+                let order = holdings.timeline.sort_key_across_collections(place);
                 claims.extend(names.map(|name| (order, name, own)));
             }
         }
@@ -29,26 +29,29 @@ impl<'a> Choice<'a> {
 
     /// The decision for the collection that a user means by `name`, which may be an alias. An alias hides an earlier
     /// collection of the same name only if backups were made by that alias.
-    pub fn named(&self, name: &str) -> Option<&Chosen<'a>> {
+    pub fn collection_by_name_or_alias(&self, name: &str) -> Option<&CollectionChoice<'a>> {
         let own = self.collections.get(name).filter(|it| it.archive.is_some());
         own.filter(|_| !self.series.contains_key(name))
-            .or_else(|| self.owner(name))
+            .or_else(|| self.last_owner_of_name(name))
     }
 
     /// The indexes of the archives of the collection that `name` means, and of those that were saved by an alias of
     /// that name, oldest first.
-    pub fn archives_named(&self, name: &str) -> Vec<usize> {
-        let own = self.named(name).into_iter().flat_map(|it| &it.archives);
+    pub fn archives_by_name_or_alias(&self, name: &str) -> Vec<usize> {
+        let own = self
+            .collection_by_name_or_alias(name)
+            .into_iter()
+            .flat_map(|it| &it.archives);
         let mut all = Vec::from_iter(
             own.chain(self.series.get(name).into_iter().flatten())
                 .copied(),
         );
-        all.sort_by_key(|at| self.holdings.timeline.order(*at));
+        all.sort_by_key(|at| self.holdings.timeline.sort_key(*at));
         all
     }
 
     /// The decision for the collection that had `name` last, as an alias or as its own name.
-    fn owner(&self, name: &str) -> Option<&Chosen<'a>> {
+    fn last_owner_of_name(&self, name: &str) -> Option<&CollectionChoice<'a>> {
         if let Some(owner) = self.aliases.get(name) {
             return self.collections.get(owner);
         }
@@ -57,7 +60,7 @@ impl<'a> Choice<'a> {
         let mut series = series.iter().map(|at| &self.holdings.archives[*at]);
         let last = series
             .clone()
-            .rfind(|it| it.is_usable())
+            .rfind(|it| it.is_usable_for_restore())
             .or(series.next_back());
         let behind = last.and_then(|it| self.collections.get(it.entry.collection.as_str()));
         own.filter(|it| it.archive.is_some()).or(behind).or(own)
@@ -66,13 +69,14 @@ impl<'a> Choice<'a> {
     /// Marks the collections that another collection has replaced, and those that have lost an alias. The switch of an
     /// alias does not replace a collection that was ever saved under its own name, because somebody has asked for that
     /// collection itself.
-    pub(super) fn find_replaced(&mut self) {
+    pub(super) fn mark_replaced_collections(&mut self) {
         let holdings = self.holdings;
         let mut found = Vec::new();
         for chosen in self.collections.values() {
             let own = chosen.collection;
-            let other_owner =
-                |name: &str| Some(self.owner(name)?.collection).filter(|it| *it != own);
+            let other_owner = |name: &str| {
+                Some(self.last_owner_of_name(name)?.collection).filter(|it| *it != own)
+            };
             let newest = chosen.newest.map(|at| &holdings.archives[at]);
             let mut aliases = newest.into_iter().flat_map(|it| it.aliases());
             let has_lost_alias = aliases.any(|it| other_owner(it).is_some());
@@ -92,12 +96,12 @@ impl<'a> Choice<'a> {
 
     /// True if the last backup of this collection named it by an alias that now points to another collection, or if its
     /// own name now means another collection.
-    pub fn is_superseded(&self, chosen: &Chosen<'_>) -> bool {
+    pub fn has_name_moved_to_other_collection(&self, chosen: &CollectionChoice<'_>) -> bool {
         let last = chosen.newest.or(chosen.archives.last().copied());
         let alias = last.and_then(|at| self.holdings.entry(at).alias());
         let mut names = alias.into_iter().chain([chosen.collection]);
         names.any(|name| {
-            self.named(name)
+            self.collection_by_name_or_alias(name)
                 .is_some_and(|it| it.collection != chosen.collection)
         })
     }

@@ -18,12 +18,12 @@ mod together;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::holdings::{Condition, Holdings};
-use super::runs::{RunRecord, current};
+use super::runs::{RunRecord, runs_not_superseded};
 use crate::model::{Selector, is_meant};
 
 /// How many seconds older than a collection's newest archive another archive may be, if it is restored instead to keep
 /// references between collections consistent. That allows for one nightly backup, even if the next one is late.
-pub(crate) const MOST_SECONDS_BACK: i64 = 36 * 3600;
+pub(crate) const MAX_FALLBACK_SECONDS: i64 = 36 * 3600;
 
 /// The decision which archives restore the collections of one server, and where its aliases point. Archives and runs
 /// are given as indexes into `holdings`.
@@ -32,7 +32,7 @@ pub(crate) struct Choice<'a> {
     /// The label or the address of the server whose backups are considered.
     pub server: &'a str,
     /// The decision for each collection, by its name.
-    pub collections: BTreeMap<&'a str, Chosen<'a>>,
+    pub collections: BTreeMap<&'a str, CollectionChoice<'a>>,
     /// A map from each alias to the collection that it pointed to last.
     pub aliases: BTreeMap<&'a str, &'a str>,
     /// The groups of collections that refer to each other, but whose chosen archives are not from one backup run. Their
@@ -48,7 +48,7 @@ pub(crate) struct Choice<'a> {
 
 /// The decision for one collection of a server: which of its archives is restored, or why it is not restored.
 #[derive(Debug, Default)]
-pub(crate) struct Chosen<'a> {
+pub(crate) struct CollectionChoice<'a> {
     pub collection: &'a str,
     /// The indexes of all archives of the collection, oldest first.
     pub archives: Vec<usize>,
@@ -100,7 +100,7 @@ pub(crate) enum Obstacle {
 }
 
 /// Decides which archives are restored, separately for each server that has backups at the destination.
-pub(crate) fn choose_each(holdings: &Holdings) -> Vec<Choice<'_>> {
+pub(crate) fn choose_for_each_server(holdings: &Holdings) -> Vec<Choice<'_>> {
     let servers = holdings.servers().into_iter();
     servers.map(|server| choose(holdings, server)).collect()
 }
@@ -117,22 +117,22 @@ pub(crate) fn choose<'a>(holdings: &'a Holdings, server: &'a str) -> Choice<'a> 
         series: BTreeMap::new(),
         possible: Vec::new(),
     };
-    choice.file_archives();
+    choice.group_archives_by_collection();
     choice.assign_aliases();
-    choice.file_runs();
-    choice.find_deletions();
-    choice.find_replaced();
-    choice.weigh_deletions();
-    choice.follow_references();
-    choice.keep_together();
+    choice.link_runs_to_collections();
+    choice.mark_deleted_collections();
+    choice.mark_replaced_collections();
+    choice.mark_large_deletions_as_losses();
+    choice.include_referenced_collections();
+    choice.choose_one_run_per_reference_group();
     choice.assign_aliases();
     choice
 }
 
-impl Chosen<'_> {
+impl CollectionChoice<'_> {
     /// True if a restore of all collections includes this collection: it was neither deleted nor replaced, or a
     /// restored collection refers to it.
-    pub fn is_restored(&self) -> bool {
+    pub fn is_included_in_restore(&self) -> bool {
         self.absence.is_none() || self.needed_by.is_some()
     }
 }
@@ -140,38 +140,44 @@ impl Chosen<'_> {
 impl<'a> Choice<'a> {
     /// Groups the server's archives by collection and by the alias that they were saved by. The first choice for each
     /// collection is its newest usable archive.
-    fn file_archives(&mut self) {
+    fn group_archives_by_collection(&mut self) {
         let Holdings {
             archives, timeline, ..
         } = self.holdings;
         let mut places = Vec::from_iter(0..archives.len());
         places.retain(|at| ["", self.server].contains(&archives[*at].entry.cluster.as_str()));
-        places.sort_by_key(|at| timeline.order(*at));
+        places.sort_by_key(|at| timeline.sort_key(*at));
         for place in places {
             let entry = &archives[place].entry;
-            self.add(&entry.collection).archives.push(place);
+            self.get_or_add_collection(&entry.collection)
+                .archives
+                .push(place);
             if let Some(alias) = entry.alias() {
                 self.series.entry(alias).or_default().push(place);
             }
         }
         for chosen in self.collections.values_mut() {
             let mut own = chosen.archives.iter().copied();
-            chosen.newest = own.rfind(|at| archives[*at].is_usable());
+            chosen.newest = own.rfind(|at| archives[*at].is_usable_for_restore());
             chosen.archive = chosen.newest;
         }
     }
 
     /// The decision for `collection`, which is added as an empty one if there is none yet.
-    fn add(&mut self, collection: &'a str) -> &mut Chosen<'a> {
-        self.collections.entry(collection).or_insert(Chosen {
-            collection,
-            ..Chosen::default()
-        })
+    fn get_or_add_collection(&mut self, collection: &'a str) -> &mut CollectionChoice<'a> {
+        self.collections
+            .entry(collection)
+            .or_insert(CollectionChoice {
+                collection,
+                ..CollectionChoice::default()
+            })
     }
 
     /// The backup runs of this server with their indexes, oldest first. Runs that save only parts of collections are
     /// left out.
-    pub fn runs(&self) -> impl DoubleEndedIterator<Item = (usize, &'a RunRecord)> + use<'a> {
+    pub fn full_backup_runs(
+        &self,
+    ) -> impl DoubleEndedIterator<Item = (usize, &'a RunRecord)> + use<'a> {
         let all = self.holdings.runs.iter().enumerate();
         let server = self.server;
         all.filter(move |(_, run)| !run.is_partial && run.cluster == server)
@@ -179,24 +185,30 @@ impl<'a> Choice<'a> {
 
     /// Notes for each collection which runs were to save it. Also adds the collections that a current run was to save,
     /// but that have no archive.
-    fn file_runs(&mut self) {
-        let counting = current(self.runs().rev().map(|it| it.1), |_| true);
+    fn link_runs_to_collections(&mut self) {
+        let counting = runs_not_superseded(self.full_backup_runs().rev().map(|it| it.1), |_| true);
         let counting = BTreeSet::from_iter(counting.iter().map(|run| &run.id));
-        for (rank, run) in self.runs().filter(|it| counting.contains(&it.1.id)) {
+        for (rank, run) in self
+            .full_backup_runs()
+            .filter(|it| counting.contains(&it.1.id))
+        {
             for member in &run.collections {
                 if self
-                    .named(&member.name)
+                    .collection_by_name_or_alias(&member.name)
                     .is_none_or(|it| it.archives.is_empty())
                 {
-                    self.add(&member.name).expected_by = Some(rank);
+                    self.get_or_add_collection(&member.name).expected_by = Some(rank);
                 }
             }
         }
-        for (rank, run) in self.runs() {
+        for (rank, run) in self.full_backup_runs() {
             for member in &run.collections {
-                let behind = member.archive.is_none().then(|| self.named(&member.name));
+                let behind = member
+                    .archive
+                    .is_none()
+                    .then(|| self.collection_by_name_or_alias(&member.name));
                 let behind = behind.flatten().map(|it| it.collection);
-                for name in member.names().chain(behind) {
+                for name in member.requested_and_saved_names().chain(behind) {
                     if let Some(chosen) = self.collections.get_mut(name)
                         && chosen.meant_by.last() != Some(&rank)
                     {
@@ -209,7 +221,10 @@ impl<'a> Choice<'a> {
 
     /// The collections that the names and patterns of `selector` select, sorted by name. Each comes with the name by
     /// which its backups know it, which may be an alias.
-    pub fn selected(&self, selector: &Selector) -> Vec<(&'a str, &Chosen<'a>)> {
+    pub fn selected_collections(
+        &self,
+        selector: &Selector,
+    ) -> Vec<(&'a str, &CollectionChoice<'a>)> {
         let is_among = |words: &[String], name: &str| words.iter().any(|it| is_meant(it, name));
         let is_named = |name: &str| is_among(&selector.names, name);
         let mut found = BTreeMap::new();
@@ -221,7 +236,10 @@ impl<'a> Choice<'a> {
             if is_excluded(own) || alias.is_some_and(is_excluded) {
                 continue;
             }
-            let is_own = |name: &&str| self.named(name).is_some_and(|it| it.collection == own);
+            let is_own = |name: &&str| {
+                self.collection_by_name_or_alias(name)
+                    .is_some_and(|it| it.collection == own)
+            };
             let name = match alias.filter(|it| selector.all || is_named(it)) {
                 Some(alias) if is_own(&alias) => Some(alias),
                 Some(_) if !selector.all && !selector.names.iter().any(|it| it == own) => None,
@@ -234,7 +252,7 @@ impl<'a> Choice<'a> {
             let is_typed = |word: &String| !word.contains(['*', '?']) && is_meant(word, alias);
             if selector.names.iter().any(is_typed)
                 && !is_among(&selector.exclude, alias)
-                && let Some(chosen) = self.named(alias)
+                && let Some(chosen) = self.collection_by_name_or_alias(alias)
                 && !is_among(&selector.exclude, chosen.collection)
             {
                 found.entry(chosen.collection).or_insert((alias, chosen));
@@ -247,15 +265,15 @@ impl<'a> Choice<'a> {
 
     /// The reason why a restore of all collections needs a decision of the user about this collection, or `None` if it
     /// can go ahead.
-    pub fn obstacle(&self, chosen: &Chosen<'_>) -> Option<Obstacle> {
+    pub fn obstacle_to_restore(&self, chosen: &CollectionChoice<'_>) -> Option<Obstacle> {
         let Holdings {
             archives, losses, ..
         } = self.holdings;
         let shrunk = |chosen: usize| {
-            let intact = losses.last_intact(chosen)?;
+            let intact = losses.last_archive_before_loss(chosen)?;
             Some(Obstacle::Shrunk { intact, chosen })
         };
-        if !chosen.is_restored() {
+        if !chosen.is_included_in_restore() {
             let last = chosen.archive.filter(|at| !archives[*at].is_accepted);
             return match chosen.absence {
                 Some(Absence::Deleted { is_loss: true, .. }) => last.map(Obstacle::Deleted),
@@ -265,31 +283,36 @@ impl<'a> Choice<'a> {
                 _ => None,
             };
         }
-        let mut newer = self.newer(chosen, chosen.newest).into_iter();
+        let mut newer = self
+            .newer_archives_passed_over(chosen, chosen.newest)
+            .into_iter();
         if let Some(refused) = newer.find(|at| archives[*at].condition == Condition::Refused) {
             return Some(Obstacle::Refused(refused));
         }
         let Some(archive) = chosen.archive else {
-            let was_tried = |at: &usize| archives[*at].is_of_collection();
-            let is_missed = chosen.archives.iter().any(was_tried) || self.is_awaited(chosen);
+            let was_tried = |at: &usize| archives[*at].is_unfiltered_backup();
+            let is_missed =
+                chosen.archives.iter().any(was_tried) || self.should_have_archive(chosen);
             return is_missed.then_some(Obstacle::NoArchive);
         };
         shrunk(archive)
     }
 
     /// True if the records of the latest runs say that this collection, which has no usable archive, should have one.
-    fn is_awaited(&self, chosen: &Chosen<'_>) -> bool {
+    fn should_have_archive(&self, chosen: &CollectionChoice<'_>) -> bool {
         let name = chosen.collection;
         let runs = &self.holdings.runs;
         let Some(rank) = chosen.meant_by.last().copied() else {
             return false;
         };
-        let mut later = self.runs().filter(|it| it.0 > rank && it.1.end.is_some());
+        let mut later = self
+            .full_backup_runs()
+            .filter(|it| it.0 > rank && it.1.end.is_some());
         let excludes = |run: &RunRecord| run.selector.exclude.iter().any(|it| is_meant(it, name));
-        match runs[rank].member(name) {
+        match runs[rank].find_collection(name) {
             // If a later run has ended, the archives of this run may have been deleted on purpose.
             Some(member) if member.archive.is_some() => later.next().is_none(),
-            Some(member) => member.existed() && !later.any(|it| excludes(it.1)),
+            Some(member) => member.existed_on_server() && !later.any(|it| excludes(it.1)),
             None => false,
         }
     }
@@ -297,7 +320,11 @@ impl<'a> Choice<'a> {
     /// The archives with objects that a restore of the archive `taken` passes over, newest first: those of the
     /// collection, or of the alias that `taken` was saved by, that are newer or dated in the future. Copies of `taken`
     /// do not count. Without `taken`, all of the collection's archives with objects are returned.
-    pub fn newer(&self, chosen: &Chosen<'_>, taken: Option<usize>) -> Vec<usize> {
+    pub fn newer_archives_passed_over(
+        &self,
+        chosen: &CollectionChoice<'_>,
+        taken: Option<usize>,
+    ) -> Vec<usize> {
         let holdings = self.holdings;
         let timeline = &self.holdings.timeline;
         let alias = taken.and_then(|at| holdings.entry(at).alias());
@@ -308,29 +335,33 @@ impl<'a> Choice<'a> {
                 && taken.is_none_or(|taken| {
                     let is_copy =
                         !entry.seal.is_empty() && entry.seal == holdings.entry(taken).seal;
-                    let is_ahead = timeline.is_misdated(*at) && !timeline.is_misdated(taken);
-                    !is_copy && (is_ahead || timeline.order(*at) > timeline.order(taken))
+                    let is_ahead =
+                        timeline.is_dated_in_future(*at) && !timeline.is_dated_in_future(taken);
+                    !is_copy && (is_ahead || timeline.sort_key(*at) > timeline.sort_key(taken))
                 })
         };
         let all = chosen.archives.iter().chain(series.into_iter().flatten());
         let mut all = Vec::from_iter(all.copied().filter(is_newer));
-        all.sort_by_key(|at| std::cmp::Reverse(timeline.order(*at)));
+        all.sort_by_key(|at| std::cmp::Reverse(timeline.sort_key(*at)));
         all.dedup();
         all
     }
 
     /// The name of the last archive that a run has made of this collection after its newest usable one, but that is not
     /// at the destination.
-    pub fn missing(&self, chosen: &Chosen<'_>) -> Option<&'a str> {
+    pub fn missing_newer_archive(&self, chosen: &CollectionChoice<'_>) -> Option<&'a str> {
         let holdings = self.holdings;
         let last = chosen.newest?;
         let later = chosen
             .meant_by
             .iter()
             .rev()
-            .filter(|run| holdings.timeline.is_before(last, **run));
+            .filter(|run| holdings.timeline.is_archive_older_than_run(last, **run));
         let members = later.flat_map(|run| &holdings.runs[*run].collections);
-        let own = members.filter(|it| it.names().any(|name| name == chosen.collection));
+        let own = members.filter(|it| {
+            it.requested_and_saved_names()
+                .any(|name| name == chosen.collection)
+        });
         let missing = own.flat_map(|it| &it.archive).find(|saved| {
             let mut present = holdings.archives.iter().map(|it| &it.entry);
             !present.any(|it| it.seal == saved.seal || it.file == saved.file)
@@ -340,26 +371,31 @@ impl<'a> Choice<'a> {
 
     /// The total number of objects that a restore of all collections of this server writes.
     pub fn object_count(&self) -> u64 {
-        let all = self.collections.values().filter(|it| it.is_restored());
-        all.map(|it| self.objects(it)).fold(0, u64::saturating_add)
+        let all = self
+            .collections
+            .values()
+            .filter(|it| it.is_included_in_restore());
+        all.map(|it| self.objects_in_chosen_archive(it))
+            .fold(0, u64::saturating_add)
     }
 
     /// The index of the newest archive among those chosen for the collections of this server.
-    pub fn last_archive(&self) -> Option<usize> {
+    pub fn newest_chosen_archive(&self) -> Option<usize> {
         let all = self.collections.values().filter_map(|it| it.archive);
-        all.max_by_key(|at| self.holdings.timeline.order_across(*at))
+        all.max_by_key(|at| self.holdings.timeline.sort_key_across_collections(*at))
     }
 
     /// The indexes of the archives that a prune must keep for this server, possibly with repetitions: those that some
     /// form of restore would take, those that decide what it takes, and for each collection the newest good one that
     /// has left out no tenant.
-    pub fn held(&self) -> impl Iterator<Item = usize> {
-        let is_replaced = |it: &&Chosen<'_>| matches!(it.absence, Some(Absence::Replaced { .. }));
+    pub fn archives_to_keep(&self) -> impl Iterator<Item = usize> {
+        let is_replaced =
+            |it: &&CollectionChoice<'_>| matches!(it.absence, Some(Absence::Replaced { .. }));
         let all = self.collections.values();
-        let counting = all.filter(move |it| it.is_restored() || !is_replaced(it));
-        let last_whole = |chosen: &Chosen<'_>| {
+        let counting = all.filter(move |it| it.is_included_in_restore() || !is_replaced(it));
+        let last_whole = |chosen: &CollectionChoice<'_>| {
             let mut own = chosen.archives.iter().copied();
-            own.rfind(|at| self.holdings.archives[*at].is_whole())
+            own.rfind(|at| self.holdings.archives[*at].is_good_and_has_all_objects())
         };
         let taken = counting.flat_map(move |it| [it.archive, it.newest, last_whole(it)]);
         taken.flatten().chain(self.possible.iter().copied())

@@ -11,15 +11,15 @@ use jiff::Timestamp;
 use super::choose;
 use crate::catalog::entry::tests::entry;
 use crate::catalog::{
-    Candidate, Condition, Holding, Holdings, Policy, TenantHash, TenantSearch, Tenants,
-    without_tenants,
+    Candidate, CatalogArchive, Condition, Holdings, Policy, TenantHash, TenantSearch,
+    TenantsOfArchive, describe_left_out_tenants,
 };
 
 const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const HOUR: i64 = 3_600;
 
 #[derive(Clone, Copy, PartialEq)]
-enum State {
+enum TenantActivity {
     Active,
     Inactive,
     Offloaded,
@@ -27,22 +27,35 @@ enum State {
 
 /// Builds an archive that has read the tenants in `read`, with these numbers of objects, and has left out those in
 /// `left_out`. `second` is both its start time and its seal.
-fn archive(second: i64, read: &[(&str, u64)], left_out: &[&str], is_encrypted: bool) -> Holding {
+fn archive(
+    second: i64,
+    read: &[(&str, u64)],
+    left_out: &[&str],
+    is_encrypted: bool,
+) -> CatalogArchive {
     let mut made = entry("A", "x", 0);
     made.timestamp = Timestamp::from_second(second).unwrap();
     made.file = format!("A_full{}", made.timestamp.strftime("_%Y%m%d_%H%M%S"));
     (made.seal, made.object_count) = (second.to_string(), read.iter().map(|it| it.1).sum());
     if !left_out.is_empty() {
-        made.selection = without_tenants(left_out.len(), &left_out.concat(), true);
+        made.selection = describe_left_out_tenants(left_out.len(), &left_out.concat(), true);
     }
-    let held = read.iter().map(|it| (TenantHash::of(it.0), Some(it.1)));
-    Holding {
-        tenants: Arc::new(Tenants {
-            left_out: Some(left_out.iter().copied().map(TenantHash::of).collect()),
+    let held = read
+        .iter()
+        .map(|it| (TenantHash::from_name(it.0), Some(it.1)));
+    CatalogArchive {
+        tenants: Arc::new(TenantsOfArchive {
+            left_out: Some(
+                left_out
+                    .iter()
+                    .copied()
+                    .map(TenantHash::from_name)
+                    .collect(),
+            ),
             held: (!is_encrypted).then(|| held.collect()),
             lacks_offloaded: false,
         }),
-        ..Holding::new(made, Condition::Good)
+        ..CatalogArchive::new(made, Condition::Good)
     }
 }
 
@@ -54,8 +67,8 @@ type Restored = BTreeMap<&'static str, String>;
 struct History {
     is_encrypted: bool,
     /// Each tenant with its state, and the seal of the last archive that has read it since it was created.
-    tenants: BTreeMap<&'static str, (State, Option<String>)>,
-    archives: Vec<Holding>,
+    tenants: BTreeMap<&'static str, (TenantActivity, Option<String>)>,
+    archives: Vec<CatalogArchive>,
     /// For the seal of each archive, what a restore of it must bring back: the last saved state of each tenant of that
     /// time.
     expected: BTreeMap<String, Restored>,
@@ -67,9 +80,9 @@ impl History {
     fn change_tenants(&mut self, dice: &mut fastrand::Rng) {
         for name in NAMES {
             let state = match dice.u8(..24) {
-                0..3 => State::Active,
-                3..11 => State::Inactive,
-                11 => State::Offloaded,
+                0..3 => TenantActivity::Active,
+                3..11 => TenantActivity::Inactive,
+                11 => TenantActivity::Offloaded,
                 12 | 13 => {
                     self.tenants.remove(name);
                     continue;
@@ -84,7 +97,7 @@ impl History {
         let (read, left_out): (Vec<&str>, Vec<&str>) =
             self.tenants.keys().copied().partition(|name| {
                 let state = self.tenants[name].0;
-                state == State::Active || activates && state == State::Inactive
+                state == TenantActivity::Active || activates && state == TenantActivity::Inactive
             });
         let counts = Vec::from_iter(read.iter().map(|it| (*it, 10)));
         let mut made = archive(day * 24 * HOUR, &counts, &left_out, self.is_encrypted);
@@ -122,8 +135,12 @@ impl History {
         let by_policy = own.iter().zip(reasons).filter(|it| !it.1.is_empty());
         let by_policy = Vec::from_iter(by_policy.map(|it| *it.0));
         let mut kept = BTreeSet::from_iter(by_policy.iter().copied().chain(others));
-        kept.extend(choose(&holdings, "x").held());
-        kept.extend(holdings.parts_of_points(&kept).into_keys());
+        kept.extend(choose(&holdings, "x").archives_to_keep());
+        kept.extend(
+            holdings
+                .archives_needed_by_restore_points(&kept)
+                .into_keys(),
+        );
         self.archives = kept.iter().map(|at| self.archives[*at].clone()).collect();
         by_policy
             .iter()
@@ -138,16 +155,19 @@ impl History {
         let place = self.archives.iter().position(|it| it.entry.seal == seal);
         let place = place.unwrap();
         let mut search = TenantSearch::default();
-        search.add(NAMES.map(TenantHash::of));
+        search.add(NAMES.map(TenantHash::from_name));
         let mut restored = Restored::new();
-        for at in [place].into_iter().chain(holdings.searched_before(place)) {
-            let Holding { entry, tenants, .. } = &self.archives[at];
-            let held = search.visit(tenants, &BTreeSet::new()).held;
-            search.end_for(&held);
+        for at in [place]
+            .into_iter()
+            .chain(holdings.earlier_holder_candidates(place))
+        {
+            let CatalogArchive { entry, tenants, .. } = &self.archives[at];
+            let held = search.search_in_archive(tenants, &BTreeSet::new()).held;
+            search.stop_searching_for(&held);
             // Only the key shows whether an encrypted archive has read a tenant that it has not left out.
             let read = self.expected[&entry.seal].iter();
-            let read =
-                read.filter(|it| *it.1 == entry.seal && held.contains(&TenantHash::of(it.0)));
+            let read = read
+                .filter(|it| *it.1 == entry.seal && held.contains(&TenantHash::from_name(it.0)));
             restored.extend(read.map(|it| (*it.0, entry.seal.clone())));
         }
         restored
@@ -208,11 +228,11 @@ fn the_archive_that_ends_a_search_stays_while_an_older_one_has_the_tenant() {
         night(2, &[("b", 50)], &[]),
         night(3, &[("b", 50)], &["a"]),
     ];
-    let parts = |archives: &[Holding]| {
+    let parts = |archives: &[CatalogArchive]| {
         let holdings = Holdings::new(archives.to_vec(), Vec::new(), Timestamp::MAX);
         Vec::from_iter(
             holdings
-                .parts_of_points(&[archives.len() - 1].into())
+                .archives_needed_by_restore_points(&[archives.len() - 1].into())
                 .into_keys(),
         )
     };
@@ -228,7 +248,7 @@ fn a_damaged_holder_stays_with_the_one_that_takes_its_place() {
     archives[2].condition = Condition::Damaged;
     archives.push(night(4, &[], &["a"]));
     let holdings = Holdings::new(archives, Vec::new(), Timestamp::MAX);
-    let parts = holdings.parts_of_points(&[3].into());
+    let parts = holdings.archives_needed_by_restore_points(&[3].into());
     assert_eq!(Vec::from_iter(parts.into_keys()), [1, 2]);
 }
 
@@ -250,13 +270,20 @@ fn a_loss_compares_restore_points_or_else_its_archive_is_kept() {
         ];
         let holdings = Holdings::new(archives, Vec::new(), Timestamp::MAX);
         let case = format!("{of_a} {left_out:?} {is_encrypted}");
-        assert_eq!(holdings.losses.last_intact(2), intact, "{case}");
         assert_eq!(
-            holdings.before_possible_losses().contains(&1),
+            holdings.losses.last_archive_before_loss(2),
+            intact,
+            "{case}"
+        );
+        assert_eq!(
+            holdings.archives_before_possible_losses().contains(&1),
             is_kept,
             "{case}"
         );
-        assert_eq!(holdings.objects(1), if is_encrypted { 100 } else { 300 });
+        assert_eq!(
+            holdings.restore_point_objects(1),
+            if is_encrypted { 100 } else { 300 }
+        );
     }
 }
 
@@ -264,7 +291,7 @@ fn a_loss_compares_restore_points_or_else_its_archive_is_kept() {
 fn archives_of_earlier_releases_and_of_other_selections_keep_their_groups() {
     let group = |start: &str, hash, is_listed| {
         let mut made = entry("A", "x", 0);
-        made.selection = start.to_owned() + &without_tenants(1, hash, is_listed);
+        made.selection = start.to_owned() + &describe_left_out_tenants(1, hash, is_listed);
         made.group()
     };
     assert_eq!(group("", "aa", true), group("", "bb", true));

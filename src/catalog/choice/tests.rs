@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::{Absence, Obstacle, choose};
 use crate::catalog::entry::tests::entry;
-use crate::catalog::holdings::{Condition, Holding, Holdings, Links};
+use crate::catalog::holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};
 use crate::catalog::runs::{RunEnd, RunMember, RunRecord};
 use crate::model::Selector;
 
@@ -35,7 +35,7 @@ struct History {
     dice: fastrand::Rng,
     second: i64,
     servers: [Server; 2],
-    archives: Vec<Holding>,
+    archives: Vec<CatalogArchive>,
     /// For each archive, the index of the run whose record names it.
     made_by: Vec<Option<usize>>,
     runs: Vec<RunRecord>,
@@ -116,10 +116,12 @@ impl History {
 
     fn accept_a_loss(&mut self) {
         let holdings = self.holdings(|_| true);
-        let loss = self.dice.choice(holdings.losses.all());
+        let loss = self
+            .dice
+            .choice(holdings.losses.losses_that_keep_archives());
         for place in loss
             .into_iter()
-            .flat_map(|it| holdings.losses.substitutes(it.before))
+            .flat_map(|it| holdings.losses.archives_to_accept_together(it.before))
         {
             self.archives[truly(&holdings, place)].is_accepted = true;
         }
@@ -141,8 +143,8 @@ impl History {
         );
         (made.seal, made.object_count) = (format!("seal {place}"), server.counts[name]);
         server.found_gone.remove(name);
-        let mut holding = Holding::new(made, Condition::Good);
-        holding.links = Some(Links {
+        let mut holding = CatalogArchive::new(made, Condition::Good);
+        holding.links = Some(AliasesAndReferences {
             aliases: Vec::from_iter((server.behind_alias == Some(name)).then(|| ALIAS.to_owned())),
             references: Vec::from_iter((name == "B").then(|| "A".to_owned())),
         });
@@ -220,7 +222,7 @@ impl History {
 
     /// The `Holdings` of the archives that `is_kept` accepts, sorted by collection and date as in a real listing. Their
     /// seals tell the true order.
-    fn holdings(&self, is_kept: impl Fn(&Holding) -> bool) -> Holdings {
+    fn holdings(&self, is_kept: impl Fn(&CatalogArchive) -> bool) -> Holdings {
         let mut archives = Vec::from_iter(self.archives.iter().filter(|it| is_kept(it)).cloned());
         archives.sort_by_key(|it| (it.entry.collection.clone(), it.entry.timestamp));
         Holdings::new(archives, self.runs.clone(), time(self.second + 10))
@@ -228,8 +230,9 @@ impl History {
 
     /// The indexes of the archives of the collection `name` on the server `number`, oldest first.
     fn of_collection(&self, number: usize, name: &str) -> Vec<usize> {
-        let is_own =
-            |it: &Holding| it.entry.cluster == SERVERS[number] && it.entry.collection == name;
+        let is_own = |it: &CatalogArchive| {
+            it.entry.cluster == SERVERS[number] && it.entry.collection == name
+        };
         (0..self.archives.len())
             .filter(|at| is_own(&self.archives[*at]))
             .collect()
@@ -296,7 +299,7 @@ fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
         let is_open =
             (0..end).any(|at| is_halved(at, at + 1) && !history.archives[good[at]].is_accepted);
         let is_possible = (0..=end).any(|after| (0..after).any(|before| is_halved(before, after)));
-        match choice.obstacle(chosen) {
+        match choice.obstacle_to_restore(chosen) {
             Some(Obstacle::Shrunk { intact, .. }) => {
                 assert!(is_possible || name.starts_with('V'), "{name}");
                 assert!(Some(truly(&holdings, intact)) < taken(name));
@@ -320,7 +323,7 @@ fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
         meet("mixed", !choice.mixed.is_empty());
     }
     if taken("A").is_some() && is_present("B") {
-        assert!(choice.collections["A"].is_restored());
+        assert!(choice.collections["A"].is_included_in_restore());
     }
     let had_alias = |at: &usize| history.archives[*at].aliases().next().is_some();
     let last = ["V1", "V2"]
@@ -345,10 +348,10 @@ fn outcome(holdings: &Holdings) -> BTreeMap<(&'static str, String), (Option<usiz
             .filter(|it| it.archive.is_some())
         {
             let is_held = matches!(
-                choice.obstacle(chosen),
+                choice.obstacle_to_restore(chosen),
                 Some(Obstacle::Shrunk { .. } | Obstacle::Deleted(_))
             );
-            let archive = chosen.archive.filter(|_| chosen.is_restored());
+            let archive = chosen.archive.filter(|_| chosen.is_included_in_restore());
             if archive.is_some() || is_held {
                 let result = (archive.map(|at| truly(holdings, at)), is_held);
                 all.insert((server, chosen.collection.to_owned()), result);
@@ -381,14 +384,14 @@ fn the_strictest_prune_changes_no_restore() {
     for seed in 0..3_000 {
         let history = History::of(seed);
         let holdings = history.holdings(|_| true);
-        let losses = holdings.losses.all().into_iter();
+        let losses = holdings.losses.losses_that_keep_archives().into_iter();
         let mut kept = BTreeSet::from_iter(losses.flat_map(|it| [it.before, it.proof]));
         for server in SERVERS {
-            kept.extend(choose(&holdings, server).held());
+            kept.extend(choose(&holdings, server).archives_to_keep());
         }
         // Every policy keeps the newest archive of each group.
         let mut newest = BTreeMap::new();
-        for (place, Holding { entry, .. }) in holdings.archives.iter().enumerate() {
+        for (place, CatalogArchive { entry, .. }) in holdings.archives.iter().enumerate() {
             let name = entry.alias().unwrap_or(&entry.collection);
             newest.insert((name, &entry.cluster, &entry.selection), place);
         }

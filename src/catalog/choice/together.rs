@@ -6,11 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::{Choice, Chosen, MOST_SECONDS_BACK};
+use super::{Choice, CollectionChoice, MAX_FALLBACK_SECONDS};
 
 impl<'a> Choice<'a> {
     /// The other collections that the collection `name` refers to, according to its chosen archive.
-    fn references(&self, name: &str) -> Vec<&'a str> {
+    fn referenced_collections(&self, name: &str) -> Vec<&'a str> {
         let archive = self.collections.get(name).and_then(|it| it.archive);
         let holding = archive.map(|at| &self.holdings.archives[at]);
         let all = holding.into_iter().flat_map(|it| it.references());
@@ -19,14 +19,17 @@ impl<'a> Choice<'a> {
 
     /// Includes in the restore each deleted or replaced collection that a restored collection refers to, directly or
     /// through others. The server refuses a schema that refers to a missing collection.
-    pub(super) fn follow_references(&mut self) {
-        let restored = self.collections.values().filter(|it| it.is_restored());
+    pub(super) fn include_referenced_collections(&mut self) {
+        let restored = self
+            .collections
+            .values()
+            .filter(|it| it.is_included_in_restore());
         let mut waiting = Vec::from_iter(restored.map(|it| it.collection));
         while let Some(name) = waiting.pop() {
-            for target in self.references(name) {
+            for target in self.referenced_collections(name) {
                 if let Some(it) = self.collections.get_mut(target)
                     && it.archive.is_some()
-                    && !it.is_restored()
+                    && !it.is_included_in_restore()
                 {
                     it.needed_by = Some(name);
                     waiting.push(it.collection);
@@ -38,35 +41,41 @@ impl<'a> Choice<'a> {
     /// Chooses archives from one backup run for each group of collections that refer to each other, and lists the
     /// groups for which that is impossible in `mixed`. Also notes which other archives a prune must keep so that this
     /// choice stays the same.
-    pub(super) fn keep_together(&mut self) {
-        for group in self.groups() {
+    pub(super) fn choose_one_run_per_reference_group(&mut self) {
+        for group in self.groups_linked_by_references() {
             let members = Vec::from_iter(group.iter().map(|name| &self.collections[name]));
-            match self.of_one_run(&members) {
+            match self.archives_from_common_run(&members) {
                 Some(archives) => {
                     for (name, archive) in group.into_iter().zip(archives) {
-                        self.add(name).archive = Some(archive);
+                        self.get_or_add_collection(name).archive = Some(archive);
                     }
                 }
                 None => self.mixed.push(group),
             }
         }
-        self.follow_references();
-        self.possible.extend(self.possible_steps());
+        self.include_referenced_collections();
+        self.possible
+            .extend(self.fallbacks_for_unknown_references());
         let mixed = self.mixed.iter().flatten();
-        let barriers = mixed.filter_map(|name| self.barrier(&self.collections[name]));
+        let barriers =
+            mixed.filter_map(|name| self.archive_blocking_older_fallback(&self.collections[name]));
         self.possible.extend(Vec::from_iter(barriers));
     }
 
     /// The groups of collections that are tied by references, directly or through others. Deleted and replaced
     /// collections belong to no group, because no later run has saved them.
-    fn groups(&self) -> Vec<Vec<&'a str>> {
+    fn groups_linked_by_references(&self) -> Vec<Vec<&'a str>> {
         let is_present = |name: &&str| {
             let chosen = self.collections.get(name);
             chosen.is_some_and(|it| it.archive.is_some() && it.absence.is_none())
         };
         let mut neighbours: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for name in self.collections.keys().copied().filter(is_present) {
-            for target in self.references(name).into_iter().filter(is_present) {
+            for target in self
+                .referenced_collections(name)
+                .into_iter()
+                .filter(is_present)
+            {
                 neighbours.entry(name).or_default().push(target);
                 neighbours.entry(target).or_default().push(name);
             }
@@ -87,14 +96,14 @@ impl<'a> Choice<'a> {
     }
 
     /// The collection's usable archives that precede its newest one by at most [`MAX_FALLBACK_SECONDS`], oldest first.
-    fn within_reach(&self, chosen: &Chosen<'_>) -> Vec<usize> {
+    fn recent_archives_before_newest(&self, chosen: &CollectionChoice<'_>) -> Vec<usize> {
         let holdings = self.holdings;
         let Some(newest) = chosen.newest else {
             return Vec::new();
         };
         let is_near = |at: &usize| {
-            holdings.archives[*at].is_usable()
-                && holdings.timeline.seconds_between(*at, newest) <= MOST_SECONDS_BACK
+            holdings.archives[*at].is_usable_for_restore()
+                && holdings.timeline.seconds_between(*at, newest) <= MAX_FALLBACK_SECONDS
         };
         let all = chosen.archives.iter().copied();
         all.take_while(|at| *at != newest).filter(is_near).collect()
@@ -102,38 +111,44 @@ impl<'a> Choice<'a> {
 
     /// The usable archive just before the collection's newest one, if it is recent enough to be restored instead for
     /// the sake of consistent references.
-    fn step_back(&self, chosen: &Chosen<'_>) -> Option<usize> {
-        self.within_reach(chosen).pop()
+    fn fallback_archive(&self, chosen: &CollectionChoice<'_>) -> Option<usize> {
+        self.recent_archives_before_newest(chosen).pop()
     }
 
     /// The usable archive just before the collection's newest one, if deleting it would let the choice fall back to the
     /// archive of a still older run. A prune keeps it, so that pruning does not change what is restored.
-    fn barrier(&self, chosen: &Chosen<'_>) -> Option<usize> {
+    fn archive_blocking_older_fallback(&self, chosen: &CollectionChoice<'_>) -> Option<usize> {
         let timeline = &self.holdings.timeline;
-        let mut earlier = self.within_reach(chosen);
+        let mut earlier = self.recent_archives_before_newest(chosen);
         let previous = earlier.pop()?;
-        let has_run = earlier.iter().any(|at| timeline.run_of(*at).is_some());
+        let has_run = earlier
+            .iter()
+            .any(|at| timeline.run_that_made(*at).is_some());
         has_run.then_some(previous)
     }
 
     /// One archive for each of `members`, all from the last backup run that has saved every member. Only the newest
     /// archive of a member and its recent predecessor are considered. Returns `None` if there is no such run, or if a
     /// later run was told to leave a member out.
-    fn of_one_run(&self, members: &[&Chosen<'_>]) -> Option<Vec<usize>> {
+    fn archives_from_common_run(&self, members: &[&CollectionChoice<'_>]) -> Option<Vec<usize>> {
         let timeline = &self.holdings.timeline;
-        let options = Vec::from_iter(members.iter().map(|it| [it.newest, self.step_back(it)]));
+        let options = Vec::from_iter(
+            members
+                .iter()
+                .map(|it| [it.newest, self.fallback_archive(it)]),
+        );
         let of_run = |run: usize, own: &[Option<usize>; 2]| {
             let mut own = own.iter().flatten().copied();
-            own.find(|at| timeline.run_of(*at) == Some(run))
+            own.find(|at| timeline.run_that_made(*at) == Some(run))
         };
         let first = options.first()?.iter().flatten();
         let archives: Vec<usize> = first
-            .filter_map(|at| timeline.run_of(*at))
+            .filter_map(|at| timeline.run_that_made(*at))
             .find_map(|run| options.iter().map(|own| of_run(run, own)).collect())?;
         // A later run that was told to leave a member out is the state that the user wants.
         let passed = members.iter().zip(&archives);
         let passed = passed.filter_map(|(it, at)| it.newest.filter(|it| it != at));
-        let later = BTreeSet::from_iter(passed.filter_map(|at| timeline.run_of(at)));
+        let later = BTreeSet::from_iter(passed.filter_map(|at| timeline.run_that_made(at)));
         let has_meant_all = |run: &usize| members.iter().all(|it| it.meant_by.contains(run));
         later.iter().all(has_meant_all).then_some(archives)
     }
@@ -142,7 +157,7 @@ impl<'a> Choice<'a> {
     /// archive does not show its references without its key, so any collections of a run might belong together.
     ///
     /// A run's archives are needed if its collections do not all have their newest archives from one and the same run.
-    fn possible_steps(&self) -> Vec<usize> {
+    fn fallbacks_for_unknown_references(&self) -> Vec<usize> {
         let holdings = self.holdings;
         let timeline = &self.holdings.timeline;
         let present = || self.collections.values().filter(|it| it.absence.is_none());
@@ -152,19 +167,19 @@ impl<'a> Choice<'a> {
         }
         let mut states: HashMap<usize, BTreeSet<Option<usize>>> = HashMap::new();
         for chosen in present() {
-            let own = [chosen.newest, self.step_back(chosen)]
+            let own = [chosen.newest, self.fallback_archive(chosen)]
                 .into_iter()
                 .flatten();
-            for run in own.filter_map(|at| timeline.run_of(at)) {
-                let state = chosen.newest.and_then(|at| timeline.run_of(at));
+            for run in own.filter_map(|at| timeline.run_that_made(at)) {
+                let state = chosen.newest.and_then(|at| timeline.run_that_made(at));
                 states.entry(run).or_default().insert(state);
             }
         }
         let is_needed = |at: &usize| {
-            let states = timeline.run_of(*at).and_then(|run| states.get(&run));
+            let states = timeline.run_that_made(*at).and_then(|run| states.get(&run));
             states.is_some_and(|it| it.len() > 1 || it.contains(&None))
         };
-        let steps = present().filter_map(|it| self.step_back(it));
+        let steps = present().filter_map(|it| self.fallback_archive(it));
         steps.filter(is_needed).collect()
     }
 }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Condition, Holding};
+use super::{CatalogArchive, Condition};
 use crate::catalog::tenants::TenantHash;
 use crate::catalog::timeline::Timeline;
 
@@ -19,24 +19,29 @@ pub type History = Vec<usize>;
 /// True if the search for the holders of left-out tenants considers this archive. It skips archives that say nothing
 /// about the tenants of their time: those that cannot be opened, have no objects, or were made while a restore was
 /// still filling the collection. Such a restore had neither created all tenants nor completed any.
-pub fn is_searched(archive: &Holding) -> bool {
+pub fn is_searched_for_holders(archive: &CatalogArchive) -> bool {
     let entry = &archive.entry;
-    archive.is_opened() && entry.contents == "full" && entry.half_filled_by().is_none()
+    archive.could_be_opened()
+        && entry.contents == "full"
+        && entry.job_still_filling_collection().is_none()
 }
 
 /// The histories (archives of one collection, cluster and selection) in which some archive has left tenants out.
 /// Archives of early releases name no cluster, and belong to the history of each cluster.
-pub fn histories_with_gaps(archives: &[Holding], timeline: &Timeline) -> Vec<History> {
+pub fn histories_with_left_out_tenants(
+    archives: &[CatalogArchive],
+    timeline: &Timeline,
+) -> Vec<History> {
     let mut groups: BTreeMap<[&str; 2], History> = BTreeMap::new();
     for (place, it) in archives.iter().enumerate() {
-        if it.is_opened() && it.entry.contents == "full" {
-            let key = [&it.entry.collection, it.entry.chosen_part()];
+        if it.could_be_opened() && it.entry.contents == "full" {
+            let key = [&it.entry.collection, it.entry.selection_by_user()];
             groups.entry(key).or_default().push(place);
         }
     }
     let mut histories = Vec::new();
     for mut group in groups.into_values() {
-        group.sort_by_key(|at| std::cmp::Reverse(timeline.order(*at)));
+        group.sort_by_key(|at| std::cmp::Reverse(timeline.sort_key(*at)));
         let entries = group.iter().map(|at| &archives[*at].entry);
         let with_gaps = entries.filter(|it| it.lacks_tenants());
         for cluster in BTreeSet::from_iter(with_gaps.map(|it| it.cluster.as_str())) {
@@ -49,17 +54,22 @@ pub fn histories_with_gaps(archives: &[Holding], timeline: &Timeline) -> Vec<His
 
 /// For each archive, the number of objects in its restore point: its own, and those that its holders have of the
 /// tenants which it has left out. The number is `None` where a holder hides its counts.
-pub fn objects_in_points(archives: &[Holding], timeline: &Timeline) -> Vec<Option<u64>> {
-    let own = |it: &Holding| (!it.entry.lacks_tenants()).then_some(it.entry.object_count);
+pub fn count_objects_in_restore_points(
+    archives: &[CatalogArchive],
+    timeline: &Timeline,
+) -> Vec<Option<u64>> {
+    let own = |it: &CatalogArchive| (!it.entry.lacks_tenants()).then_some(it.entry.object_count);
     let mut objects = Vec::from_iter(archives.iter().map(own));
-    for history in histories_with_gaps(archives, timeline) {
+    for history in histories_with_left_out_tenants(archives, timeline) {
         let mut counter = HolderCounter::default();
         for place in history.into_iter().rev() {
             let archive = &archives[place];
-            let older = counter.left_out_by(archive).map(BTreeMap::into_values);
+            let older = counter
+                .counts_of_left_out_tenants(archive)
+                .map(BTreeMap::into_values);
             objects[place] =
                 older.map(|it| it.fold(archive.entry.object_count, u64::saturating_add));
-            counter.pass(archive);
+            counter.record_archive(archive);
         }
     }
     objects
@@ -79,8 +89,8 @@ pub struct HolderCounter {
 impl HolderCounter {
     /// Takes the counts of the tenants that the next archive of the history has read, and forgets the tenants that were
     /// deleted before it. An archive that cannot be a holder, or is not in good condition, changes nothing.
-    pub fn pass(&mut self, archive: &Holding) {
-        if !is_searched(archive) || archive.condition != Condition::Good {
+    pub fn record_archive(&mut self, archive: &CatalogArchive) {
+        if !is_searched_for_holders(archive) || archive.condition != Condition::Good {
             return;
         }
         let tenants = &archive.tenants;
@@ -96,7 +106,7 @@ impl HolderCounter {
 
     /// The object counts, from earlier archives, of the tenants that `archive` has left out. A tenant without a holder
     /// is omitted. Returns `None` if `archive` hides these tenants, or a holder may hide one of the counts.
-    pub fn left_out_by(&self, archive: &Holding) -> Option<TenantCounts> {
+    pub fn counts_of_left_out_tenants(&self, archive: &CatalogArchive) -> Option<TenantCounts> {
         let mut counts = TenantCounts::new();
         for tenant in archive.tenants.left_out.as_ref()? {
             match self.last.get(tenant) {

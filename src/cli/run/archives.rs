@@ -9,7 +9,9 @@ use crate::cli::flags::backups::destination;
 use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::restore::{ChoiceFlags, USUAL_FOLDER, is_latest, is_path};
 use crate::cli::flags::values::expand_list;
-use crate::commands::{self, ArchiveChoice, ChosenArchives, Scope, WantedState, apart};
+use crate::commands::{
+    self, ArchiveChoice, ChosenArchives, Scope, WantedState, run_on_blocking_thread,
+};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
 use crate::journal::StateDir;
@@ -44,7 +46,8 @@ impl Run {
         };
         let session = self.looking_session()?;
         let from = destination(from)?;
-        let found = apart(move || commands::find_archives(&session, &from, &ids)).await;
+        let found =
+            run_on_blocking_thread(move || commands::find_archives(&session, &from, &ids)).await;
         let found = found.map_err(|error| match hint {
             Some(hint) if error.kind() == Kind::NotFound => error.with_hint(hint),
             _ => error,
@@ -116,7 +119,9 @@ impl Run {
     ) -> Result<ChosenArchives> {
         let choice = self.choice(names, args, from).await?;
         let (session, from) = (self.looking_session()?, destination(from)?);
-        let chosen = apart(move || commands::choose_archives(&session, &from, &choice)).await;
+        let chosen =
+            run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice))
+                .await;
         let chosen = chosen.map_err(|error| self.with_same_command(error))?;
         for warning in &chosen.warnings {
             self.screen

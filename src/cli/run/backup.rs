@@ -129,7 +129,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     let began = Instant::now();
     let mut done = run.carry_out(&session, &ends, request).await?;
     if args.resume.resume && !args.dry_run && !done.is_step {
-        let place = commands::absolute(&destination).ok();
+        let place = commands::absolute_path(&destination).ok();
         let failed_at = place.as_deref().filter(|_| done.error.is_some());
         // Jobs that cannot be read do not change the result of this one; `status` reports them.
         let _ = unfinished::name_other_backups(run, &address, failed_at);

@@ -16,7 +16,7 @@ use crate::cli::flags::backups::{
 use crate::cli::flags::values::expand_list;
 use crate::commands::{
     self, Archived, CheckedCollection, CheckedScope, Fate, PrunePlan, PruneRequest, PrunedArchives,
-    Scope, Session, Verdict, apart, minute,
+    Scope, Session, Verdict, minute, run_on_blocking_thread,
 };
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
@@ -52,7 +52,8 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     let session = run.looking_session()?;
     let from = destination(&args.scope.from)?;
     let scope = scope(&args.scope);
-    let listing = apart(move || commands::list_archives(&session, &from, &scope)).await;
+    let listing =
+        run_on_blocking_thread(move || commands::list_archives(&session, &from, &scope)).await;
     let folder = args
         .scope
         .collections
@@ -203,7 +204,7 @@ fn members(archived: &Archived) -> Value {
 async fn show(run: &Run, args: &BackupsShowArgs) -> Result<Done> {
     let session = run.looking_session()?;
     let (from, id) = (destination(&args.from)?, args.id.clone());
-    let found = apart(move || {
+    let found = run_on_blocking_thread(move || {
         let (archived, path) = commands::show_archive(&session, &from, &id)?;
         Ok((commands::details_at(&path)?, archived, path))
     });
@@ -272,7 +273,7 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
         exclude,
     };
     let check = move || commands::check_collections(&session, &from, &scope, age, now);
-    let found = apart(check).await?;
+    let found = run_on_blocking_thread(check).await?;
     let row = |it| [fresh_row(it, now), drills.values(it)].concat();
     let rows = found.iter().map(row).collect();
     let heading = [
@@ -406,7 +407,9 @@ async fn remove(run: &Run, args: &BackupsRmArgs) -> Result<Done> {
         },
     };
     let (own, asked, id) = (session.clone(), request.clone(), args.id.clone());
-    let plan = apart(move || commands::plan_removal(&own, &asked, &id, Timestamp::now())).await?;
+    let plan =
+        run_on_blocking_thread(move || commands::plan_removal(&own, &asked, &id, Timestamp::now()))
+            .await?;
     if args.deletion.dry_run {
         return show_fates(run, &plan);
     }
@@ -452,7 +455,9 @@ async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     } else {
         "may"
     };
-    for file in apart(move || commands::accept_losses(&session, &from, &wanted)).await? {
+    for file in
+        run_on_blocking_thread(move || commands::accept_losses(&session, &from, &wanted)).await?
+    {
         run.screen.event(&Event::Note(&format!(
             "later prunes {verb} delete `{file}`"
         )));
@@ -467,7 +472,7 @@ async fn planned(session: &Session, request: &PruneRequest, retire: bool) -> Res
     } else {
         commands::plan_prune
     };
-    apart(move || plan(&session, &request, Timestamp::now())).await
+    run_on_blocking_thread(move || plan(&session, &request, Timestamp::now())).await
 }
 
 async fn pruned(
@@ -476,7 +481,8 @@ async fn pruned(
     plan: PrunePlan,
 ) -> Result<PrunedArchives> {
     let session = session.clone();
-    apart(move || commands::prune(&session, &request, &plan, Timestamp::now())).await
+    run_on_blocking_thread(move || commands::prune(&session, &request, &plan, Timestamp::now()))
+        .await
 }
 
 fn show_fates(run: &Run, plan: &PrunePlan) -> Result<Done> {

@@ -25,7 +25,7 @@ impl JobPlace {
         let Some(typed) = line.command.checkpoint() else {
             return Ok(JobPlace(None));
         };
-        let place = commands::absolute(&destination(typed)?)?;
+        let place = commands::absolute_path(&destination(typed)?)?;
         let home = home?;
         let scratch = match line.command.is_dry_run() {
             true => std::env::temp_dir(),
@@ -62,19 +62,19 @@ impl JobPlace {
         };
         let id = match &line.command {
             Command::Jobs(JobsCommand::Finish(args)) => {
-                checkpoint.fetch(&commands::log_of_whole(&args.run_id))?;
+                checkpoint.fetch(&commands::whole_job_log_name(&args.run_id))?;
                 return Ok(Vec::new());
             }
             Command::Jobs(command) => command.id(),
             // A task knows its logs.
             command if command.partition().is_some() => return Ok(Vec::new()),
-            _ => return commands::fetch(checkpoint, &checkpoint.plain_logs()?),
+            _ => return commands::fetch_checkpoint_logs(checkpoint, &checkpoint.plain_logs()?),
         };
         let logs = [
             checkpoint.plain_logs()?,
-            commands::logs_of_wholes(checkpoint)?,
+            commands::list_whole_job_logs(checkpoint)?,
         ];
-        let mut unreadable = commands::fetch(checkpoint, &logs.concat())?;
+        let mut unreadable = commands::fetch_checkpoint_logs(checkpoint, &logs.concat())?;
         let is_missing = |id: &String| Entry::find(&StateDir::look(checkpoint.path()), id).is_err();
         match unreadable.pop_if(|_| id.is_some_and(is_missing)) {
             Some(error) => Err(error),
@@ -92,7 +92,7 @@ impl Run {
     /// The jobs, each partitioned one with what its shares have done.
     pub(super) fn jobs_with_shares(&self) -> Result<StateDir> {
         if let Some(checkpoint) = &self.place.0 {
-            commands::add_up_shares(checkpoint, None, Duration::ZERO)?;
+            commands::sum_up_share_progress(checkpoint, None, Duration::ZERO)?;
         }
         self.jobs()
     }

@@ -17,7 +17,8 @@ use crate::cli::run::request::Connections;
 use crate::cli::run::{Done, Run};
 use crate::commands::request::{DrillSettings, Work};
 use crate::commands::{
-    self, ArchiveChoice, Archived, CheckedCollection, DrillResult, Scope, Session, apart,
+    self, ArchiveChoice, Archived, CheckedCollection, DrillResult, Scope, Session,
+    run_on_blocking_thread,
 };
 use crate::count::{grouped, some_of};
 use crate::error::{Error, Kind, Result};
@@ -40,7 +41,7 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
     };
     let (names, cluster) = (selector.names.clone(), args.scope.cluster_label.clone());
     let (exclude, own_server) = (args.exclude.clone(), run.from_profile.server.clone());
-    let groups = apart(move || {
+    let groups = run_on_blocking_thread(move || {
         let latest = |collections, exclude| {
             let cluster = cluster.clone();
             let choice = ArchiveChoice {
@@ -179,7 +180,8 @@ impl RequiredDrills {
         let mut drills = Drills::default();
         if max_age.is_some() {
             let (session, from) = (session.clone(), from.to_owned());
-            drills.0 = apart(move || commands::list_drills(&session, &from)).await?;
+            drills.0 =
+                run_on_blocking_thread(move || commands::list_drills(&session, &from)).await?;
         }
         Ok(RequiredDrills { max_age, drills })
     }

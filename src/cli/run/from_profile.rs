@@ -233,7 +233,7 @@ fn names_ids(draft: &Draft<'_>) -> bool {
 
 /// The same for every spelling of a destination.
 fn place_of(typed: &str) -> Option<String> {
-    let absolute = commands::absolute(&destination(typed).ok()?).ok()?;
+    let absolute = commands::absolute_path(&destination(typed).ok()?).ok()?;
     Some(absolute.trim_end_matches('/').to_owned())
 }
 

@@ -16,7 +16,7 @@ use crate::cli::confirm::Input;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::setup::InitArgs;
 use crate::cli::flags::{Environment, env_file};
-use crate::commands::{Trial, check_destination_is_there, mark_destination};
+use crate::commands::{BackupTrial, check_destination_is_there, mark_destination};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::event::{Event, Reporter as _};
 use crate::journal::KeyFrom;
@@ -81,23 +81,25 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
         edit.set(BACKUP, "cluster_label", label)?;
     }
 
-    let (session, mut trial) = (run.looking_session()?, Trial::default());
-    trial.try_server(&session, connection(run, &settings)).await;
+    let (session, mut trial) = (run.looking_session()?, BackupTrial::default());
+    trial
+        .check_server_access(&session, connection(run, &settings))
+        .await;
     let place = Path::new(&output);
     let gone = check_destination_is_there(&session.state, place, &run.profile_flags()).err();
     let starts_over =
         gone.as_ref().is_some_and(|it| it.kind() == Kind::NotFound) && args.output.is_some();
     match gone {
         Some(error) if !starts_over => {
-            trial.add("destination", Err(error), "check the access to it")
+            trial.record_check_outcome("destination", Err(error), "check the access to it")
         }
         _ => {
             trial
-                .try_destination(&session, place.into(), is_append_only)
+                .check_destination_is_writable(&session, place.into(), is_append_only)
                 .await
         }
     }
-    trial.add(
+    trial.record_check_outcome(
         "keys",
         try_keys(run),
         "make a key pair with `elysiactl key new FILE`",

@@ -13,7 +13,7 @@ use crate::cli::flags::backups::{RekeyArgs, destination};
 use crate::cli::flags::keys::KeySettings;
 use crate::cli::flags::values::expand_some;
 use crate::commands::request::EncryptTo;
-use crate::commands::{self, Outcome, Scope, apart};
+use crate::commands::{self, Outcome, Scope, run_on_blocking_thread};
 use crate::count::counted;
 use crate::disk;
 use crate::disk::SyncFile as _;
@@ -137,7 +137,9 @@ pub(super) async fn rekey(run: &Run, args: &RekeyArgs) -> Result<Done> {
         collections: args.scope.collections.clone(),
         cluster: args.scope.cluster_label.clone(),
     };
-    let rekeyed = apart(move || commands::rekey(&session, (&from, &scope), &recipients)).await?;
+    let rekeyed =
+        run_on_blocking_thread(move || commands::rekey(&session, (&from, &scope), &recipients))
+            .await?;
     let (mut all, mut added, mut before) = (Outcomes::default(), 0, 0);
     for (path, outcome) in rekeyed {
         let path = path.display().to_string();

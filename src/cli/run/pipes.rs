@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use super::{Done, Run};
 use crate::commands::Session;
-use crate::commands::apart;
 use crate::commands::pipes::{self, Delivery};
+use crate::commands::run_on_blocking_thread;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::event::{Event, Reporter as _};
 
@@ -54,7 +54,9 @@ impl Run {
             );
         }
         let session = self.looking_session()?;
-        let copy = apart(move || pipes::receive(&session, &mut std::io::stdin().lock())).await?;
+        let copy =
+            run_on_blocking_thread(move || pipes::receive(&session, &mut std::io::stdin().lock()))
+                .await?;
         // Every message then has the same path.
         std::path::absolute(&copy).doing(|| format!("cannot find `{}`", copy.display()))
     }
@@ -62,7 +64,7 @@ impl Run {
     /// Deletes the folder of an archive on its way, unless its job can be resumed.
     pub(super) async fn release(&self, folder: PathBuf) -> Result<()> {
         let session = self.looking_session()?;
-        apart(move || pipes::release(&session, &folder)).await
+        run_on_blocking_thread(move || pipes::release(&session, &folder)).await
     }
 
     /// A folder for an archive that goes to standard output.
@@ -89,7 +91,7 @@ impl Run {
             );
         }
         let session = session.clone();
-        apart(move || pipes::outgoing(&session)).await
+        run_on_blocking_thread(move || pipes::outgoing(&session)).await
     }
 }
 

@@ -64,7 +64,7 @@ impl Connections {
     pub fn servers(&self) -> Servers {
         let server = |end: &Connected| Server {
             reached: Some(end.reached.clone()),
-            ..Server::at(&end.connection)
+            ..Server::from_connection(&end.connection)
         };
         let (main, mut source) = (server(&self.main), self.source.as_ref().map(server));
         if let Some(same) = source

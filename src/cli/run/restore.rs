@@ -201,7 +201,7 @@ fn backup_first(run: &Run, args: &RestoreArgs) -> Result<BackupFirst> {
         .map(destination)
         .transpose()?;
     if let (Some(folder), Some(from), true) = (&folder, &args.choice.from, args.replace)
-        && commands::absolute(folder)? == commands::absolute(&destination(from)?)?
+        && commands::absolute_path(folder)? == commands::absolute_path(&destination(from)?)?
     {
         let message = "the archive of --backup-to would become the latest one at --from";
         return Err(Error::new(Kind::Usage, message)

@@ -93,7 +93,7 @@ async fn restore(run: &Run, args: &RestoreArgs) -> Result<Done> {
 }
 
 fn everything(run: &Run, args: &RestoreArgs, from: &str) -> Result<Everything> {
-    let place = commands::absolute(&destination(from)?)?;
+    let place = commands::absolute_path(&destination(from)?)?;
     let label = args.choice.cluster_label.as_ref();
     let mut exclude = expand_list(&args.choice.exclude)?;
     exclude.sort();

@@ -8,7 +8,7 @@ use crate::catalog::RunMember;
 use crate::cli::numbers::minute;
 use crate::cli::render::render_table;
 use crate::cli::run::{Done, Run};
-use crate::commands::{self, ListedRun, Remains, Scope, apart};
+use crate::commands::{self, ListedRun, Remains, Scope, run_on_blocking_thread};
 use crate::count::{grouped, some_of};
 use crate::error::Result;
 
@@ -25,7 +25,7 @@ const HEADING: [&str; 8] = [
 
 pub(super) async fn list(run: &Run, from: PathBuf, scope: Scope) -> Result<Done> {
     let session = run.looking_session()?;
-    let all = apart(move || commands::list_runs(&session, &from, &scope)).await?;
+    let all = run_on_blocking_thread(move || commands::list_runs(&session, &from, &scope)).await?;
     if run.line.output.json {
         for listed in &all {
             run.screen

@@ -11,7 +11,9 @@ use crate::cli::run::request::Connections;
 use crate::cli::run::surroundings::{Surroundings, selection_of};
 use crate::cli::run::{Run, unfinished};
 use crate::commands::request::{LeftOut, Work};
-use crate::commands::{self, ChosenArchives, EarlierRestore, Recorded, Session, apart};
+use crate::commands::{
+    self, ChosenArchives, EarlierRestore, Recorded, Session, run_on_blocking_thread,
+};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _, Silent};
 
@@ -28,7 +30,8 @@ pub(super) async fn is_continued(
         .has_lost_targets(session, &ends.servers().main)
         .await?
     {
-        run.screen.event(&Event::Note(&commands::starts_over(job)));
+        run.screen
+            .event(&Event::Note(&commands::starting_over_message(job)));
         return Ok(false);
     }
     if !unfinished::is_recent(job) {
@@ -156,7 +159,8 @@ async fn choose_silently(
     let choice = run.choice(&args.files, &args.choice, from).await?;
     let (mut session, from) = (run.looking_session()?, destination(from)?);
     session.reporter = Arc::new(Silent);
-    let chosen = apart(move || commands::choose_archives(&session, &from, &choice)).await?;
+    let chosen =
+        run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice)).await?;
     let all = chosen.collections.iter().zip(chosen.paths);
     Ok(all
         .filter(|it| earlier.job.spec.identity.collections.contains(it.0))

@@ -11,7 +11,7 @@ use crate::cli::flags::env_file;
 use crate::cli::flags::setup::StatusArgs;
 use crate::cli::flags::values::expand_list;
 use crate::cli::render::clean;
-use crate::commands::{self, Finding, RemedyWords, StatusRequest, quoted};
+use crate::commands::{self, Finding, RemedyFlags, StatusRequest, quoted};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
@@ -23,7 +23,7 @@ pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
     let connected = run.connect(Purpose::Read)?;
     let mut session = run.looking_session()?;
     session.state = run.jobs()?;
-    let from = commands::absolute(&destination(&args.scope.from)?)?;
+    let from = commands::absolute_path(&destination(&args.scope.from)?)?;
     let selector = Selector {
         names: args.scope.collections.clone(),
         all: args.scope.collections.is_empty(),
@@ -31,7 +31,7 @@ pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
         with_references: false,
     };
     let request = StatusRequest {
-        words: remedy_words(run, args, &selector, &from),
+        remedy_flags: remedy_words(run, args, &selector, &from),
         from: from.into(),
         label: args.scope.cluster_label.clone(),
         is_of_profile: run.from_profile.table.is_some(),
@@ -43,7 +43,8 @@ pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
         max_drill_age: args.max_drill_age,
         max_lag: args.max_lag.unwrap_or(args.max_age),
     };
-    let findings = commands::find_status(&session, &connected.connection, &request).await?;
+    let findings =
+        commands::collect_status_findings(&session, &connected.connection, &request).await?;
     run.print_findings(&findings)?;
     match findings.iter().filter(|it| it.is_problem).count() {
         0 => Ok(Done::default()),
@@ -61,7 +62,7 @@ fn is_narrowed(run: &Run, selector: &Selector) -> bool {
 }
 
 /// Leaves out what the profile says.
-fn remedy_words(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -> RemedyWords {
+fn remedy_words(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -> RemedyFlags {
     let table = run.from_profile.table.clone().unwrap_or_default();
     let has_table = run.from_profile.table.is_some();
     let place = |flag: &str| {
@@ -99,7 +100,7 @@ fn remedy_words(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -
     } else {
         " --skip-inactive"
     };
-    RemedyWords {
+    RemedyFlags {
         offloaded,
         profile: run.profile_flags(),
         server: run.server_flags(),
@@ -134,7 +135,7 @@ impl Run {
 
     pub(super) fn repeated_paths(&self, ids: &str) -> String {
         self.repeated_as(ids, |path| {
-            commands::absolute(path.as_ref()).unwrap_or_else(|_| path.to_owned())
+            commands::absolute_path(path.as_ref()).unwrap_or_else(|_| path.to_owned())
         })
     }
 

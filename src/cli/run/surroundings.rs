@@ -19,7 +19,7 @@ use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::restore::is_latest;
 use crate::cli::flags::{Command, CommandLine, Environment, Refusal, env_file};
 use crate::cli::run::checkpoint::JobPlace;
-use crate::commands::{Entry, Recorded, absolute};
+use crate::commands::{Entry, Recorded, absolute_path};
 use crate::error::Result;
 use crate::journal::StateDir;
 
@@ -277,7 +277,7 @@ pub(super) fn selection_of(line: &CommandLine) -> Option<String> {
     if !choice.is_by_collection() && !args.files.iter().any(|it| is_latest(it)) {
         return None;
     }
-    let place = absolute(&destination(choice.from.as_ref()?).ok()?).ok()?;
+    let place = absolute_path(&destination(choice.from.as_ref()?).ok()?).ok()?;
     let mut lists = [
         &args.files,
         &args.names,

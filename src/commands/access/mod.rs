@@ -48,12 +48,12 @@ fn refuse_nameless(session: &Session, rules: &mut AccessRules) -> bool {
 
 /// The rules of a server that is only read.
 async fn of_source(session: &Session, server: &Server) -> Result<AccessRules> {
-    of_server(session, &*server.client(Role::Source)?).await
+    of_server(session, &*server.new_client(Role::Source)?).await
 }
 
 /// The rules of a server. Refuses one whose rules `--with-access` cannot carry.
 pub(super) async fn of_server(session: &Session, client: &Client) -> Result<AccessRules> {
-    let version = lookup::version(session, client).await?;
+    let version = lookup::connect_and_check_version(session, client).await?;
     if !Capability::CurrentPermissions.is_in(version_numbers(&version)) {
         let message = format!(
             "{} runs Weaviate {version}; --with-access needs {}",
@@ -62,7 +62,7 @@ pub(super) async fn of_server(session: &Session, client: &Client) -> Result<Acce
         );
         return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was changed"));
     }
-    session.at(client).access_rules().await
+    session.server_handle(client).access_rules().await
 }
 
 /// The differences between the rules of two ends, one sentence fragment each.
@@ -101,7 +101,7 @@ impl AccessDifferences {
 async fn of_end(session: &Session, end: &End) -> Result<(AccessRules, CollectionName)> {
     match end {
         End::Collection { connection, name } => {
-            let rules = of_source(session, &Server::at(connection)).await?;
+            let rules = of_source(session, &Server::from_connection(connection)).await?;
             Ok((rules, name.clone()))
         }
         End::Archive(path) => {

@@ -36,7 +36,7 @@ pub(in crate::commands) fn write(
         access: rules,
     };
     let Some(EncryptTo { keys, .. }) = encrypt_to else {
-        return run.attach(storage, FILE, &to_bytes(&document)?);
+        return run.write_attachment(storage, FILE, &to_bytes(&document)?);
     };
     let mut recipients = Recipients::of_new_passphrase();
     if !keys.is_empty() {
@@ -48,7 +48,7 @@ pub(in crate::commands) fn write(
         }
         recipients = Recipients::of_keys(&keys)?;
     }
-    run.attach(
+    run.write_attachment(
         storage,
         ENCRYPTED,
         &recipients.encrypt(&to_bytes(&document)?)?,
@@ -62,7 +62,11 @@ pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRule
     let newest = newest.ok_or_else(|| Error::new(Kind::Usage, "no archive was named"))?;
     let (header, (storage, _)) = (newest.header(), newest.place());
     let Runs(mut runs) = Runs::read(session, &**storage, Some(&header.options.cluster))?;
-    let is_own = |run: &RunRecord| archives.iter().any(|archive| run.has(archive.hash()));
+    let is_own = |run: &RunRecord| {
+        archives
+            .iter()
+            .any(|archive| run.has_archive_with_seal(archive.hash()))
+    };
     // An archive has its start in whole seconds.
     let last_own = runs.iter().rposition(is_own);
     let before = runs
@@ -73,9 +77,9 @@ pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRule
     for run in runs.iter().rev() {
         let locked =
             || keyring::locked().within(format_args!("the roles and users of run {}", run.id));
-        let bytes = match run.attachment(&**storage, ENCRYPTED)? {
+        let bytes = match run.read_attachment(&**storage, ENCRYPTED)? {
             Some(stored) => Some(keyring::open(&stored).ok_or_else(locked)?),
-            None => run.attachment(&**storage, FILE)?,
+            None => run.read_attachment(&**storage, FILE)?,
         };
         let Some(bytes) = bytes else {
             continue;

@@ -14,7 +14,7 @@ use crate::commands::access::key_file::KeyFile;
 use crate::commands::access::{of_server, of_source, refuse_nameless, stored};
 use crate::commands::request::{AccessOptions, Request, Work};
 use crate::commands::session::server::{Server, Servers};
-use crate::commands::session::{Outcome, Running, Session, is_forbidden, is_refusal};
+use crate::commands::session::{Outcome, Running, Session, is_forbidden, is_permanent_refusal};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
@@ -61,7 +61,7 @@ impl<'a> Transfer<'a> {
             Work::Copy(all) => {
                 let names = all.iter();
                 renames.extend(names.map(|it| (it.collection.clone(), it.name.clone())));
-                of_source(session, servers.source()?).await?
+                of_source(session, servers.source_of_copy()?).await?
             }
             _ => return Ok(None),
         };
@@ -88,7 +88,7 @@ impl<'a> Transfer<'a> {
         let has_nameless = refuse_nameless(session, &mut wanted);
         Ok(Transfer {
             session,
-            client: target.client(Role::Target)?,
+            client: target.new_client(Role::Target)?,
             options,
             wanted,
             is_incomplete: AtomicBool::new(has_nameless),
@@ -145,7 +145,10 @@ impl<'a> Transfer<'a> {
         }
         let actions: BTreeSet<&str> = items.iter().flat_map(actions).copied().collect();
         let actions = Vec::from_iter(actions);
-        let lacking = session.at(client).lacking_actions("*", &actions).await?;
+        let lacking = session
+            .server_handle(client)
+            .lacking_actions("*", &actions)
+            .await?;
         if lacking.is_empty() {
             return Ok(());
         }
@@ -158,7 +161,10 @@ impl<'a> Transfer<'a> {
 
     /// Refuses to create these users where that is not possible, or would overwrite a key.
     async fn check_users(&self, users: &[&str], keys: &KeyFile) -> Result<()> {
-        let (address, server) = (self.client.address(), self.session.at(&self.client));
+        let (address, server) = (
+            self.client.address(),
+            self.session.server_handle(&self.client),
+        );
         let error = if let Some(user) = users.iter().find(|user| keys.has_key(user)) {
             let path = keys.path().display();
             let message = format!("`{path}` has a key of `{user}`, who is no user at {address}");
@@ -208,7 +214,7 @@ impl<'a> Transfer<'a> {
         for item in &items {
             session.stop.check()?;
             match self.add(item, keys.as_mut()).await {
-                Err(error) if is_refusal(&error) || is_forbidden(&error) => {
+                Err(error) if is_permanent_refusal(&error) || is_forbidden(&error) => {
                     session.warn(&format!("{item} is not added: {error}"));
                     refused.push(item);
                 }
@@ -272,7 +278,10 @@ impl<'a> Transfer<'a> {
             tries.pause(error).await?;
         };
         if !user.is_active {
-            self.session.at(client).deactivate_user(name).await?;
+            self.session
+                .server_handle(client)
+                .deactivate_user(name)
+                .await?;
         }
         keys.enter(name, Some(&key))
     }

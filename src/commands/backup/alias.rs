@@ -44,10 +44,10 @@ pub(in crate::commands) async fn follow(
     }
     let (session, client, alias) = (
         driver.session,
-        server.client(Role::Source)?,
+        server.new_client(Role::Source)?,
         options.collection.clone(),
     );
-    let Collection::Alias(real) = session.at(&client).collection(&alias).await? else {
+    let Collection::Alias(real) = session.server_handle(&client).collection(&alias).await? else {
         return Err(refusal);
     };
     if driver.request.work.members().contains(&&real) {

@@ -11,12 +11,14 @@ use std::time::Duration;
 
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::{BackupOptions, BlockedUntil};
-use crate::commands::live::assurance::check_provable;
+use crate::commands::live::assurance::check_complete_read_is_provable;
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::WriteBlock;
 use crate::commands::live::source::SourceState;
 use crate::commands::session::Session;
-use crate::commands::session::estimate::{check_block, describe_block, time_to_read};
+use crate::commands::session::estimate::{
+    add_write_block_to_plan, check_write_block_within_limit, estimate_read_time,
+};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::journal::{JobFolder, Note, State};
@@ -102,7 +104,9 @@ impl Backup<'_> {
             None => {
                 let found = [
                     self.unblocked_shard().await?,
-                    self.write_block().damage().await?,
+                    self.write_block()
+                        .describe_unindexed_new_properties()
+                        .await?,
                 ];
                 let why = found.into_iter().flatten().collect::<Vec<_>>().join("; ");
                 self.folder.update_state(|state| READ.set(state, &why))?;
@@ -112,9 +116,9 @@ impl Backup<'_> {
         match until {
             BlockedUntil::Read(_) => {
                 let (folder, client, guard) = (&self.folder, &self.client, &self.guard);
-                obligations::settle_if_same(self.session, folder, client, guard).await?;
+                obligations::undo_changes_if_same(self.session, folder, client, guard).await?;
             }
-            BlockedUntil::Cleared => self.write_block().stay()?,
+            BlockedUntil::Cleared => self.write_block().keep_blocked_after_job()?,
         }
         Ok(Some(why).filter(|why| !why.is_empty()))
     }
@@ -163,7 +167,9 @@ pub(super) async fn is_still_blocked(
         name: &request.collection,
     };
     let policy = session.context().policy;
-    let ready = policy.run("check the shards", || block.ready()).await?;
+    let ready = policy
+        .run("check the shards", || block.writable_shards())
+        .await?;
     Ok(ready.is_empty())
 }
 
@@ -186,19 +192,19 @@ pub(super) async fn describe(
             .with_kept("nothing was changed")
             .with_hint("stop the applications that write, and leave --block-writes out"));
     }
-    check_provable(session, client, &request.collection, "--block-writes").await?;
+    check_complete_read_is_provable(session, client, &request.collection, "--block-writes").await?;
     let largest = seen.counts.iter().max_by_key(|(_, count)| count);
     let tenant = largest.map(|(tenant, _)| tenant.clone());
     let source = seen.live.source(seen.fields, tenant);
     let policy = session.context().policy;
-    let measure = || time_to_read(&source, seen.count);
+    let measure = || estimate_read_time(&source, seen.count);
     let time = policy.run("estimate the time", measure).await?;
     let when = match request.block_writes {
         Some(BlockedUntil::Cleared) => "from the backup until the collection is cleared",
         _ => "while the collection is read",
     };
-    describe_block(plan, time, when);
+    add_write_block_to_plan(plan, time, when);
     request.block_limit().map_or(Ok(()), |limit| {
-        check_block(&request.collection, time, limit)
+        check_write_block_within_limit(&request.collection, time, limit)
     })
 }

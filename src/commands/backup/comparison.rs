@@ -14,9 +14,9 @@ use crate::commands::compare::verify::stage;
 use crate::commands::compare::verify::stage::Verification;
 use crate::commands::inventory::record;
 use crate::commands::live::handle::Handle;
-use crate::commands::live::identity::{Doubt, Same};
+use crate::commands::live::identity::{IdentityDoubt, Same};
 use crate::commands::live::{lookup, obligations};
-use crate::commands::session::apart;
+use crate::commands::session::run_on_blocking_thread;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Job, Verdict};
@@ -27,7 +27,7 @@ type ReadBack = (Archive, Option<Result<Comparison>>);
 impl Backup<'_> {
     pub(super) async fn verify(&self, job: &Job, facts: &BackupFacts) -> Result<Verification> {
         // Tenants are compared in their original states, and activated again as for the backup.
-        obligations::settle_if_same(self.session, &self.folder, &self.client, &self.guard)
+        obligations::undo_changes_if_same(self.session, &self.folder, &self.client, &self.guard)
             .await
             .or_else(|error| match error.kind() {
                 // The comparison reports by itself what happened to the collection.
@@ -85,13 +85,16 @@ impl Backup<'_> {
         let read = async {
             let archive = match self.published.get() {
                 Some(archive) => archive.clone(),
-                None => apart(move || Archive::open_to_check_in(&storage, &name)).await?,
+                None => {
+                    run_on_blocking_thread(move || Archive::open_to_check_in(&storage, &name))
+                        .await?
+                }
             };
             let mut compared = None;
             if archive.is_readable() {
                 compared = Some(Box::pin(self.compare_with_source(job, facts, &archive)).await);
             }
-            apart(move || {
+            run_on_blocking_thread(move || {
                 match &compared {
                     Some(Ok(found)) => archive.verify_after(&found.one.tenants)?,
                     _ => drop(archive.verify()?),
@@ -129,8 +132,13 @@ impl Backup<'_> {
         {
             return Ok(None);
         }
-        let found = match lookup::look_for(self.session, &self.client, name, self.version.clone())
-            .await
+        let found = match lookup::require_collection(
+            self.session,
+            &self.client,
+            name,
+            self.version.clone(),
+        )
+        .await
         {
             // It is deleted, or its name is an alias.
             Err(error) if matches!(error.kind(), Kind::NotFound | Kind::Usage) => return Ok(None),
@@ -218,7 +226,8 @@ impl Backup<'_> {
     /// After a re-creation every object is newer than the backup, so no loss could be detected.
     async fn check_life(&self) -> Result<()> {
         match self.ask_identity().await? {
-            Same::Yes(_) | Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)) => Ok(()),
+            Same::Yes(_)
+            | Same::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => Ok(()),
             Same::No(why) => Err(another_life(&why)),
             Same::Unknown(why) => Err(another_life(&why.to_string())),
         }

@@ -14,10 +14,10 @@ use crate::commands::listing::keys::Keys;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::ReplicaCheck;
 use crate::commands::live::identity::replicas;
-use crate::commands::live::identity::{Same, look_at};
+use crate::commands::live::identity::{Same, identify_existing_collection};
 use crate::commands::live::lookup;
-use crate::commands::live::tenants::activation::{ActivatingSource, UNCOUNTED};
-use crate::commands::session::notes::began;
+use crate::commands::live::tenants::activation::{ActivatingSource, TENANTS_WITH_COUNT_MISMATCH};
+use crate::commands::session::notes::job_start_millis;
 use crate::count::counted;
 use crate::error::{Error, Result};
 use crate::event::Event;
@@ -36,23 +36,30 @@ impl Backup<'_> {
     pub(super) async fn look_again(&self, job: &Job, facts: &BackupFacts) -> Result<AtEnd> {
         let name = &self.request.collection;
         let found =
-            lookup::look_for(self.session, &self.client, name, self.version.clone()).await?;
-        replicas::keep(self.session, &self.client, &self.folder)?;
+            lookup::require_collection(self.session, &self.client, name, self.version.clone())
+                .await?;
+        replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         self.look_at_tenants().await?;
         self.check_identity(&found.definition).await?;
         let presence = &self.seen.presence;
         let counted = presence
-            .counted(&self.seen.chosen)
+            .object_counts_of_active(&self.seen.chosen)
             .await?
             .iter()
             .map(|it| it.1)
             .sum();
-        let uncounted = UNCOUNTED.of(&self.folder.state()?)?.unwrap_or(0) + presence.changes();
+        let uncounted = TENANTS_WITH_COUNT_MISMATCH
+            .of(&self.folder.state()?)?
+            .unwrap_or(0)
+            + presence.change_count();
         let is_still = uncounted == 0 && facts.created()?.counted == counted;
         self.judge_reading(is_still.then_some(counted), self.objects_read(job)?)
             .await?;
         let at_start = self.definition_at_start()?;
-        let now = self.request.subset.narrow(found.definition)?;
+        let now = self
+            .request
+            .subset
+            .keep_selected_properties(found.definition)?;
         self.warn_of_misfits(job, &now)?;
         let is_changed = !definitions_match(&at_start, &now)?.is_empty();
         let (aliases, unlisted_aliases) = self.client.visible_aliases(name).await?;
@@ -70,7 +77,7 @@ impl Backup<'_> {
     pub(super) fn doubts(&self, facts: &BackupFacts) -> Result<Vec<String>> {
         let mut doubts = Vec::from_iter(unlisted_objects(facts.compared()?));
         doubts.extend(self.missing_proof()?);
-        replicas::note(&self.folder, &mut doubts)?;
+        replicas::verdict_on_missing_replicas(&self.folder, &mut doubts)?;
         doubts.extend(facts.tenants.as_ref().and_then(|it| it.doubt.clone()));
         let filler = FILLER.of(&self.state)?;
         doubts.extend(filler.map(|job| {
@@ -83,23 +90,25 @@ impl Backup<'_> {
     async fn check_identity(&self, found: &Definition) -> Result<()> {
         let marks = self.guard.marks();
         if !marks.need_witnesses() {
-            let same = look_at(&self.client, &self.request.collection, found, &marks).await?;
-            return self.guard.judge(same);
+            let same =
+                identify_existing_collection(&self.client, &self.request.collection, found, &marks)
+                    .await?;
+            return self.guard.accept_identity_or_stop(same);
         }
         let same = self.ask_identity().await?;
-        self.guard.judge(same)
+        self.guard.accept_identity_or_stop(same)
     }
 
     /// Checks whether it is still the collection that was read.
     pub(super) async fn ask_identity(&self) -> Result<Same> {
-        let look = || Box::pin(self.guard.look_closely());
+        let look = || Box::pin(self.guard.identify_thoroughly());
         let same = self
             .seen
             .live
             .policy
             .run("check the collection", look)
             .await?;
-        if self.guard.renewals() > 0 {
+        if self.guard.renewal_count() > 0 {
             let name = &self.request.collection;
             self.repeat_because(format!(
                 "`{name}` was imported again or re-created during the backup"
@@ -109,7 +118,7 @@ impl Backup<'_> {
     }
 
     pub(super) fn started_on_server(&self) -> Result<i64> {
-        began(&self.state)
+        job_start_millis(&self.state)
     }
 
     pub(super) fn is_replicated(&self) -> bool {
@@ -164,15 +173,15 @@ impl Backup<'_> {
         }
         let waiting = self.session.context().policy.apart();
         let mut check = ReplicaCheck::new(self.session, &waiting, &self.client, name, all.clone())
-            .following(presence);
+            .with_tenant_presence(presence);
         if facts.created()?.counted != at_end.counted || !self.client.counts_majority() {
             check.await_repairs().await?;
         }
         loop {
             self.look_at_tenants().await?;
-            check.begin().await?;
+            check.before_read().await?;
             let census = Box::pin(self.census(job, facts, &self.listing(all.clone()))).await?;
-            if let ControlFlow::Break(assurance) = check.end().await? {
+            if let ControlFlow::Break(assurance) = check.judge_read_or_repeat().await? {
                 self.ask_for_another_reading(census.lost)?;
                 // A rewritten object looks new, so an added one may be an old one that the replica lacked.
                 let may_lack =
@@ -229,7 +238,7 @@ impl Backup<'_> {
             return Ok(None);
         }
         Ok(Some(BTreeMap::from_iter(
-            self.seen.presence.counted(tenants).await?,
+            self.seen.presence.object_counts_of_active(tenants).await?,
         )))
     }
 
@@ -242,13 +251,13 @@ impl Backup<'_> {
         let Some(mut before) = before else {
             return Ok(Shortfalls::new());
         };
-        before.retain(|tenant, count| *count > listing.read_of(tenant));
+        before.retain(|tenant, count| *count > listing.objects_read_in(tenant));
         let short = Vec::from_iter(before.keys().cloned());
-        let mut counts = self.seen.presence.counted(&short).await?;
+        let mut counts = self.seen.presence.object_counts_of_active(&short).await?;
         counts.retain(|(tenant, count)| before.get(tenant) == Some(count));
-        counts.extend(listing.counts_of_activated());
+        counts.extend(listing.counts_of_activated_tenants());
         let shortfall = |(tenant, count)| {
-            let listed = listing.read_of(&tenant);
+            let listed = listing.objects_read_in(&tenant);
             (listed < count).then_some((tenant, (count, listed)))
         };
         Ok(counts.into_iter().filter_map(shortfall).collect())

@@ -28,7 +28,7 @@ pub(crate) fn check_destination_is_there(
     if storage::is_remote(destination) || has_signs_of_backups(&Local::at(destination))? {
         return Ok(());
     }
-    let place = lookup::absolute(destination)?;
+    let place = lookup::absolute_path(destination)?;
     let jobs = state.jobs()?.into_iter().filter_map(|it| it.state.ok());
     let mut backups = jobs.filter(|job| {
         let identity = &job.spec.identity;

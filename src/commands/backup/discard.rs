@@ -5,14 +5,14 @@ use std::sync::Arc;
 use crate::catalog::{self, Reading};
 use crate::commands::backup::request::{identity, is_append_only, is_piped, storage_of};
 use crate::commands::backup::{BASE, lease};
-use crate::commands::driver::checkpoint::take_over;
-use crate::commands::live::identity::{check_address, is_home};
+use crate::commands::driver::checkpoint::take_over_log;
+use crate::commands::live::identity::{check_address, is_at_job_address};
 use crate::commands::live::obligations;
 use crate::commands::request::BackupOptions;
-use crate::commands::session::cancel::forget;
+use crate::commands::session::cancel::drop_obligations_and_delete_job;
 use crate::commands::session::notes::ARCHIVE;
 use crate::commands::session::server::Server;
-use crate::commands::session::{Session, is_published};
+use crate::commands::session::{Session, is_archive_published};
 use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::journal::{Flag, JobFolder, State};
@@ -35,7 +35,7 @@ pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
         }
         Staging::of(&*storage, &name).discard()?;
         if storage.is_append_only() {
-            catalog::abandon(&*storage, &name)?;
+            catalog::mark_unfinished_for_deletion(&*storage, &name)?;
         }
     }
     if let Some(base) = BASE.of(state)? {
@@ -49,7 +49,7 @@ pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
 pub(super) fn discard_loudly(session: &Session, folder: JobFolder, state: &State) -> Result<()> {
     discard(folder, state)?;
     let what = match ARCHIVE.is_in(state) {
-        true if is_published(state) => " is deleted; its finished archive is kept",
+        true if is_archive_published(state) => " is deleted; its finished archive is kept",
         true if is_append_only(&state.spec.identity) => {
             " is deleted; `backups prune` deletes its unfinished archive"
         }
@@ -69,11 +69,11 @@ pub(in crate::commands) async fn cancel(
 ) -> Result<()> {
     let state = &folder.state()?;
     if !folder.obligations()?.is_empty() {
-        let client = server.client(Role::Target)?;
+        let client = server.new_client(Role::Target)?;
         check_address(session, state, &client)?;
-        obligations::put_back(session, (&folder, state), &client).await?;
+        obligations::undo_all_changes(session, (&folder, state), &client).await?;
     }
-    forget(Arc::new(folder), state, |folder| {
+    drop_obligations_and_delete_job(Arc::new(folder), state, |folder| {
         discard_loudly(session, folder, state)
     })
 }
@@ -87,13 +87,13 @@ pub(in crate::commands) async fn discard_orphan(
     if session.is_dry_run {
         return Ok(());
     }
-    let (client, identity) = (server.client(Role::Source)?, identity(request)?);
+    let (client, identity) = (server.new_client(Role::Source)?, identity(request)?);
     let _hold = match session.state.checkpoint() {
-        Some(it) => take_over(session, it, &it.log_of(&identity.key())).await?,
+        Some(it) => take_over_log(session, it, &it.log_of(&identity.key())).await?,
         None => None,
     };
-    let job = session.unfinished(&identity)?;
-    let Some((folder, state)) = job.filter(|it| is_home(&it.1, &client)) else {
+    let job = session.lock_unfinished_job(&identity)?;
+    let Some((folder, state)) = job.filter(|it| is_at_job_address(&it.1, &client)) else {
         return Ok(());
     };
     folder
@@ -109,7 +109,7 @@ pub(super) async fn cancel_killed_pipes(
     server: &Server,
     name: &CollectionName,
 ) -> Result<()> {
-    let client = server.client(Role::Source)?;
+    let client = server.new_client(Role::Source)?;
     let stopped = session
         .state
         .unsettled_jobs()?

@@ -8,14 +8,15 @@ use crate::commands::backup::tenants::Roster;
 use crate::commands::backup::{BackupOperation, lease, repeat};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
-    self, Age, Continue, Doubt, Marks, Same, ask, ask_activating, is_vouched_at_home,
-    is_vouched_for, may_continue, record_move,
+    self, CollectionAge, IdentityDoubt, Marks, Resumption, Same, decide_resumption,
+    identify_activating_tenants, identify_collection, is_vouched_for,
+    is_vouched_for_at_job_address, record_move,
 };
 use crate::commands::live::obligations;
-use crate::commands::live::obligations::blocked_writes::must_end;
+use crate::commands::live::obligations::blocked_writes::mark_blocks_as_temporary;
 use crate::commands::live::source::Inactive;
-use crate::commands::session::is_published;
-use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST, age};
+use crate::commands::session::is_archive_published;
+use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST, time_since};
 use crate::commands::session::shares::PLANNED;
 use crate::error::Result;
 use crate::journal::State;
@@ -36,29 +37,33 @@ impl BackupOperation<'_> {
         let (folder, state) = (&earlier.folder, &earlier.state);
         let marks = Marks::read(folder, state, name)?;
         let same = match request.inactive {
-            Inactive::Activate => ask_activating(&policy, client, name, &marks, folder).await?,
-            _ => ask(&policy, client, name, &marks).await?,
+            Inactive::Activate => {
+                identify_activating_tenants(&policy, client, name, &marks, folder).await?
+            }
+            _ => identify_collection(&policy, client, name, &marks).await?,
         };
         if let Same::Unknown(why) = &same
             && earlier.continues()
-            && !is_published(state)
+            && !is_archive_published(state)
             && !session.is_moved
             && self.follow.is_due(session, state)?
         {
             // A new backup would follow anyway.
             earlier.fate = Fate::Replaced(Some(format!("{why}; the backup starts over")));
         }
-        if earlier.continues() && !is_published(state) {
+        if earlier.continues() && !is_archive_published(state) {
             let (job, replaced) = (&state.job, |why: String| Fate::Replaced(Some(why)));
             let next = match &same {
                 // No active tenant had an object when the shares were planned.
-                Same::Unknown(Doubt::NoMarks(_)) if PLANNED.is_in(state) => Continue::AsItIs,
-                Same::Unknown(_) if !PLANNED.is_in(state) && !earlier.has_committed()? => {
-                    Continue::PlanAgain
+                Same::Unknown(IdentityDoubt::NoMarks(_)) if PLANNED.is_in(state) => {
+                    Resumption::AsItIs
                 }
-                same => may_continue(session, (state, client), same, true)?,
+                Same::Unknown(_) if !PLANNED.is_in(state) && !earlier.has_committed()? => {
+                    Resumption::PlanAgain
+                }
+                same => decide_resumption(session, (state, client), same, true)?,
             };
-            if next == Continue::PlanAgain {
+            if next == Resumption::PlanAgain {
                 earlier.fate = replaced(format!(
                     "job {job} has read nothing yet; the backup starts over"
                 ));
@@ -72,13 +77,22 @@ impl BackupOperation<'_> {
             }
         }
         self.undo_changes(earlier, &same).await?;
-        let is_known = same.is_yes() || is_vouched_at_home(session, &earlier.state, client, &same);
-        let starts_anew = !earlier.continues() || is_published(&earlier.state);
+        let is_known =
+            same.is_yes() || is_vouched_for_at_job_address(session, &earlier.state, client, &same);
+        let starts_anew = !earlier.continues() || is_archive_published(&earlier.state);
         if self.is_confirmed_step && starts_anew && !is_known {
             let may_activate = request.inactive == Inactive::Activate;
-            let look = || Box::pin(identity::age(client, name, &earlier.folder, may_activate));
-            let has_no_marks = matches!(same, Same::Unknown(Doubt::NoMarks(_)));
-            if !has_no_marks || policy.run("check the collection", look).await? != Age::OlderThanJob
+            let look = || {
+                Box::pin(identity::age_of_collection(
+                    client,
+                    name,
+                    &earlier.folder,
+                    may_activate,
+                ))
+            };
+            let has_no_marks = matches!(same, Same::Unknown(IdentityDoubt::NoMarks(_)));
+            if !has_no_marks
+                || policy.run("check the collection", look).await? != CollectionAge::OlderThanJob
             {
                 return Err(earlier.needs_confirmation());
             }
@@ -94,7 +108,7 @@ impl BackupOperation<'_> {
                 state.job
             )));
         }
-        if DISCARDED.is_in(state) && !is_published(state) {
+        if DISCARDED.is_in(state) && !is_archive_published(state) {
             return Ok(Some(format!(
                 "job {} was interrupted while it was cancelled; the backup starts over",
                 state.job
@@ -108,7 +122,7 @@ impl BackupOperation<'_> {
         }
         if let Some(base) = Lineage::of(&earlier.folder)?
             .base
-            .filter(|_| !is_published(state))
+            .filter(|_| !is_archive_published(state))
             && ARCHIVE
                 .of(state)?
                 .is_some_and(|name| is_differential(&name))
@@ -117,7 +131,7 @@ impl BackupOperation<'_> {
             return Ok(Some(format!("{why}; the backup starts over")));
         }
         if self.request.inactive == Inactive::Skip
-            && !is_published(state)
+            && !is_archive_published(state)
             && !PLANNED.is_in(state)
             && Roster::of(&earlier.folder)?.is_none()
             && let Some(text) = earlier.folder.definition()?
@@ -132,7 +146,7 @@ impl BackupOperation<'_> {
     }
 
     fn is_too_old(&self, state: &State) -> Result<bool> {
-        Ok(age(state.started_at()?) > self.session.resume_within)
+        Ok(time_since(state.started_at()?) > self.session.resume_within)
     }
 
     /// True if the job is replaced because its archive does not hold what it should.
@@ -149,25 +163,25 @@ impl BackupOperation<'_> {
         let (session, client, name) = (self.session, &self.client, &self.request.collection);
         let (folder, state) = earlier.job();
         if !earlier.continues() {
-            must_end(folder)?;
+            mark_blocks_as_temporary(folder)?;
         }
-        obligations::release_blocks(session, folder, client).await?;
+        obligations::release_temporary_write_blocks(session, folder, client).await?;
         let owes = !folder.obligations()?.is_empty();
         let home = state.address.as_deref();
         if owes && !same.is_yes() && home.is_some_and(|home| home != client.address()) {
             // At another address, only proof shows that this is the collection in which tenants were activated.
             let why = "the job belongs to another server";
-            return Err(obligations::cannot_undo(state, folder, why));
+            return Err(obligations::cannot_undo_error(state, folder, why));
         }
         if is_vouched_for(session, state, client, same)
-            || obligations::may_undo(session, (folder, state), (client, name), same).await?
+            || obligations::may_undo_changes(session, (folder, state), (client, name), same).await?
         {
-            obligations::settle(session, folder, client, name).await?;
+            obligations::undo_changes(session, folder, client, name).await?;
             return record_move(session, folder, state, client, name, same).await;
         }
         match same {
-            Same::No(why) if owes && !(earlier.continues() && is_published(state)) => {
-                Err(obligations::cannot_undo(state, folder, why))
+            Same::No(why) if owes && !(earlier.continues() && is_archive_published(state)) => {
+                Err(obligations::cannot_undo_error(state, folder, why))
             }
             _ => Ok(()),
         }
@@ -176,7 +190,7 @@ impl BackupOperation<'_> {
 
 /// True if the unfinished archive was deleted together with its lease, by another run or with the whole folder.
 pub(super) fn was_swept(storage: &dyn Storage, state: &State) -> Result<bool> {
-    let Some(archive) = ARCHIVE.of(state)?.filter(|_| !is_published(state)) else {
+    let Some(archive) = ARCHIVE.of(state)?.filter(|_| !is_archive_published(state)) else {
         return Ok(false);
     };
     let lease = lease::key(&state.spec.identity.source, &state.job);

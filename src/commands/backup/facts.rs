@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::archive::TenantState;
 use crate::commands::compare::verify::stage::Verification;
-use crate::commands::session::facts::learned_by;
+use crate::commands::session::facts::require_stage_result;
 use crate::engine;
 use crate::error::Result;
 use crate::model::Definition;
@@ -126,7 +126,7 @@ impl BackupFacts {
     }
 
     pub fn created(&self) -> Result<&Created> {
-        learned_by(Stage::Create, self.created.as_ref())
+        require_stage_result(Stage::Create, self.created.as_ref())
     }
 
     pub fn end(&mut self, at_end: AtEnd) {
@@ -134,7 +134,7 @@ impl BackupFacts {
     }
 
     pub fn at_end(&self) -> Result<&AtEnd> {
-        learned_by(Stage::LookAgain, self.at_end.as_ref())
+        require_stage_result(Stage::LookAgain, self.at_end.as_ref())
     }
 
     pub fn compare(&mut self, compared: Compared) {
@@ -142,7 +142,7 @@ impl BackupFacts {
     }
 
     pub fn compared(&self) -> Result<&Compared> {
-        learned_by(Stage::Compare, self.compared.as_ref())
+        require_stage_result(Stage::Compare, self.compared.as_ref())
     }
 
     pub fn verify(&mut self, found: Verification) {
@@ -150,7 +150,7 @@ impl BackupFacts {
     }
 
     pub fn verification(&self) -> Result<&Verification> {
-        learned_by(Stage::Verify, self.verification.as_ref())
+        require_stage_result(Stage::Verify, self.verification.as_ref())
     }
 }
 

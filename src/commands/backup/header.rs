@@ -9,7 +9,7 @@ use crate::archive::{
     Contents, Ending, Entries, Features, Format, Header, Opening, SinkOptions, Training,
     UnfinishedArchive,
 };
-use crate::catalog::{HALF_FILLED_TAG, twin_of};
+use crate::catalog::{HALF_FILLED_TAG, swap_full_and_diff_in_name};
 use crate::commands::backup::completeness::notes;
 use crate::commands::backup::facts::{BackupFacts, Census, Created};
 use crate::commands::backup::job::{Backup, SEALED_STATE};
@@ -73,7 +73,9 @@ impl Backup<'_> {
             let is_free = match &chosen {
                 Some(chosen) => chosen == draft.name(),
                 None if self.lineage.series.is_some()
-                    && self.storage.exists(&twin_of(draft.name()))? =>
+                    && self
+                        .storage
+                        .exists(&swap_full_and_diff_in_name(draft.name()))? =>
                 {
                     false
                 }
@@ -156,7 +158,7 @@ impl Backup<'_> {
         header.options.tenants_hash = self.seen.tenants_hash();
         header.options.skipped_tenants = self.seen.skipped.clone();
         header.options.filter = self.request.subset.filter.clone();
-        header.options.ids = self.request.subset.ids_words();
+        header.options.ids = self.request.subset.ids_count_and_hash();
         header.options.properties = self.request.subset.properties.clone();
         header.options.vectors = !self.request.skip_vectors;
         header.options.group = self
@@ -235,7 +237,11 @@ impl Backup<'_> {
         let doubts = census.map_or(Ok(Vec::new()), |_| self.doubts(facts))?;
         let census = census.unwrap_or_default();
         let mut notes = notes(job, facts, census, !self.selection.filters.is_empty());
-        let states = quantizers::recorded(&self.folder, &self.seen.live.name, &self.seen.chosen)?;
+        let states = quantizers::recorded_training_states(
+            &self.folder,
+            &self.seen.live.name,
+            &self.seen.chosen,
+        )?;
         notes.extend(Training::of(states).notes());
         notes.extend(self.note_of_declared_members()?);
         notes.extend(assurance);

@@ -16,10 +16,12 @@ use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::Guard;
 use crate::commands::live::obligations;
 use crate::commands::live::source::{Inactive, SourceState};
-use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable, OfCollection};
+use crate::commands::live::tenants::activation::{
+    ActivatingSource, CollectionBackedSource, IfUnreadable,
+};
 use crate::commands::session::report;
-use crate::commands::session::report::Account;
-use crate::commands::session::{Session, is_published};
+use crate::commands::session::report::ArchiveDetails;
+use crate::commands::session::{Session, is_archive_published};
 use crate::error::{IoContext, Kind, Result};
 use crate::job::{Summary, Verdict};
 use crate::journal::{Encoding, JobFolder, JobRecord, OnDamage, OnRestart, OneFile, State};
@@ -87,7 +89,7 @@ pub(in crate::commands) fn complete_if_killed(
             return Ok(());
         }
         let folder = &session.state.open_job(id)?;
-        if is_published(job) && storage.exists(&archive_name(folder)?)? {
+        if is_archive_published(job) && storage.exists(&archive_name(folder)?)? {
             let finished = FinishedBackup {
                 session,
                 storage,
@@ -97,7 +99,7 @@ pub(in crate::commands) fn complete_if_killed(
                 new_archives: None,
                 is_catalogued_by_run: false,
             };
-            finished.complete(&report::summary_of_finished(folder)?)?;
+            finished.complete(&report::read_summary_of_finished_job(folder)?)?;
         }
         lease::remove(storage, collection, id)
     };
@@ -177,7 +179,7 @@ impl FinishedBackup<'_> {
     /// Adds the parts of the report that depend on the archive.
     fn complete_report(&self, summary: &Summary, archive: &Archive) -> Result<()> {
         let all = Selection::default();
-        let mut account = Account::of(archive, &all, summary.notes.clone());
+        let mut account = ArchiveDetails::from_archive(archive, &all, summary.notes.clone());
         if let Some((trailer, seal)) = self.stream.and_then(|stream| stream.sealed.get()) {
             (account.trailer, account.seal) = (Some(trailer), seal);
         }
@@ -189,7 +191,7 @@ impl FinishedBackup<'_> {
         if let Some((base, changes)) = features.base.zip(changes) {
             report::add_to_report(self.folder, "differential", base.members(&changes))?;
         }
-        report::complete(self.folder, &account)
+        report::add_archive_details(self.folder, &account)
     }
 }
 
@@ -214,7 +216,7 @@ impl Backup<'_> {
         } else {
             &[]
         };
-        self.source(tenants, Fields::ListedKeys, counts)
+        self.source(tenants, Fields::KeysOverRest, counts)
             .if_unreadable(IfUnreadable::Ignore)
     }
 
@@ -231,7 +233,7 @@ impl Backup<'_> {
             .converted(Some(self.member_watch()))
     }
 
-    pub(super) fn activating<S: OfCollection>(
+    pub(super) fn activating<S: CollectionBackedSource>(
         &self,
         source: S,
         tenants: &[Tenant],
@@ -243,8 +245,8 @@ impl Backup<'_> {
             tenants,
             &self.seen.to_activate,
         )
-        .guarded(Some(self.guard.clone()))
-        .following(&self.seen.presence)
+        .with_identity_guard(Some(self.guard.clone()))
+        .tracking_tenant_changes(&self.seen.presence)
         .if_unreadable(match self.request.inactive {
             Inactive::Refuse => IfUnreadable::Fail,
             Inactive::Skip | Inactive::Activate => IfUnreadable::LeaveOut,
@@ -255,7 +257,7 @@ impl Backup<'_> {
     /// for `jobs cancel`.
     pub(super) async fn put_tenants_back(&self, outcome: &Result<Option<Summary>>) -> Result<()> {
         let ends = (&*self.folder, &*self.client);
-        obligations::settle_after(outcome, self.session, ends, &self.guard).await
+        obligations::undo_changes_after_attempt(outcome, self.session, ends, &self.guard).await
     }
 }
 

@@ -150,7 +150,7 @@ impl Lineage {
 
     /// Where the writer keeps the index of the last base of its series, if it cannot decrypt the one in the archive.
     pub fn index_copy(&self, session: &Session, storage: &dyn Storage) -> Result<PathBuf> {
-        let destination = lookup::absolute(&storage.path(""))?;
+        let destination = lookup::absolute_path(&storage.path(""))?;
         let series = self.series.as_deref().unwrap_or_default();
         let name = tenants_hash([destination.as_str(), series]);
         Ok(session.state.lasting_path().join("indexes").join(name))
@@ -231,7 +231,11 @@ fn series(request: &BackupOptions, origin: &Origin<'_>, recipients: Option<&Reci
     let index_key = request.encrypt_to.as_ref().map(|it| &it.index_key);
     let common = serde_json::json!([
         (request.collection.as_str(), origin.cluster, request.format),
-        (&request.tenants, &subset.filter, subset.ids_words()),
+        (
+            &request.tenants,
+            &subset.filter,
+            subset.ids_count_and_hash()
+        ),
         (
             &subset.properties,
             request.skip_vectors,

@@ -42,12 +42,12 @@ use super::inventory::new_archives::NewArchives;
 use super::inventory::reading::ArchivesInUse;
 use super::live::identity::{Guard, check_address, unfinished_writers, warn_of_unfinished_writers};
 use super::live::lookup::{self, LiveCollection};
-use super::live::source::{Inactive, Reads, SourceState};
+use super::live::source::{Inactive, ReadScope, SourceState};
 use super::request::{BackupOptions, BlockedUntil, Work};
-use super::session::notes::{ARCHIVE, RESUMED, SERVER_TIME};
+use super::session::notes::{ARCHIVE, RESUME_COUNT, SERVER_START_TIME};
 use super::session::server::Server;
-use super::session::shares::{Part, SHARE};
-use super::session::{Claimed, Outcome, Running, Session, Unfinished, is_published};
+use super::session::shares::{JobPart, SHARE};
+use super::session::{ClaimedJob, Outcome, Running, Session, Unfinished, is_archive_published};
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::job::{Bounds, Identity, JobKind};
@@ -93,8 +93,8 @@ pub fn kept_after(state: &State) -> Result<Option<NonZeroU32>> {
 }
 
 impl BackupOptions {
-    fn reads<'a>(&'a self, within: Option<&'a [Bounds]>) -> Reads<'a> {
-        Reads {
+    fn reads<'a>(&'a self, within: Option<&'a [Bounds]>) -> ReadScope<'a> {
+        ReadScope {
             within,
             collection: &self.collection,
             tenants: &self.tenants,
@@ -141,14 +141,14 @@ pub(super) fn back_up<'a>(
         Ok::<_, Error>(BackupOperation {
             session: driver.session,
             request,
-            client: server.client(Role::Source)?,
+            client: server.new_client(Role::Source)?,
             storage: storage.clone(),
             identity: identity(request)?,
             destination_flag: driver
-                .step_of
+                .enclosing_work
                 .as_ref()
                 .map_or("--output", |_| "--backup-to"),
-            is_confirmed_step: driver.is_by_id && driver.step_of.is_some(),
+            is_confirmed_step: driver.is_resumed_by_id && driver.enclosing_work.is_some(),
             is_before_clear,
             follow,
             is_repeated: false,
@@ -164,7 +164,7 @@ pub(super) fn back_up<'a>(
         let (mut driver, mut job) = (driver.clone(), operation(follow)?);
         let (mut earlier, mut replaced) = (None, None);
         let outcome = loop {
-            let outcome = driver.drive(&mut job).await;
+            let outcome = driver.plan_and_run(&mut job).await;
             let is_repeated = matches!(job.sequel, Some(Sequel::ReadAgain(_)));
             match job.sequel {
                 None => break outcome?,
@@ -245,7 +245,7 @@ impl BackupOperation<'_> {
     async fn inspect(
         &self,
         found: &LiveCollection,
-        mut reads: Reads<'_>,
+        mut reads: ReadScope<'_>,
         activated: &BTreeSet<String>,
         roster: Option<Roster>,
     ) -> Result<SourceState> {
@@ -255,41 +255,44 @@ impl BackupOperation<'_> {
                 reads.inactive = Inactive::Skip;
             }
             let at_start = Some(roster.tenants);
-            return SourceState::look_again(session, client, found, reads, activated, at_start)
-                .await;
+            return SourceState::inspect_with_recorded_tenants(
+                session, client, found, reads, activated, at_start,
+            )
+            .await;
         }
-        let seen = SourceState::look(session, client, found, reads, activated).await?;
+        let seen = SourceState::inspect(session, client, found, reads, activated).await?;
         if seen.to_activate.is_empty()
             || !reads.with_data
-            || !session.at(client).is_in_read_only_mode().await?
+            || !session.server_handle(client).is_in_read_only_mode().await?
         {
             return Ok(seen);
         }
         reads.inactive = Inactive::Skip;
-        SourceState::look(session, client, found, reads, activated).await
+        SourceState::inspect(session, client, found, reads, activated).await
     }
 }
 
 impl Operation for BackupOperation<'_> {
     type Plan = BackupPlan;
 
-    fn key(&self) -> &Identity {
+    fn job_key(&self) -> &Identity {
         &self.identity
     }
 
-    fn check_addresses(&self, job: &State) -> Result<()> {
+    fn check_same_servers(&self, job: &State) -> Result<()> {
         check_address(self.session, job, &self.client)
     }
 
-    async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+    async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
         self.decide_on(earlier).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<BackupPlan> {
         let (session, request, client) = (self.session, self.request, &self.client);
-        let found = lookup::find_to_move(session, client, &request.collection).await?;
+        let found =
+            lookup::find_collection_and_connect_grpc(session, client, &request.collection).await?;
         let filler = warn_of_unfinished_writers(session, client, &request.collection).await?;
-        let selection = request.subset.selection(&found.definition)?;
+        let selection = request.subset.to_checked_selection(&found.definition)?;
         let (mut activated, mut reads_again) = (BTreeSet::new(), self.is_repeated);
         let mut roster = None;
         if let Some(earlier) = earlier.filter(|it| !it.is_refused() && !session.is_dry_run) {
@@ -321,7 +324,7 @@ impl Operation for BackupOperation<'_> {
             seen,
             lineage,
             found: LiveCollection {
-                definition: request.subset.narrow(found.definition)?,
+                definition: request.subset.keep_selected_properties(found.definition)?,
                 ..found
             },
             selection,
@@ -342,7 +345,7 @@ impl Operation for BackupOperation<'_> {
         plan::warn_of_missing_targets(session, client, &found.definition).await?;
         let mut selected = None;
         if !request.schema_only {
-            selected = seen.count_selected(session, selection).await?;
+            selected = seen.count_matching_objects(session, selection).await?;
         }
         let mut plan = plan(request, client, found, (seen, selected));
         planned.lineage.describe(&mut plan);
@@ -357,7 +360,11 @@ impl Operation for BackupOperation<'_> {
         check_destination(self.storage.check_permitted(), self.destination_flag)
     }
 
-    async fn check(&mut self, planned: &BackupPlan, earlier: Option<&Earlier>) -> Result<()> {
+    async fn show_and_check_plan(
+        &mut self,
+        planned: &BackupPlan,
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
         // The task that has made the plan has checked all this.
         if earlier.is_some_and(|it| SHARE.is_in(&it.state)) {
             return Ok(());
@@ -387,7 +394,11 @@ impl Operation for BackupOperation<'_> {
         lease.clear().await
     }
 
-    async fn recognise(&self, plan: &BackupPlan, earlier: &Earlier) -> Result<Fate> {
+    async fn decide_fate_of_earlier_job(
+        &self,
+        plan: &BackupPlan,
+        earlier: &Earlier,
+    ) -> Result<Fate> {
         let state = &earlier.state;
         if earlier::was_swept(&*self.storage, state)? {
             return Ok(Fate::Replaced(Some(format!(
@@ -396,8 +407,8 @@ impl Operation for BackupOperation<'_> {
             ))));
         }
         header::check_passphrase(&earlier.folder)?;
-        if !is_published(state) {
-            plan.seen.check_selection(state)?;
+        if !is_archive_published(state) {
+            plan.seen.check_tenant_selection_unchanged(state)?;
         }
         let note = |state: &mut State| request::note_wishes(self.request, state);
         earlier.folder.update_state(note)?;
@@ -405,7 +416,7 @@ impl Operation for BackupOperation<'_> {
     }
 
     /// What could not be undone because the collection was not identified is left to the new job.
-    async fn make_room(
+    async fn prepare_for_new_job(
         &self,
         _: &mut BackupPlan,
         earlier: Option<&Earlier>,
@@ -413,15 +424,15 @@ impl Operation for BackupOperation<'_> {
         earlier.map_or(Ok(Vec::new()), |it| it.folder.obligations())
     }
 
-    fn discard(&self, folder: JobFolder, state: &State) -> Result<()> {
+    fn delete_earlier_job(&self, folder: JobFolder, state: &State) -> Result<()> {
         discard::discard_loudly(self.session, folder, state)
     }
 
-    fn work(&self) -> Work {
+    fn options_to_record(&self) -> Work {
         Work::Backup(vec![self.request.clone()])
     }
 
-    async fn begin(&self, plan: &mut BackupPlan, new: NewJob<'_>) -> Result<Claimed> {
+    async fn create_job(&self, plan: &mut BackupPlan, new: NewJob<'_>) -> Result<ClaimedJob> {
         let (request, client) = (self.request, &self.client);
         let BackupPlan {
             found,
@@ -430,7 +441,7 @@ impl Operation for BackupOperation<'_> {
             lineage,
             ..
         } = &*plan;
-        let marks = seen.marks().await?;
+        let marks = seen.collect_identity_marks().await?;
         let fill = |folder: &JobFolder| {
             marks.save(folder)?;
             lineage.save(folder)?;
@@ -442,7 +453,7 @@ impl Operation for BackupOperation<'_> {
             state.incarnation = Some(seen.incarnation.shards.clone());
             traits::note(state, self.session, client.address(), seen, &marks);
             misfits::note_none(state);
-            seen.note_selection(state);
+            seen.record_tenant_selection(state);
             request::note_wishes(request, state);
             if let Some(job) = &plan.filler {
                 FILLER.set(state, &job.to_string());
@@ -461,35 +472,35 @@ impl Operation for BackupOperation<'_> {
             CLUSTER.set(state, &client.address().to_owned());
             SERVER_VERSION.set(state, &found.version);
             if let Some(time) = seen.server_time {
-                SERVER_TIME.set(state, &time);
+                SERVER_START_TIME.set(state, &time);
             }
         })
     }
 
-    async fn run(&mut self, plan: BackupPlan, claimed: Claimed) -> Result<Outcome> {
+    async fn run_job(&mut self, plan: BackupPlan, claimed: ClaimedJob) -> Result<Outcome> {
         let (session, request, storage) = (self.session, self.request, &self.storage);
         let before = claimed.state.clone();
         let is_followed = claimed.is_resumed && self.follow.is_due(session, &before)?;
         let (claimed, lease) = take_lease(session, storage, request, claimed).await?;
         let (client, name) = (self.client.clone(), request.collection.clone());
         let guard = Guard::new(client.clone(), name, claimed.folder.clone(), &claimed.state)?;
-        let guard = guard.renewing(repeat::renewal(
+        let guard = guard.with_witness_renewal(repeat::renewal(
             request,
             &claimed.state,
             self.is_before_clear,
         ));
-        guard.trust()?;
+        guard.mark_as_just_checked()?;
         let base = plan.lineage.base.iter().map(|base| base.name.as_str());
         let mut in_use = ArchivesInUse::of_backup(&self.identity, storage, base);
         let verb = Backup {
             lineage: plan.lineage,
-            guard: Arc::new(guard.following(&plan.seen.presence)),
+            guard: Arc::new(guard.with_tenant_presence(&plan.seen.presence)),
             is_before_clear: self.is_before_clear,
             storage: storage.clone(),
             lease,
             folder: claimed.folder.clone(),
             state: claimed.state.clone(),
-            resumed: RESUMED.of(&claimed.state)?.unwrap_or(0),
+            resumed: RESUME_COUNT.of(&claimed.state)?.unwrap_or(0),
             request: request.clone(),
             client,
             seen: plan.seen,
@@ -502,7 +513,7 @@ impl Operation for BackupOperation<'_> {
             session,
         };
         let outcome = session
-            .run_part(&verb, claimed, alias::typed_name(&before))
+            .run_whole_or_part(&verb, claimed, alias::typed_name(&before))
             .await;
         let is_done = matches!(outcome, Ok(Some(_)));
         in_use.is_kept = !is_done;
@@ -526,7 +537,7 @@ impl Operation for BackupOperation<'_> {
             ..
         } = verb;
         // Otherwise the archive may be the last one of a collection that was deleted.
-        let is_replaceable = guard.renewals() == 0;
+        let is_replaceable = guard.renewal_count() == 0;
         // The guard holds a reference to the folder.
         drop(guard);
         let outcome = outcome.map_err(|error| match &lease {
@@ -540,13 +551,13 @@ impl Operation for BackupOperation<'_> {
             Ok(Some(summary)) => summary,
             Ok(None) => return ended.map(|()| Outcome::default()),
             Err(error) if is_lacking(&folder, &error)? => {
-                let archive = (is_replaceable && is_published(&folder.state()?))
+                let archive = (is_replaceable && is_archive_published(&folder.state()?))
                     .then(|| archive_name(&folder));
                 self.sequel = Some(Sequel::ReadAgain(archive.transpose()?));
                 return Err(error);
             }
             Err(error) if request.delivery.is_some() => return Err(close_failed(&folder, error)?),
-            Err(error) => return Err(session.forget_refused(folder, error, discard)),
+            Err(error) => return Err(session.delete_job_if_refused(folder, error, discard)),
         };
         ended?;
         next_backup::say(session, &before, is_followed);
@@ -587,11 +598,11 @@ fn archive_name(folder: &JobFolder) -> Result<String> {
 
 /// The ranges of its lanes, if the job is a share.
 fn ranges_of_share(earlier: &Earlier) -> Result<Option<Vec<Bounds>>> {
-    let Some(share @ Part::Share { .. }) = Part::of(&earlier.state)? else {
+    let Some(share @ JobPart::Share { .. }) = JobPart::from_state(&earlier.state)? else {
         return Ok(None);
     };
     let lanes = earlier.folder.open_store()?.job.lanes.into_iter();
-    let own = lanes.filter(|lane| share.has(lane.id));
+    let own = lanes.filter(|lane| share.owns_lane(lane.id));
     Ok(Some(own.map(|lane| lane.bounds).collect()))
 }
 
@@ -600,8 +611,8 @@ async fn take_lease(
     session: &Session,
     storage: &Arc<dyn Storage>,
     request: &BackupOptions,
-    claimed: Claimed,
-) -> Result<(Claimed, Option<Lease>)> {
+    claimed: ClaimedJob,
+) -> Result<(ClaimedJob, Option<Lease>)> {
     let state = &claimed.state;
     if SHARE.is_in(state) {
         return Ok((claimed, None));

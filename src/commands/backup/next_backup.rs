@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use crate::commands::session::notes::age;
-use crate::commands::session::{Outcome, Session, is_published};
+use crate::commands::session::notes::time_since;
+use crate::commands::session::{Outcome, Session, is_archive_published};
 use crate::error::Result;
 use crate::event::Event;
 use crate::journal::State;
@@ -27,8 +27,8 @@ impl Follow {
     pub fn is_due(self, session: &Session, state: &State) -> Result<bool> {
         Ok(match self {
             Follow::Never => false,
-            Follow::IfOld => !is_recent(session, age(state.started_at()?)),
-            Follow::Always => is_published(state),
+            Follow::IfOld => !is_recent(session, time_since(state.started_at()?)),
+            Follow::Always => is_archive_published(state),
         })
     }
 }
@@ -43,7 +43,7 @@ pub(in crate::commands) fn is_recent(session: &Session, age: Duration) -> bool {
 
 /// Reports the earlier archive, and whether a new backup follows.
 pub(super) fn say(session: &Session, state: &State, is_followed: bool) {
-    if !is_published(state) {
+    if !is_archive_published(state) {
         if is_followed {
             let note = format!(
                 "job {} began too long ago to stand for this backup; now a new backup starts",

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::archive::encryption::{ENDING, encrypt_for};
-use crate::catalog::REPEATED;
+use crate::catalog::REPEATED_SUFFIX;
 use crate::commands::backup::ARCHIVE_KEY;
 use crate::error::Result;
 use crate::journal::State;
@@ -17,7 +17,7 @@ pub(super) fn put_paper(
     bytes: &[u8],
 ) -> Result<PathBuf> {
     let mut name = format!(".{archive}.{what}");
-    match ARCHIVE_KEY.of(state)?.filter(|_| what != REPEATED) {
+    match ARCHIVE_KEY.of(state)?.filter(|_| what != REPEATED_SUFFIX) {
         Some(key) => {
             name += ENDING;
             storage.put(&name, &encrypt_for(&[key], bytes)?)?;

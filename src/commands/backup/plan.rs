@@ -7,7 +7,7 @@ use crate::commands::live::lookup::LiveCollection;
 use crate::commands::live::source::{Inactive, SourceState};
 use crate::commands::session::Session;
 use crate::commands::session::estimate;
-use crate::commands::session::estimate::{Cost, Spelling};
+use crate::commands::session::estimate::{RequestCost, SampleEncoding};
 use crate::count::grouped;
 use crate::error::{Kind, Result};
 use crate::event::Plan;
@@ -39,9 +39,12 @@ pub(super) fn plan(
     }
     .field("format", request.format.name());
     plan.field("compression", request.codec.name());
-    request
-        .subset
-        .describe_besides(&mut plan, seen.count, selected, seen.to_activate.len());
+    request.subset.add_to_plan_with_inactive_tenants(
+        &mut plan,
+        seen.count,
+        selected,
+        seen.to_activate.len(),
+    );
     lookup::describe_definition(&mut plan, &found.definition);
     if !seen.tenants.is_empty() {
         let all = seen.tenants.len() as u64;
@@ -63,7 +66,7 @@ pub(super) fn plan(
     } else {
         plan.typed("tenants", "none", 0);
     }
-    plan.field("protocol", seen.live.plan(seen.fields));
+    plan.field("protocol", seen.live.choose_read_plan(seen.fields));
     if request.retention().is_some() {
         plan.words(
             "afterwards",
@@ -82,7 +85,7 @@ pub(super) async fn warn_of_missing_targets(
     let name = definition.name()?;
     for property in definition.references()? {
         for target in property.targets().iter().filter(|target| **target != name) {
-            match session.at(client).collection(target).await {
+            match session.server_handle(client).collection(target).await {
                 Ok(Collection::Missing) => session.warn(&format!(
                     "property `{}` of `{name}` refers to `{target}`, which does not exist; a restore needs that collection, or must leave the property out",
                     property.name
@@ -104,14 +107,17 @@ pub(super) async fn describe_size(
     (selected, parts): (Option<u64>, Selection),
     plan: &mut Plan,
 ) {
-    let some = seen.active().take(estimate::SAMPLED_TENANTS).cloned();
+    let some = seen
+        .active_tenants()
+        .take(estimate::SAMPLED_TENANTS)
+        .cloned();
     let source = seen.live.source(seen.fields, some).only(parts);
-    let spelling = Spelling {
+    let spelling = SampleEncoding {
         format: request.format,
         codec: request.codec,
     };
-    if !request.schema_only && seen.is_uncounted() {
-        return estimate::describe_uncounted(plan);
+    if !request.schema_only && seen.has_objects_only_in_inactive_tenants() {
+        return estimate::add_unknown_size_to_plan(plan);
     }
     let objects = if !request.schema_only {
         selected.unwrap_or(seen.count)
@@ -119,11 +125,18 @@ pub(super) async fn describe_size(
         0
     };
     // Two counts, and the page that shows the end.
-    let cost = Cost {
+    let cost = RequestCost {
         per_page: 1,
         most_in_page: ArchiveSink::MAX_PAGE_OBJECTS,
         per_tenant: 3,
     };
     let tenants = seen.chosen.len() as u64;
-    estimate::describe(session, plan, (&source, spelling), (objects, tenants), cost).await;
+    estimate::add_size_and_requests_to_plan(
+        session,
+        plan,
+        (&source, spelling),
+        (objects, tenants),
+        cost,
+    )
+    .await;
 }

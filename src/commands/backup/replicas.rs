@@ -4,9 +4,9 @@
 use crate::archive::Assurance;
 use crate::commands::backup::job::Backup;
 use crate::commands::listing::reconcile;
-use crate::commands::live::assurance::{Record, list_until_settled};
+use crate::commands::live::assurance::{AssuranceRecord, list_ids_until_no_replica_is_stale};
 use crate::commands::live::handle::Fields;
-use crate::commands::live::obligations::blocked_writes::is_block;
+use crate::commands::live::obligations::blocked_writes::is_write_block;
 use crate::error::Result;
 use crate::job::Verdict;
 use crate::journal::Note;
@@ -16,8 +16,8 @@ use crate::weaviate::CollectionSource;
 const CHECKED: Note<bool> = Note::named("pages checked");
 
 impl Backup<'_> {
-    pub(super) fn assurance(&self) -> Record<'_> {
-        Record {
+    pub(super) fn assurance(&self) -> AssuranceRecord<'_> {
+        AssuranceRecord {
             session: self.session,
             client: &self.client,
             name: &self.request.collection,
@@ -31,22 +31,29 @@ impl Backup<'_> {
     pub(super) async fn heal_replicas(&self) -> Result<()> {
         let (client, name) = (&self.client, &self.request.collection);
         let is_needed = self.request.block_writes.is_some() || self.request.delivery.is_some();
-        let is_blocked = self.folder.obligations()?.iter().any(is_block);
+        let is_blocked = self.folder.obligations()?.iter().any(is_write_block);
         if !is_needed || is_blocked || !client.checks_replicas(name) {
             return Ok(());
         }
         let list = || async move {
-            let active = self.seen.active().cloned().collect();
-            list_until_settled(self.session, client, name, active, &self.active_keys()).await
+            let active = self.seen.active_tenants().cloned().collect();
+            list_ids_until_no_replica_is_stale(
+                self.session,
+                client,
+                name,
+                active,
+                &self.active_keys(),
+            )
+            .await
         };
-        self.seen.presence.despite_changes(list).await
+        self.seen.presence.repeat_after_tenant_changes(list).await
     }
 
     /// The ids of all objects in the active tenants, selected or not.
     fn active_keys(&self) -> CollectionSource {
         self.seen
             .live
-            .source(Fields::Keys, self.seen.active().cloned())
+            .source(Fields::Keys, self.seen.active_tenants().cloned())
     }
 
     /// True if this run has listed as many ids as the job has `read`. A resumed run lists them again if its block leaves no
@@ -118,7 +125,7 @@ impl Backup<'_> {
             self.request.block_writes.is_some() || record.verdict()? != Verdict::Complete;
         let why = "it is not proven that the archive has the objects of all replicas";
         Ok(record
-            .sentence()?
+            .summary_if_unproven()?
             .filter(|_| is_needed)
             .map(|_| why.to_owned()))
     }

@@ -67,7 +67,7 @@ pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity>
         group: _,
         skips_offloaded: _,
     } = request;
-    let destination = lookup::absolute(destination)?;
+    let destination = lookup::absolute_path(destination)?;
     let append_only = (DESTINATION.to_owned(), "append-only".to_owned());
     let group = (READERS.to_owned(), "group".to_owned());
     let readers = is_group_readable.then_some(group);
@@ -80,7 +80,7 @@ pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity>
         format: format.name().to_owned(),
         compression: codec.name().to_owned(),
         settings: inactive
-            .setting()
+            .job_identity_setting()
             .into_iter()
             .chain(readers)
             .chain(is_append_only.then_some(append_only))
@@ -92,7 +92,7 @@ pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity>
             .collect(),
         ..Identity::of(JobKind::Backup, collection.as_str(), &destination)
     };
-    Ok(subset.identify(identity))
+    Ok(subset.add_to_job_identity(identity))
 }
 
 /// The destination of a job, for work during which the user sees no progress.

@@ -6,7 +6,7 @@ use crate::archive::List;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::lineage::workspace;
 use crate::commands::live::handle::Fields;
-use crate::commands::session::shares::lanes_to_plan;
+use crate::commands::session::shares::lane_and_share_counts_to_plan;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::{Bounds, Member};
@@ -17,7 +17,9 @@ impl Backup<'_> {
     pub(super) async fn lanes_of_shares(&self) -> Result<Option<Vec<(Member, Bounds)>>> {
         let wanted = self.differences()?.map(|survey| survey.wanted);
         let objects = wanted.unwrap_or(self.seen.count);
-        let Some(numbers) = lanes_to_plan(&self.state, &self.session.tuning, objects)? else {
+        let Some(numbers) =
+            lane_and_share_counts_to_plan(&self.state, &self.session.tuning, objects)?
+        else {
             return Ok(None);
         };
         let doing = "divide the collection into shares";
@@ -27,7 +29,7 @@ impl Backup<'_> {
             Some(wanted) => self.ranges_of_list(wanted, numbers.0)?,
             None => {
                 let seen = &self.seen;
-                let ranges = seen.presence.despite_changes(|| async move {
+                let ranges = seen.presence.repeat_after_tenant_changes(|| async move {
                     let mut counts = seen.counts.clone();
                     counts.retain(|it| seen.presence.is_active(&it.0));
                     let source = seen

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use crate::archive::{self, SKIPPED};
 use crate::commands::backup::facts::ArchivedTenants;
 use crate::commands::backup::job::Backup;
-use crate::commands::live::identity::spread_witnesses;
+use crate::commands::live::identity::witnesses_across_tenants;
 use crate::commands::live::source::{Inactive, SourceState};
-use crate::commands::live::tenants::activation::CUT_SHORT;
+use crate::commands::live::tenants::activation::TENANT_CUT_SHORT;
 use crate::commands::live::tenants::owed;
 use crate::commands::live::tenants::presence::Obstacle;
 use crate::count::{counted, some_of};
@@ -76,17 +76,22 @@ impl Backup<'_> {
             Vec::from_iter(some.iter().map(Tenant::to_string)),
         );
         owed::activate(&self.folder, &self.client, name, &names).await?;
-        let witnesses = spread_witnesses(&self.seen.live, &some).await?;
-        owed::deactivate_own(&self.folder, &self.client, name, &names).await?;
+        let witnesses = witnesses_across_tenants(&self.seen.live, &some).await?;
+        owed::deactivate_own_activations(&self.folder, &self.client, name, &names).await?;
         // The witnesses may be from a collection that has just replaced this one.
         self.guard.check().await?;
-        self.guard.change(|marks| marks.add(witnesses))
+        self.guard
+            .update_marks(|marks| marks.add_witnesses(witnesses))
     }
 
     /// Learns the states of the tenants. Call it between two passes over them.
     pub(super) async fn look_at_tenants(&self) -> Result<()> {
-        let own = owed::activated(&self.folder, &self.client, &self.request.collection)?;
-        self.seen.presence.refresh_all(&own).await
+        let own =
+            owed::tenants_to_deactivate(&self.folder, &self.client, &self.request.collection)?;
+        self.seen
+            .presence
+            .refresh_states_and_activations(&own)
+            .await
     }
 
     /// The tenants as they were at the start.
@@ -106,7 +111,7 @@ impl Backup<'_> {
         let (mut now, mut held) = (self.states_now().await?, self.archived_objects(job)?);
         let (roster, is_cut) = (
             Roster::of(&self.folder)?,
-            CUT_SHORT.is_in(&self.folder.state()?),
+            TENANT_CUT_SHORT.is_in(&self.folder.state()?),
         );
         let (mut states, mut deleted, mut changed, mut unfinished) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
@@ -205,7 +210,7 @@ impl Backup<'_> {
     /// The state of each tenant without the job's own changes.
     async fn states_now(&self) -> Result<BTreeMap<String, TenantStatus>> {
         let name = &self.request.collection;
-        let own = owed::activated(&self.folder, &self.client, name)?;
+        let own = owed::tenants_to_deactivate(&self.folder, &self.client, name)?;
         let state = |it: TenantState| {
             let status = if own.contains(&it.name) {
                 TenantStatus::Cold
@@ -302,7 +307,7 @@ impl Backup<'_> {
                 .seen
                 .chosen
                 .iter()
-                .filter(|it| self.seen.presence.is_absent(it));
+                .filter(|it| self.seen.presence.is_deleted_or_unreadable(it));
             missing.extend(sentence(
                 &Vec::from_iter(absent.map(Tenant::as_str)),
                 "not compared with the archive",

@@ -46,7 +46,12 @@ impl Verb for Backup<'_> {
                 Box::pin(self.list_recent_objects()).await?;
                 if !self.request.schema_only {
                     let (live, tenants) = (&self.seen.live, &self.seen.chosen);
-                    Box::pin(quantizers::record(live, &self.folder, tenants)).await?;
+                    Box::pin(quantizers::record_training_states(
+                        live,
+                        &self.folder,
+                        tenants,
+                    ))
+                    .await?;
                 }
                 if self.request.block_writes.is_some() {
                     self.write_block()
@@ -58,7 +63,7 @@ impl Verb for Backup<'_> {
                 let mut created = self.create_archive()?;
                 if self.request.block_writes.is_some() {
                     // Applications may have written until a moment ago.
-                    let active: Vec<Tenant> = self.seen.active().cloned().collect();
+                    let active: Vec<Tenant> = self.seen.active_tenants().cloned().collect();
                     let name = &self.request.collection;
                     created.counted = self.client.count_in(name, &active).await?;
                 }
@@ -82,7 +87,7 @@ impl Verb for Backup<'_> {
     }
 
     async fn ends(&self, _: Pass, job: &Job, facts: &BackupFacts) -> Result<Ends> {
-        replicas::keep(self.session, &self.client, &self.folder)?;
+        replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         // Another run may have created the archive.
         self.block_writes().await?;
         if let Some(survey) = self.differences()? {
@@ -101,7 +106,7 @@ impl Verb for Backup<'_> {
         };
         let source = self.source(tenants, self.seen.fields, &self.seen.counts);
         let source = source.counting_unselected(self.unselected.clone());
-        let source = source.continuing(&job.receipts_in_order(), &self.selection);
+        let source = source.continuing_from_receipts(&job.receipts_in_order(), &self.selection);
         let source = self.watching_block(source);
         let unfinished = self.unfinished_archive(facts)?;
         let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
@@ -130,10 +135,14 @@ impl Verb for Backup<'_> {
             accepted: job.tally.accepted + self.differences()?.map_or(0, |it| it.unchanged),
             ..job.tally
         };
-        notes.extend(self.request.subset.sentences(whole.accepted));
+        notes.extend(self.request.subset.report_sentences(whole.accepted));
 
         let mut left_out = self.doubts(facts)?;
-        left_out.extend(self.request.subset.missing_ids(whole, facts.distinct_ids));
+        left_out.extend(
+            self.request
+                .subset
+                .missing_ids_sentence(whole, facts.distinct_ids),
+        );
         left_out.extend(missing_tenants);
         let is_whole = job.tally.rejected == 0
             && left_out.is_empty()
@@ -143,7 +152,7 @@ impl Verb for Backup<'_> {
         if let Some(job) = FILLER.of(&self.state)? {
             notes.push(format!("finish that job with `elysiactl jobs resume {job}`, or give it up with `elysiactl jobs cancel {job}`; then back up again"));
         }
-        notes.extend(self.assurance().sentence()?);
+        notes.extend(self.assurance().summary_if_unproven()?);
         let mut verdict = match (compared.census.lost, is_whole) {
             (0, true) => Verdict::Complete,
             (0, false) => Verdict::Incomplete,

@@ -10,7 +10,7 @@ use crate::commands::listing::key_merge::{KeyStream, Next};
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable};
-use crate::commands::session::is_published;
+use crate::commands::session::is_archive_published;
 use crate::error::{Error, Result};
 use crate::format::{Digester, Shape};
 use crate::job::Bounds;
@@ -56,7 +56,7 @@ impl Backup<'_> {
         let keys = self.collection_source(Vec::new(), fields).keys_at_once();
         let most = Budget::of(keys.unwrap_or(PAGE.objects), PAGE.bytes);
         let mut source = self.source(self.seen.chosen.clone(), fields, &self.seen.counts);
-        if is_published(&self.folder.state()?) {
+        if is_archive_published(&self.folder.state()?) {
             source = source.if_unreadable(IfUnreadable::Ignore);
         }
         let (source, all) = (self.watching_block(source), vec![Bounds::ALL_KEYS]);

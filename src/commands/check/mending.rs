@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::copy::RepairedStandby;
-use crate::commands::live::indexes::{IndexCheck, Miss, keys_of};
+use crate::commands::live::indexes::{IndexCheck, Miss, keys_of_misses};
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::{Key, Tenant};
@@ -25,21 +25,23 @@ impl Mending<'_> {
     /// Finishes what earlier runs have begun in these tenants.
     pub async fn resolve(&self, check: &IndexCheck<'_>, tenants: &BTreeSet<Tenant>) -> Result<()> {
         if self.resolve_doubts(check, tenants).await? || self.follows_another {
-            check.drain_queue(tenants).await?;
+            check.drain_queue_and_flush(tenants).await?;
         }
         Ok(())
     }
 
     /// Mends confirmed misses, and returns what searches miss of these objects once that is durable.
     pub async fn mend(&self, check: &IndexCheck<'_>, misses: Vec<Miss>) -> Result<Vec<Miss>> {
-        let keys = keys_of(&misses);
+        let keys = keys_of_misses(&misses);
         let tenants: BTreeSet<Tenant> = keys.iter().map(|key| key.tenant.clone()).collect();
         self.announce(&keys).await?;
         let is_first = self.is_first_scan.load(Ordering::Relaxed);
-        check.mend(&self.mender, misses, is_first).await?;
+        check
+            .reindex_until_found(&self.mender, misses, is_first)
+            .await?;
         self.resolve_doubts(check, &tenants).await?;
-        check.drain_queue(&tenants).await?;
-        check.look_again(&keys).await
+        check.drain_queue_and_flush(&tenants).await?;
+        check.search_again(&keys).await
     }
 
     /// True if there were any.
@@ -51,7 +53,7 @@ impl Mending<'_> {
         let mut keys = self.mender.doubted();
         keys.retain(|key| tenants.contains(&key.tenant));
         self.announce(&keys).await?;
-        check.resolve(&self.mender, &keys).await?;
+        check.repair_interrupted_writes(&self.mender, &keys).await?;
         Ok(!keys.is_empty())
     }
 

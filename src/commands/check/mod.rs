@@ -25,7 +25,7 @@ pub(crate) fn check_indexes<'a>(
     on_miss: OnMiss<'a>,
 ) -> Running<'a, CheckReport> {
     Box::pin(async move {
-        let plan = ScanPlan::of(session, server.client(Role::Source)?, options).await?;
+        let plan = ScanPlan::of(session, server.new_client(Role::Source)?, options).await?;
         warn_of_unfinished_writers(session, &plan.client, &plan.name).await?;
         warn_of_unfinished_repair(session, &plan)?;
         let scan = Scan::new(session, &plan, None, on_miss)?;

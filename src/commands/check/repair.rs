@@ -15,14 +15,16 @@ use crate::commands::copy::RepairedStandby;
 use crate::commands::driver::{Driver, NewJob, Operation};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::check_address;
-use crate::commands::live::indexes::{Gaps, Rounds, UNSTABLE, has_nudges, mender_of, put_back};
+use crate::commands::live::indexes::{
+    CheckGaps, RepairRounds, UNSTABLE_INDEX_MESSAGE, has_nudges, open_mender, undo_nudges,
+};
 use crate::commands::live::obligations;
 use crate::commands::live::permissions::{self, Step};
 use crate::commands::request::{CheckOptions, Work};
-use crate::commands::session::facts::learned_by;
+use crate::commands::session::facts::require_stage_result;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::Server;
-use crate::commands::session::{self, Claimed, Outcome, Running, Session};
+use crate::commands::session::{self, ClaimedJob, Outcome, Running, Session};
 use crate::count::counted;
 use crate::engine::{self, Ends, Verb};
 use crate::error::Result;
@@ -57,13 +59,13 @@ pub(in crate::commands) fn repair<'a>(
             .push((Identity::REPAIR.to_owned(), "yes".to_owned()));
         let mut operation = RepairOperation {
             session: driver.session,
-            client: server.client(Role::Target)?,
+            client: server.new_client(Role::Target)?,
             options,
             identity,
             standby: None,
             follows_another: false,
         };
-        driver.drive(&mut operation).await
+        driver.plan_and_run(&mut operation).await
     })
 }
 
@@ -73,10 +75,10 @@ pub(in crate::commands) async fn cancel(
     server: &Server,
     folder: JobFolder,
 ) -> Result<()> {
-    let (client, state) = (server.client(Role::Target)?, folder.state()?);
+    let (client, state) = (server.new_client(Role::Target)?, folder.state()?);
     check_address(session, &state, &client)?;
     undo(session, &client, &folder).await?;
-    session::cancel::remove(session, folder, &state)
+    session::cancel::delete_job_and_report(session, folder, &state)
 }
 
 /// Puts true values back, and deactivates the tenants that the job has activated.
@@ -87,8 +89,8 @@ fn undo<'a>(
 ) -> Running<'a, ()> {
     Box::pin(async move {
         let name = CollectionName::parse(folder.state()?.collection())?;
-        let values = put_back(session, client, folder).await;
-        values.and(obligations::settle(session, folder, client, &name).await)
+        let values = undo_nudges(session, client, folder).await;
+        values.and(obligations::undo_changes(session, folder, client, &name).await)
     })
 }
 
@@ -106,7 +108,8 @@ impl RepairOperation<'_> {
         self.session.show_plan(&describe(plan));
         let activates = (!plan.to_activate.is_empty()).then_some(Step::ActivateTenants);
         let steps = [Some(Step::UpdateObjects), activates];
-        permissions::check(self.session, &self.client, plan.name.as_str(), &steps).await
+        permissions::check_key_allows_steps(self.session, &self.client, plan.name.as_str(), &steps)
+            .await
     }
 }
 
@@ -135,15 +138,15 @@ fn describe(scan: &ScanPlan) -> Plan {
 impl Operation for RepairOperation<'_> {
     type Plan = ScanPlan;
 
-    fn key(&self) -> &Identity {
+    fn job_key(&self) -> &Identity {
         &self.identity
     }
 
-    fn check_addresses(&self, job: &State) -> Result<()> {
+    fn check_same_servers(&self, job: &State) -> Result<()> {
         check_address(self.session, job, &self.client)
     }
 
-    async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+    async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
         undo(self.session, &self.client, &earlier.folder).await
     }
 
@@ -156,20 +159,26 @@ impl Operation for RepairOperation<'_> {
         self.show_and_check(plan).await
     }
 
-    async fn questions(&self, plan: &ScanPlan, earlier: Option<&Earlier>) -> Result<Vec<Question>> {
+    async fn questions_to_confirm(
+        &self,
+        plan: &ScanPlan,
+        earlier: Option<&Earlier>,
+    ) -> Result<Vec<Question>> {
         if earlier.is_some_and(Earlier::continues) {
             return Ok(Vec::new());
         }
-        Ok(vec![Risk::DataLoss(plan.name.clone()).of(describe(plan))])
+        Ok(vec![
+            Risk::DataLoss(plan.name.clone()).into_question(describe(plan)),
+        ])
     }
 
-    async fn check(&mut self, plan: &ScanPlan, _: Option<&Earlier>) -> Result<()> {
+    async fn show_and_check_plan(&mut self, plan: &ScanPlan, _: Option<&Earlier>) -> Result<()> {
         self.show_and_check(plan).await?;
         self.standby = RepairedStandby::open(self.session, &self.client, &plan.definition)?;
         Ok(())
     }
 
-    async fn recognise(&self, _: &ScanPlan, earlier: &Earlier) -> Result<Fate> {
+    async fn decide_fate_of_earlier_job(&self, _: &ScanPlan, earlier: &Earlier) -> Result<Fate> {
         if self.session.is_moved {
             earlier.folder.update_state(|state| {
                 state.address = Some(self.client.address().to_owned());
@@ -179,15 +188,19 @@ impl Operation for RepairOperation<'_> {
         Ok(Fate::Continues)
     }
 
-    async fn make_room(&self, _: &mut ScanPlan, _: Option<&Earlier>) -> Result<Vec<Obligation>> {
+    async fn prepare_for_new_job(
+        &self,
+        _: &mut ScanPlan,
+        _: Option<&Earlier>,
+    ) -> Result<Vec<Obligation>> {
         Ok(Vec::new())
     }
 
-    fn work(&self) -> Work {
+    fn options_to_record(&self) -> Work {
         Work::Repair(vec![self.options.clone()])
     }
 
-    async fn begin(&self, _: &mut ScanPlan, new: NewJob<'_>) -> Result<Claimed> {
+    async fn create_job(&self, _: &mut ScanPlan, new: NewJob<'_>) -> Result<ClaimedJob> {
         let address = Some(self.client.address().to_owned());
         new.create(
             self.identity.clone(),
@@ -196,10 +209,10 @@ impl Operation for RepairOperation<'_> {
         )
     }
 
-    async fn run(&mut self, plan: ScanPlan, claimed: Claimed) -> Result<Outcome> {
+    async fn run_job(&mut self, plan: ScanPlan, claimed: ClaimedJob) -> Result<Outcome> {
         let (session, folder) = (self.session, claimed.folder.clone());
         let mending = Mending {
-            mender: mender_of(&self.client, &folder, &plan.definition)?,
+            mender: open_mender(&self.client, &folder, &plan.definition)?,
             folder: folder.clone(),
             standby: self.standby.take(),
             follows_another: self.follows_another,
@@ -210,10 +223,12 @@ impl Operation for RepairOperation<'_> {
             plan,
             mending,
         };
-        let outcome = session.run(&verb, claimed, verb.plan.name.as_str()).await;
+        let outcome = session
+            .run_job(&verb, claimed, verb.plan.name.as_str())
+            .await;
         if outcome.is_err() && (has_nudges(&folder)? || !folder.obligations()?.is_empty()) {
             let is_undone = self.client.is_ready().await
-                && undo(&session.hurried(), &self.client, &folder)
+                && undo(&session.with_short_retries(), &self.client, &folder)
                     .await
                     .is_ok();
             if !is_undone {
@@ -265,7 +280,7 @@ impl Verb for Repair<'_> {
     }
 
     async fn run(&self, _: Mend, _: &Job, _: RepairFacts) -> Result<RepairFacts> {
-        let (mut mended, mut rounds) = (0, Rounds::default());
+        let (mut mended, mut rounds) = (0, RepairRounds::default());
         // Mending can cut other objects off in a graph, so only a scan that mends nothing counts.
         let mut report = loop {
             let scan = Scan::new(self.session, &self.plan, Some(&self.mending), &|_| Ok(()))?;
@@ -273,14 +288,14 @@ impl Verb for Repair<'_> {
             let report = scan.await?;
             mended += report.mended;
             self.mending.is_first_scan.store(false, Ordering::Relaxed);
-            if report.mended == 0 || !rounds.converge(report.mended) {
+            if report.mended == 0 || !rounds.is_another_round_worthwhile(report.mended) {
                 break report;
             }
         };
         if report.mended > 0 {
-            report.add_gaps(Gaps {
-                failures: [UNSTABLE.to_owned()].into(),
-                ..Gaps::default()
+            report.add_gaps(CheckGaps {
+                failures: [UNSTABLE_INDEX_MESSAGE.to_owned()].into(),
+                ..CheckGaps::default()
             });
         }
         report.mended = mended;
@@ -296,7 +311,7 @@ impl Verb for Repair<'_> {
     }
 
     fn summary(&self, _: &Job, facts: &RepairFacts) -> Result<Summary> {
-        learned_by(Mend, facts.summary.as_ref()).cloned()
+        require_stage_result(Mend, facts.summary.as_ref()).cloned()
     }
 }
 

@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::commands::live::indexes::{Gaps, MISSING, Miss, UNREACHED, blame_duplicates, keys_of};
+use crate::commands::live::indexes::{
+    CheckGaps, MISSING_FROM_INDEX, Miss, UNREACHED_BY_SEARCH, duplicate_vectors_message,
+    keys_of_misses,
+};
 use crate::count::{counted, some_of};
 use crate::job::Verdict;
 use crate::model::Tenant;
@@ -31,7 +34,7 @@ pub(crate) struct CheckReport {
     pub(super) skips_inactive: bool,
     /// By tenant, index, and whether the objects are only cut off.
     holes: BTreeMap<(Tenant, Index, bool), Holes>,
-    gaps: Gaps,
+    gaps: CheckGaps,
 }
 
 /// The objects of one tenant that searches miss in one index.
@@ -46,13 +49,13 @@ impl CheckReport {
     pub const LIMIT: &str = "keyword searches and filters on properties are not checked";
 
     pub(super) fn add_misses(&mut self, misses: &[Miss]) {
-        self.unfindable += keys_of(misses).len() as u64;
+        self.unfindable += keys_of_misses(misses).len() as u64;
         let count = |is_counted: fn(&Miss) -> bool| {
             let counted = misses.iter().filter(|it| is_counted(it));
             BTreeSet::from_iter(counted.map(|it| &it.key)).len() as u64
         };
         self.missing += count(|it| !it.is_cut_off);
-        self.repairable += count(Miss::is_worth_repeating);
+        self.repairable += count(Miss::is_worth_rewriting_again);
         for Miss {
             key,
             index,
@@ -73,7 +76,7 @@ impl CheckReport {
         }
     }
 
-    pub(super) fn add_gaps(&mut self, gaps: Gaps) {
+    pub(super) fn add_gaps(&mut self, gaps: CheckGaps) {
         self.gaps.add(gaps);
     }
 
@@ -97,7 +100,11 @@ impl CheckReport {
         self.holes
             .iter()
             .map(|((tenant, index, is_cut_off), holes)| {
-                let finding = if *is_cut_off { UNREACHED } else { MISSING };
+                let finding = if *is_cut_off {
+                    UNREACHED_BY_SEARCH
+                } else {
+                    MISSING_FROM_INDEX
+                };
                 let tenant = tenant.name().map(|name| format!(" of tenant `{name}`"));
                 let more = if holes.count > FIRST_IDS as u64 {
                     ", …"
@@ -115,7 +122,7 @@ impl CheckReport {
 
     /// What was not checked, and what has cut objects off, one sentence each.
     pub fn notes(&self) -> Vec<String> {
-        let Gaps {
+        let CheckGaps {
             notes,
             refusals,
             failures,
@@ -126,7 +133,7 @@ impl CheckReport {
             .chain(notes)
             .cloned()
             .collect();
-        all.extend((self.duplicates > 0).then(|| blame_duplicates(self.duplicates)));
+        all.extend((self.duplicates > 0).then(|| duplicate_vectors_message(self.duplicates)));
         let names = |all: &[String]| some_of(&Vec::from_iter(all.iter().map(String::as_str)));
         if !self.inactive.is_empty() {
             let mut note = format!(

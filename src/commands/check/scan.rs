@@ -10,7 +10,7 @@ use crate::commands::check::mending::Mending;
 use crate::commands::check::report::CheckReport;
 use crate::commands::listing::keys::Keys;
 use crate::commands::live::handle::Fields;
-use crate::commands::live::indexes::{IndexCheck, Miss, keys_of};
+use crate::commands::live::indexes::{IndexCheck, Miss, keys_of_misses};
 use crate::commands::live::lookup;
 use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants;
@@ -49,18 +49,18 @@ impl ScanPlan {
         options: &CheckOptions,
     ) -> Result<Self> {
         let name = &options.collection;
-        let found = lookup::find_to_move(session, &client, name).await?;
-        lookup::incarnation(session, &client, name, &found.definition).await?;
+        let found = lookup::find_collection_and_connect_grpc(session, &client, name).await?;
+        lookup::wait_for_shard_names(session, &client, name, &found.definition).await?;
         let (mut active, mut to_activate, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
         let mut all = Vec::new();
         if found.definition.has_tenants()? {
             lookup::check_sees_all_tenants(session, &client, name, &options.tenants).await?;
-            all = session.at(&client).tenants(name).await?;
+            all = session.server_handle(&client).tenants(name).await?;
         } else {
             active.push(Tenant::NONE);
         }
         let names = all.iter().map(|it| it.name.as_str());
-        let chosen = lookup::matching(&options.tenants, names, name.as_str())?;
+        let chosen = lookup::matching_tenants(&options.tenants, names, name.as_str())?;
         all.retain(|it| chosen.is_empty() || chosen.contains(&it.name));
         all.sort_by(|one, two| one.name.cmp(&two.name));
         for tenant in all {
@@ -127,17 +127,17 @@ impl<'a> Scan<'a> {
         for window in plan.active.chunks(WINDOW) {
             self.scan_window(window.to_vec()).await?;
         }
-        for names in plan.to_activate.chunks(tenants::WINDOW) {
+        for names in plan.to_activate.chunks(tenants::TENANTS_PER_WINDOW) {
             let Some(Mending { folder, .. }) = self.mending else {
                 self.report.inactive.extend_from_slice(names);
                 continue;
             };
             self.session.stop.check()?;
             let scope = TenantScope::new(&policy, folder, &plan.client, &plan.name);
-            scope.enter(names).await?;
+            scope.activate_tenants(names).await?;
             let window = names.iter().map(|it| Tenant::named(it)).collect();
             self.scan_window(window).await?;
-            scope.leave(names).await?;
+            scope.deactivate_tenants(names).await?;
         }
         Ok(self.report)
     }
@@ -170,27 +170,30 @@ impl<'a> Scan<'a> {
     async fn search(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
         let (session, ScanPlan { client, name, .. }) = (self.session, self.plan);
         if let Some(first) = window.first().filter(|_| !self.is_grpc_confirmed) {
-            lookup::confirm_grpc(session, client, name, first).await?;
+            lookup::check_grpc_is_same_server(session, client, name, first).await?;
             self.is_grpc_confirmed = true;
         }
-        let (tenants, before) = (BTreeSet::from_iter(window.clone()), self.check.checked());
+        let (tenants, before) = (
+            BTreeSet::from_iter(window.clone()),
+            self.check.checked_key_count(),
+        );
         if let Some(mending) = self.mending {
             mending.resolve(&self.check, &tenants).await?;
         }
-        self.check.wait_for_queue(&tenants).await?;
+        self.check.wait_for_indexing_queue(&tenants).await?;
         let source = self.check.live.source(Fields::Keys, window.clone());
         let mut keys = Keys::of(&session.context().policy, &source);
         loop {
-            let found = Box::pin(self.check.next(&mut keys, &mut |_| Ok(()))).await?;
+            let found = Box::pin(self.check.next_findings(&mut keys, &mut |_| Ok(()))).await?;
             let is_last = found.is_none();
             let mut misses = found.unwrap_or_default().misses;
             misses.retain(|it| Some(&it.key) > self.reported.as_ref());
-            misses = Box::pin(self.check.confirm(misses, GRACE)).await?;
+            misses = Box::pin(self.check.confirm_misses(misses, GRACE)).await?;
             if let Some(mending) = self.mending.filter(|_| !misses.is_empty()) {
-                let missed = keys_of(&misses).len();
+                let missed = keys_of_misses(&misses).len();
                 let left = Box::pin(mending.mend(&self.check, misses)).await?;
-                misses = Box::pin(self.check.confirm(left, GRACE)).await?;
-                self.report.mended += missed.saturating_sub(keys_of(&misses).len()) as u64;
+                misses = Box::pin(self.check.confirm_misses(left, GRACE)).await?;
+                self.report.mended += missed.saturating_sub(keys_of_misses(&misses).len()) as u64;
             }
             let has_failures = !self.check.gaps().failures.is_empty();
             if has_failures && self.remove_closed(window).await? {
@@ -207,7 +210,7 @@ impl<'a> Scan<'a> {
         }
         // The listing skips a tenant that was deleted.
         self.remove_closed(window).await?;
-        self.report.objects += self.check.checked() - before;
+        self.report.objects += self.check.checked_key_count() - before;
         self.report.add_gaps(self.check.gaps());
         Ok(true)
     }
@@ -237,7 +240,7 @@ impl<'a> Scan<'a> {
         let plan = self.plan;
         let states = self
             .session
-            .at(&plan.client)
+            .server_handle(&plan.client)
             .states_of(&plan.name, tenants)
             .await?
             .into_iter();

@@ -2,7 +2,10 @@
 
 use crate::commands::clear::recreate::may_have_deleted;
 use crate::commands::clear::{ClearInactive, ClearOptions};
-use crate::commands::live::identity::{Age, Doubt, Marks, Proof, Same, age, ask, ask_activating};
+use crate::commands::live::identity::{
+    CollectionAge, IdentityDoubt, Marks, Proof, Same, age_of_collection,
+    identify_activating_tenants, identify_collection,
+};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::journal::{JobFolder, State};
@@ -20,18 +23,18 @@ pub(super) async fn ask_for(
     let marks = Marks::read(folder, state, name)?;
     let may_activate = request.inactive == ClearInactive::Activate && !session.is_dry_run;
     let same = if may_activate {
-        ask_activating(&policy, client, name, &marks, folder).await?
+        identify_activating_tenants(&policy, client, name, &marks, folder).await?
     } else {
-        ask(&policy, client, name, &marks).await?
+        identify_collection(&policy, client, name, &marks).await?
     };
-    if !matches!(same, Same::Unknown(Doubt::NoMarks(_))) || may_have_deleted(folder)? {
+    if !matches!(same, Same::Unknown(IdentityDoubt::NoMarks(_))) || may_have_deleted(folder)? {
         return Ok(same);
     }
     let deletes_unseen = request.delete_schema || request.inactive == ClearInactive::Delete;
-    let look = || Box::pin(age(client, name, folder, may_activate));
+    let look = || Box::pin(age_of_collection(client, name, folder, may_activate));
     match policy.run("check the collection", look).await? {
-        Age::OlderThanJob => Ok(Same::Yes(Proof::Age)),
-        Age::Empty if !deletes_unseen => Ok(Same::Yes(Proof::Age)),
-        Age::Empty | Age::Unknown => Ok(same),
+        CollectionAge::OlderThanJob => Ok(Same::Yes(Proof::Age)),
+        CollectionAge::Empty if !deletes_unseen => Ok(Same::Yes(Proof::Age)),
+        CollectionAge::Empty | CollectionAge::Unknown => Ok(same),
     }
 }

@@ -8,8 +8,8 @@ use crate::archive::Archive;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::ReadCounts;
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::lookup::absolute;
-use crate::commands::live::obligations::blocked_writes::is_block;
+use crate::commands::live::lookup::absolute_path;
+use crate::commands::live::obligations::blocked_writes::is_write_block;
 use crate::commands::live::obligations::definition;
 use crate::commands::live::tenants::activation::ActivatingSource;
 use crate::count::counted;
@@ -70,7 +70,7 @@ impl ArchivedCopy {
                 let cold = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
                 let cold = cold.map(|tenant| Tenant::named(&tenant.name));
                 let to_activate: BTreeSet<Tenant> = cold.filter(|_| self.activates).collect();
-                let active = definition::active(tenants).into_iter();
+                let active = definition::active_tenants_among(tenants).into_iter();
                 (
                     active.chain(to_activate.iter().cloned()).collect(),
                     to_activate,
@@ -79,7 +79,7 @@ impl ArchivedCopy {
         };
         let source = self.live.source(Fields::Properties, all.clone());
         let source = ActivatingSource::new(source, &self.live, folder, &all, &to_activate);
-        if client.checks_replicas(name) && folder.obligations()?.iter().any(is_block) {
+        if client.checks_replicas(name) && folder.obligations()?.iter().any(is_write_block) {
             let shards = client.shard_states(name).await?;
             if !shards.iter().any(|shard| shard.status.accepts_writes()) {
                 client.note_blocked(name);
@@ -88,7 +88,7 @@ impl ArchivedCopy {
         let archive = Archive::open_by(Path::new(&self.path), &policy)?;
         let active = all.iter().filter(|tenant| !to_activate.contains(tenant));
         let mut counts = ReadCounts::new(&policy, client, name, active.cloned().collect());
-        counts.begin().await?;
+        counts.before_read().await?;
         let unarchived = reconcile::unarchived(&policy, &source, &archive).await?;
         if unarchived.count > 0 {
             return Err(changed_since_backup(unarchived.count, &self.path));
@@ -101,7 +101,7 @@ impl ArchivedCopy {
     /// Records the archive for a run that resumes the job.
     pub fn remember(&self, state: &mut State) {
         // That run may have another working directory.
-        let path = absolute(Path::new(&self.path));
+        let path = absolute_path(Path::new(&self.path));
         SAVED.set(state, path.as_ref().unwrap_or(&self.path));
         LAST_UPDATE.set(state, &self.last_update);
     }

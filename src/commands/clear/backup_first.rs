@@ -9,7 +9,7 @@ use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::driver::Driver;
 use crate::commands::inventory::{SAME_SERVER, quoted};
 use crate::commands::live::obligations;
-use crate::commands::live::obligations::blocked_writes::left_for_clear;
+use crate::commands::live::obligations::blocked_writes::backups_blocking_until_clear;
 use crate::commands::live::source::Inactive;
 use crate::commands::request::{BackupOptions, BlockedUntil};
 use crate::commands::session::Session;
@@ -81,9 +81,9 @@ pub(super) async fn unblock(
         return error;
     }
     let unblock = async || {
-        for folder in left_for_clear(session, &plan.client, &request.collection)? {
+        for folder in backups_blocking_until_clear(session, &plan.client, &request.collection)? {
             let state = folder.state()?;
-            obligations::put_back(session, (&folder, &state), &plan.client).await?;
+            obligations::undo_all_changes(session, (&folder, &state), &plan.client).await?;
         }
         Ok::<_, Error>(())
     };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::live::handle::Handle;
-use crate::commands::live::quantizers::{how_to_train, look};
+use crate::commands::live::quantizers::{advice_on_training, fetch_training_states};
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{self, Creatable, Quantizers, creatable_as_it_is};
@@ -27,7 +27,7 @@ pub(super) async fn lost_compression(live: &Handle) -> Result<Option<String>> {
         let listed = live.server().tenants(name).await?;
         tenants = listed.iter().map(|it| Tenant::named(&it.name)).collect();
     }
-    let ask = || Box::pin(look(live, &tenants));
+    let ask = || Box::pin(fetch_training_states(live, &tenants));
     let states = live.policy.run("ask for the state of the indexes", ask);
     let states = BTreeSet::from_iter(states.await?.into_values());
     let loses = match (states.contains(&Some(true)), states.contains(&None)) {
@@ -38,6 +38,6 @@ pub(super) async fn lost_compression(live: &Handle) -> Result<Option<String>> {
     Ok(Some(format!(
         "`{name}` {loses} trained {} compression when it is re-created, and new vectors need their full memory; --method by-id keeps it; otherwise, {}",
         quantizers.names(),
-        how_to_train(name)
+        advice_on_training(name)
     )))
 }

@@ -11,12 +11,13 @@ use crate::commands::clear::selected::total;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, see_new_plan};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
-    Continue, Doubt, Marks, Same, ask, is_vouched_at_home, may_continue, record_move,
+    IdentityDoubt, Marks, Resumption, Same, decide_resumption, identify_collection,
+    is_vouched_for_at_job_address, record_move,
 };
 use crate::commands::live::obligations;
-use crate::commands::live::obligations::definition::Kept;
+use crate::commands::live::obligations::definition::SavedSchema;
 use crate::commands::session::notes::JOURNAL_LOST;
-use crate::commands::session::{Claimed, Session};
+use crate::commands::session::{ClaimedJob, Session};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::Phase;
@@ -36,8 +37,9 @@ pub(super) async fn undo(
     let undone = undo_deletion(session, (folder, state), client).await?;
     if !folder.obligations()?.is_empty() {
         let marks = Marks::read(folder, state, name)?;
-        let same = ask(&session.context().policy, client, name, &marks).await?;
-        obligations::settle_by(session, earlier.job(), (client, name), &same).await?;
+        let same = identify_collection(&session.context().policy, client, name, &marks).await?;
+        obligations::undo_changes_if_identified(session, earlier.job(), (client, name), &same)
+            .await?;
     }
     if undone == Undone::Replaced {
         close(session, folder)?;
@@ -61,9 +63,9 @@ pub(super) async fn deactivate_counted(
         return Ok(());
     }
     let marks = Marks::read(folder, state, name)?;
-    let same = ask(&session.context().policy, client, name, &marks).await?;
-    if obligations::may_undo(session, (folder, state), (client, name), &same).await? {
-        obligations::settle(session, folder, client, name).await?;
+    let same = identify_collection(&session.context().policy, client, name, &marks).await?;
+    if obligations::may_undo_changes(session, (folder, state), (client, name), &same).await? {
+        obligations::undo_changes(session, folder, client, name).await?;
     }
     Ok(())
 }
@@ -83,8 +85,9 @@ pub(super) async fn plan_again(
     }
     let name = &request.collection;
     // The witnesses may all be in tenants that the unfinished job had activated.
-    let same = ask(&session.context().policy, &shown.client, name, &shown.marks).await?;
-    if (same.is_yes() || same.is_untested()) && now.is_within(shown, request) {
+    let same =
+        identify_collection(&session.context().policy, &shown.client, name, &shown.marks).await?;
+    if (same.is_yes() || same.is_unknown_without_comparison()) && now.is_within(shown, request) {
         return Ok(now);
     }
     let message = format!("collection `{name}` changed since the plan was shown");
@@ -103,7 +106,7 @@ pub(super) async fn has_deactivated_tenants(
         return Ok(false);
     }
     let now = session
-        .at(&plan.client)
+        .server_handle(&plan.client)
         .tenants(&request.collection)
         .await?;
     let mut pairs = plan.tenants.iter().zip(&now);
@@ -153,18 +156,18 @@ pub(super) async fn recognise(
             }
             job.tally.batches > 0
                 || JOURNAL_LOST.is_in(state)
-                || is_vouched_at_home(session, state, client, &same)
+                || is_vouched_for_at_job_address(session, state, client, &same)
         }
         _ => true,
     };
-    match may_continue(session, (state, client), &same, has_committed)? {
-        Continue::AsItIs => {
+    match decide_resumption(session, (state, client), &same, has_committed)? {
+        Resumption::AsItIs => {
             record_move(session, folder, state, client, name, &same).await?;
             Ok(Fate::Continues)
         }
         // It has deleted nothing, and nothing identifies its collection. The user has confirmed a new plan.
-        Continue::PlanAgain if folder.obligations()?.is_empty() => Ok(Fate::Replaced(None)),
-        Continue::PlanAgain => Ok(Fate::Restarts),
+        Resumption::PlanAgain if folder.obligations()?.is_empty() => Ok(Fate::Replaced(None)),
+        Resumption::PlanAgain => Ok(Fate::Restarts),
     }
 }
 
@@ -184,10 +187,10 @@ pub(super) async fn check_as_planned(
         .with_kept("nothing was deleted")
         .with_hint(see_new_plan(request.delete_schema))
     };
-    match ask(&policy, client, name, &plan.marks).await? {
+    match identify_collection(&policy, client, name, &plan.marks).await? {
         Same::Yes(_) => {}
         Same::No(why) => return Err(changed(&why)),
-        Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)) => {}
+        Same::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => {}
         Same::Unknown(doubt) => return Err(changed(&doubt.to_string())),
     }
     // The comparison with the archive then takes the place of the counts.
@@ -200,7 +203,10 @@ pub(super) async fn check_as_planned(
         .iter()
         .map(|(tenant, _)| tenant.clone())
         .collect();
-    let count = session.at(client).count_in(name, &tenants).await?;
+    let count = session
+        .server_handle(client)
+        .count_in(name, &tenants)
+        .await?;
     if count > total(&plan.counts) {
         return Err(changed(&format!(
             "it now holds {}",
@@ -214,10 +220,10 @@ pub(super) async fn check_as_planned(
 pub(super) fn still_chosen(
     request: &ClearOptions,
     plan: &ClearPlan,
-    claimed: &Claimed,
+    claimed: &ClaimedJob,
 ) -> Result<Vec<Tenant>> {
     let mut chosen = chosen(request, &plan.found, &plan.tenants)?;
-    if let Some(kept) = Kept::read(&claimed.folder)?.filter(|_| claimed.is_resumed) {
+    if let Some(kept) = SavedSchema::read(&claimed.folder)?.filter(|_| claimed.is_resumed) {
         let names: HashSet<&str> = kept.tenants.iter().map(|it| it.name.as_str()).collect();
         chosen.retain(|tenant| tenant.name().is_none_or(|name| names.contains(name)));
     }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::session::facts::learned_by;
+use crate::commands::session::facts::require_stage_result;
 use crate::engine;
 use crate::error::Result;
 
@@ -79,7 +79,7 @@ impl ClearFacts {
     }
 
     pub fn inactive(&self) -> Result<u64> {
-        learned_by(Stage::CountInactive, self.inactive.as_ref()).copied()
+        require_stage_result(Stage::CountInactive, self.inactive.as_ref()).copied()
     }
 
     pub fn count_left(&mut self, left: Left) {
@@ -87,7 +87,7 @@ impl ClearFacts {
     }
 
     pub fn left(&self) -> Result<Left> {
-        learned_by(Stage::CountLeft, self.left.as_ref()).copied()
+        require_stage_result(Stage::CountLeft, self.left.as_ref()).copied()
     }
 }
 

@@ -6,7 +6,7 @@ use crate::commands::clear::recreate::{Recreation, Undone};
 use crate::commands::live::identity::check_address;
 use crate::commands::live::obligations;
 use crate::commands::session::Session;
-use crate::commands::session::cancel::{forget, remove};
+use crate::commands::session::cancel::{delete_job_and_report, drop_obligations_and_delete_job};
 use crate::commands::session::server::Server;
 use crate::error::{Kind, Result};
 use crate::event::Event;
@@ -29,7 +29,9 @@ pub(super) async fn undo_deletion(
         planned: None,
         is_vouched_for: session.is_moved,
     };
-    let undone = recreation.discharge(&session.first_contact()).await?;
+    let undone = recreation
+        .discharge(&session.first_contact_policy())
+        .await?;
     if undone == Undone::Deletion {
         session.reporter.event(&Event::Note(&format!(
             "the deleted collection `{name}` is re-created without objects"
@@ -62,14 +64,16 @@ pub(in crate::commands) async fn cancel(
 ) -> Result<()> {
     let (state, folder) = (&folder.state()?, Arc::new(folder));
     if !folder.obligations()?.is_empty() {
-        let client = server.client(Role::Target)?;
+        let client = server.new_client(Role::Target)?;
         check_address(session, state, &client)?;
         let undone = undo_deletion(session, (&folder, state), &client).await?;
-        obligations::put_back(session, (&folder, state), &client).await?;
+        obligations::undo_all_changes(session, (&folder, state), &client).await?;
         if undone == Undone::Replaced {
             close(session, &folder)?;
         }
     }
     let state = &folder.state()?;
-    forget(folder, state, |folder| remove(session, folder, state))
+    drop_obligations_and_delete_job(folder, state, |folder| {
+        delete_job_and_report(session, folder, state)
+    })
 }

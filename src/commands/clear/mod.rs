@@ -27,14 +27,14 @@ use super::backup::safety::SafetyBackup;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::live::identity::{Guard, check_address};
-use super::live::obligations::blocked_writes::{self, left_for_clear};
-use super::live::obligations::definition::Kept;
+use super::live::obligations::blocked_writes::{self, backups_blocking_until_clear};
+use super::live::obligations::definition::SavedSchema;
 use super::request::{ClearInactive, ClearMethod, ClearOptions, Work};
-use super::session::cancel::remove;
-use super::session::notes::SERVER_TIME;
+use super::session::cancel::delete_job_and_report;
+use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
-use super::session::{Claimed, Outcome, Running, Session};
+use super::session::{ClaimedJob, Outcome, Running, Session};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind};
 use crate::journal::{JobFolder, Note, Obligation, State};
@@ -113,7 +113,7 @@ pub(super) fn identity(request: &ClearOptions, method: ClearMethod) -> Identity 
     if *block_writes {
         settings.push((WRITES.to_owned(), "blocked".to_owned()));
     }
-    subset.identify(Identity {
+    subset.add_to_job_identity(Identity {
         tenants: tenants.clone(),
         settings,
         ..Identity::of(JobKind::Clear, collection.as_str(), "")
@@ -134,7 +134,7 @@ pub(super) fn clear<'a>(
             request,
             client: match &confirmed {
                 Some(plan) => plan.client.clone(),
-                None => server.client(Role::Target)?,
+                None => server.new_client(Role::Target)?,
             },
             key: identity(request, ClearMethod::Auto),
             confirmed,
@@ -143,7 +143,7 @@ pub(super) fn clear<'a>(
         if request.is_removal {
             operation.client.stop_waiting_for_shards();
         }
-        driver.drive(&mut operation).await
+        driver.plan_and_run(&mut operation).await
     })
 }
 
@@ -161,16 +161,16 @@ struct ClearOperation<'a> {
 impl Operation for ClearOperation<'_> {
     type Plan = ClearPlan;
 
-    fn key(&self) -> &Identity {
+    fn job_key(&self) -> &Identity {
         &self.key
     }
 
-    fn check_addresses(&self, job: &State) -> Result<()> {
+    fn check_same_servers(&self, job: &State) -> Result<()> {
         check_address(self.session, job, &self.client)
     }
 
     /// A late process could delete the collection that this one has re-created, with all that was written to it since.
-    fn check_takeover(&self, job: &State) -> Result<()> {
+    fn check_takeover_allowed(&self, job: &State) -> Result<()> {
         if job.spec.identity.setting("method") == Some(ClearMethod::ById.name()) {
             return Ok(());
         }
@@ -184,7 +184,7 @@ impl Operation for ClearOperation<'_> {
             )))
     }
 
-    async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+    async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
         if !earlier.continues() {
             return Ok(());
         }
@@ -236,7 +236,7 @@ impl Operation for ClearOperation<'_> {
         Ok(plan)
     }
 
-    fn identity(&self, plan: &ClearPlan) -> Identity {
+    fn job_identity(&self, plan: &ClearPlan) -> Identity {
         identity(self.request, plan.method)
     }
 
@@ -244,14 +244,22 @@ impl Operation for ClearOperation<'_> {
         SafetyBackup::check_permitted(self.session, self.request.backup_to.as_deref(), "clear")
     }
 
-    async fn questions(&self, plan: &ClearPlan, _: Option<&Earlier>) -> Result<Vec<Question>> {
+    async fn questions_to_confirm(
+        &self,
+        plan: &ClearPlan,
+        _: Option<&Earlier>,
+    ) -> Result<Vec<Question>> {
         let risk = Risk::DataLoss(self.request.collection.clone());
         Ok(Vec::from_iter(
-            (!plan.is_resumed).then(|| risk.of(plan.plan.clone())),
+            (!plan.is_resumed).then(|| risk.into_question(plan.plan.clone())),
         ))
     }
 
-    async fn check(&mut self, plan: &ClearPlan, earlier: Option<&Earlier>) -> Result<()> {
+    async fn show_and_check_plan(
+        &mut self,
+        plan: &ClearPlan,
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
         let lacks_backup = self.request.backup_to.is_some() && plan.archived.is_none();
         match earlier.filter(|it| it.continues() && lacks_backup) {
             Some(earlier) => Err(backup_first::started_without_backup(
@@ -262,7 +270,11 @@ impl Operation for ClearOperation<'_> {
         }
     }
 
-    async fn recognise(&self, plan: &ClearPlan, earlier: &Earlier) -> Result<Fate> {
+    async fn decide_fate_of_earlier_job(
+        &self,
+        plan: &ClearPlan,
+        earlier: &Earlier,
+    ) -> Result<Fate> {
         if self.is_unloaded {
             // The user has confirmed a new plan.
             return Ok(Fate::Replaced(None));
@@ -270,7 +282,7 @@ impl Operation for ClearOperation<'_> {
         earlier::recognise(self.session, self.request, plan, earlier).await
     }
 
-    async fn make_room(
+    async fn prepare_for_new_job(
         &self,
         plan: &mut ClearPlan,
         earlier: Option<&Earlier>,
@@ -283,18 +295,18 @@ impl Operation for ClearOperation<'_> {
     }
 
     /// A job that was closed keeps the definition of its deleted collection.
-    fn discard(&self, folder: JobFolder, state: &State) -> Result<()> {
+    fn delete_earlier_job(&self, folder: JobFolder, state: &State) -> Result<()> {
         if folder.state()?.is_done {
             return Ok(());
         }
-        remove(self.session, folder, state)
+        delete_job_and_report(self.session, folder, state)
     }
 
-    fn work(&self) -> Work {
+    fn options_to_record(&self) -> Work {
         Work::Clear(vec![self.request.clone()])
     }
 
-    async fn begin(&self, plan: &mut ClearPlan, new: NewJob<'_>) -> Result<Claimed> {
+    async fn create_job(&self, plan: &mut ClearPlan, new: NewJob<'_>) -> Result<ClaimedJob> {
         if plan.undone.is_some() {
             *plan = earlier::plan_again(self.session, self.request, plan).await?;
         }
@@ -304,16 +316,16 @@ impl Operation for ClearOperation<'_> {
         }
     }
 
-    async fn run(&mut self, plan: ClearPlan, claimed: Claimed) -> Result<Outcome> {
+    async fn run_job(&mut self, plan: ClearPlan, claimed: ClaimedJob) -> Result<Outcome> {
         let (session, request) = (self.session, self.request);
         if request.block_writes {
-            let left = left_for_clear(session, &plan.client, &request.collection)?;
-            blocked_writes::take_over(&claimed.folder, &left)?;
+            let left = backups_blocking_until_clear(session, &plan.client, &request.collection)?;
+            blocked_writes::take_over_blocks_from_backups(&claimed.folder, &left)?;
         }
         let mut verb = verb(session, request, plan, &claimed)?;
         verb.is_unloaded = self.is_unloaded;
         let outcome = session
-            .run(&verb, claimed, request.collection.as_str())
+            .run_job(&verb, claimed, request.collection.as_str())
             .await;
         let put_back = verb.put_tenants_back(&outcome).await;
         let folder = verb.folder.clone();
@@ -325,13 +337,17 @@ impl Operation for ClearOperation<'_> {
 }
 
 impl ClearOperation<'_> {
-    async fn back_up_and_create(&self, plan: &mut ClearPlan, new: NewJob<'_>) -> Result<Claimed> {
+    async fn back_up_and_create(
+        &self,
+        plan: &mut ClearPlan,
+        new: NewJob<'_>,
+    ) -> Result<ClaimedJob> {
         let (session, request) = (self.session, self.request);
         earlier::check_may_begin(request, plan)?;
         if let (None, Some(destination)) = (&plan.archived, &request.backup_to) {
             // The backup is a job of its own. Its resume continues with the clear.
             let driver = Driver {
-                step_of: Some(self.work()),
+                enclosing_work: Some(self.options_to_record()),
                 ..new.driver.clone()
             };
             let saved = backup_first::save(&driver, self.server, request, plan, destination);
@@ -344,12 +360,13 @@ impl ClearOperation<'_> {
         if !self.is_unloaded {
             earlier::check_as_planned(session, request, plan).await?;
         }
-        let kept = Kept::new(plan.found.definition.clone(), plan.tenants.clone()).to_text()?;
+        let kept =
+            SavedSchema::new(plan.found.definition.clone(), plan.tenants.clone()).to_text()?;
         let fill = |folder: &JobFolder| {
             plan.marks.save(folder)?;
             folder.save_definition(&kept)
         };
-        new.create(self.identity(plan), fill, |state| {
+        new.create(self.job_identity(plan), fill, |state| {
             state.incarnation = Some(plan.incarnation.shards.clone());
             state.total = Some(plan.objects());
             state.address = Some(plan.client.address().to_owned());
@@ -357,7 +374,7 @@ impl ClearOperation<'_> {
                 archived.remember(state);
             }
             if let Some(time) = plan.server_time {
-                SERVER_TIME.set(state, &time);
+                SERVER_START_TIME.set(state, &time);
                 // The server tells its time in whole seconds, rounded down.
                 LAST_UPDATE.set(state, &(time + 999));
             }
@@ -385,7 +402,7 @@ fn without_job(
     if !is_over {
         return match may_have_deleted {
             true => error,
-            false => session.forget_refused(folder, error, |folder, _| folder.remove()),
+            false => session.delete_job_if_refused(folder, error, |folder, _| folder.remove()),
         };
     }
     match Arc::into_inner(folder).map(JobFolder::remove) {
@@ -399,7 +416,7 @@ fn verb<'a>(
     session: &'a Session,
     request: &ClearOptions,
     plan: ClearPlan,
-    claimed: &Claimed,
+    claimed: &ClaimedJob,
 ) -> Result<Clear<'a>> {
     let chosen = earlier::still_chosen(request, &plan, claimed)?;
     let guard = Guard::new(

@@ -11,14 +11,16 @@ use crate::commands::clear::selected::{Selected, total};
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
 use crate::commands::earlier::Earlier;
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::{Marks, Same, first_witnesses, is_vouched_at_home};
+use crate::commands::live::identity::{
+    Marks, Same, first_witnesses, is_vouched_for_at_job_address,
+};
 use crate::commands::live::lookup::{self, LiveCollection};
-use crate::commands::live::obligations::definition::{self, Kept};
+use crate::commands::live::obligations::definition::{self, SavedSchema};
 use crate::commands::live::permissions::{self, Step};
 use crate::commands::live::source;
-use crate::commands::live::tenants::WINDOW;
+use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::session::Session;
-use crate::commands::session::estimate::{self, Cost};
+use crate::commands::session::estimate::{self, RequestCost};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
@@ -100,15 +102,15 @@ pub(in crate::commands) async fn plan_clear(
     let client = client.clone();
     let found = match find_or_interrupted(session, request, &client, earlier).await? {
         Some(found) => found,
-        None => lookup::find(session, &client, &request.collection).await?,
+        None => lookup::connect_and_find_collection(session, &client, &request.collection).await?,
     };
     let policy = session.context().policy;
     let name = &request.collection;
-    let server_time = session.at(&client).server_time().await?;
+    let server_time = session.server_handle(&client).server_time().await?;
     let tenants = match found.definition.has_tenants()? {
         true => {
             lookup::check_sees_all_tenants(session, &client, name, &request.tenants).await?;
-            let list = session.at(&client).tenants(name);
+            let list = session.server_handle(&client).tenants(name);
             list.await.or_else(missing_is_empty)?
         }
         false => Vec::new(),
@@ -127,7 +129,7 @@ pub(in crate::commands) async fn plan_clear(
         (recreates && !tenants.is_empty()).then_some(Step::CreateTenants),
         request.block_writes.then_some(Step::BlockWrites),
     ];
-    permissions::check(session, &client, name.as_str(), &steps).await?;
+    permissions::check_key_allows_steps(session, &client, name.as_str(), &steps).await?;
     let to_activate: BTreeSet<Tenant> = match (method, request.inactive) {
         (ClearMethod::ById, ClearInactive::Activate) if !request.delete_schema => {
             inactive.iter().map(|name| Tenant::named(name)).collect()
@@ -136,7 +138,7 @@ pub(in crate::commands) async fn plan_clear(
     };
     let (incarnation, counts) = match &found.is_there {
         true => (
-            lookup::incarnation(session, &client, name, &found.definition).await?,
+            lookup::wait_for_shard_names(session, &client, name, &found.definition).await?,
             count(session, &client, request, &found, &tenants).await?,
         ),
         false => (Incarnation { shards: Vec::new() }, Vec::new()),
@@ -147,9 +149,9 @@ pub(in crate::commands) async fn plan_clear(
     let count = selected.count.unwrap_or_else(|| total(&counts));
     let first = chosen(request, &found, &tenants)?.into_iter().next();
     if let (true, ClearMethod::ById, Some(tenant)) = (found.is_there, method, first) {
-        lookup::confirm_grpc(session, &client, name, &tenant).await?;
+        lookup::check_grpc_is_same_server(session, &client, name, &tenant).await?;
     }
-    let looked = (&*client, &found, live.plan(Fields::Keys));
+    let looked = (&*client, &found, live.choose_read_plan(Fields::Keys));
     let objects = (total(&counts), selected.count);
     let mut plan = describe(
         request,
@@ -158,7 +160,7 @@ pub(in crate::commands) async fn plan_clear(
         (&tenants, &inactive),
         objects,
     );
-    lookup::describe_referring(session, &client, name, &mut plan).await?;
+    lookup::describe_referring_collections(session, &client, name, &mut plan).await?;
     if request.delete_schema && found.is_there {
         let fate = "will lead to no collection";
         source::describe_aliases(session, &client, name, fate, &mut plan).await?;
@@ -169,11 +171,11 @@ pub(in crate::commands) async fn plan_clear(
     }
     let mut marks = Marks::of_shards(incarnation.shards.clone());
     if selected.count.is_some() && marks.need_witnesses() {
-        marks.add(selected.first.iter().cloned());
+        marks.add_witnesses(selected.first.iter().cloned());
     } else if found.is_there && marks.need_witnesses() {
         let chosen = chosen(request, &found, &tenants)?;
         let source = live.source(Fields::Keys, chosen);
-        marks.add(first_witnesses(&policy, &source).await?);
+        marks.add_witnesses(first_witnesses(&policy, &source).await?);
     }
     let mut plan = ClearPlan {
         plan,
@@ -242,7 +244,7 @@ fn describe(
     };
     request
         .subset
-        .describe_besides(&mut plan, all, selected, uncounted);
+        .add_to_plan_with_inactive_tenants(&mut plan, all, selected, uncounted);
     lookup::describe_definition(&mut plan, &found.definition);
     plan.typed(
         "tenants",
@@ -311,7 +313,7 @@ async fn describe_size(
 ) -> Result<()> {
     let is_inactive = |it: &TenantState| it.status != TenantStatus::Hot;
     if count == 0 && request.inactive != ClearInactive::Skip && tenants.iter().any(is_inactive) {
-        estimate::describe_uncounted(plan);
+        estimate::add_unknown_size_to_plan(plan);
         return Ok(());
     }
     let chosen = chosen(request, found, tenants)?;
@@ -319,13 +321,20 @@ async fn describe_size(
     let source = live.source(Fields::All, some);
     let is_by_id = method == ClearMethod::ById && !request.delete_schema;
     // By id, each page takes two requests: list and delete. Tenants are counted before and after.
-    let cost = Cost {
+    let cost = RequestCost {
         per_page: if is_by_id { 2 } else { 0 },
         most_in_page: CollectionEraser::MAX_PAGE_OBJECTS,
         per_tenant: 2,
     };
     let amount = (count, chosen.len() as u64);
-    estimate::describe(session, plan, (&source, estimate::JSON), amount, cost).await;
+    estimate::add_size_and_requests_to_plan(
+        session,
+        plan,
+        (&source, estimate::UNCOMPRESSED_JSON),
+        amount,
+        cost,
+    )
+    .await;
     Ok(())
 }
 
@@ -343,9 +352,12 @@ async fn find_or_interrupted(
     client: &Client,
     earlier: Option<&Earlier>,
 ) -> Result<Option<LiveCollection>> {
-    let version = lookup::version_and_grpc(session, client).await?;
+    let version = lookup::connect_rest_and_grpc(session, client).await?;
     if !matches!(
-        session.at(client).collection(&request.collection).await?,
+        session
+            .server_handle(client)
+            .collection(&request.collection)
+            .await?,
         Collection::Missing
     ) {
         return Ok(None);
@@ -357,7 +369,7 @@ async fn find_or_interrupted(
     if !is_ours {
         return Ok(None);
     }
-    let Some(kept) = Kept::read(folder)? else {
+    let Some(kept) = SavedSchema::read(folder)? else {
         return Ok(None);
     };
     Ok(Some(LiveCollection {
@@ -380,7 +392,7 @@ fn chosen_names(request: &ClearOptions, tenants: &[TenantState]) -> Result<BTree
     let names = tenants.iter().map(|tenant| tenant.name.as_str());
     match request.tenants.is_empty() {
         true => Ok(names.map(str::to_owned).collect()),
-        false => lookup::matching(&request.tenants, names, request.collection.as_str()),
+        false => lookup::matching_tenants(&request.tenants, names, request.collection.as_str()),
     }
 }
 
@@ -410,8 +422,8 @@ fn check_tenants(
             "objects of inactive tenants cannot be deleted by id",
             "pass --activate-tenants or --skip-inactive",
         )),
-        (Some(_), ClearInactive::Activate) if method == ClearMethod::ById && inactive.len() > WINDOW => return Err(usage(
-            &format!("{} inactive tenants are too many to delete by id; at most {WINDOW} are activated at the same time", grouped(count)),
+        (Some(_), ClearInactive::Activate) if method == ClearMethod::ById && inactive.len() > TENANTS_PER_WINDOW => return Err(usage(
+            &format!("{} inactive tenants are too many to delete by id; at most {TENANTS_PER_WINDOW} are activated at the same time", grouped(count)),
             "select fewer with --tenant",
         )),
         (Some(_), ClearInactive::Skip) if method == ClearMethod::Recreate || request.delete_schema => return Err(usage(
@@ -459,7 +471,7 @@ async fn count(
 ) -> Result<Vec<(Tenant, u64)>> {
     let tenants = chosen(request, found, tenants)?;
     let counts = session
-        .at(client)
+        .server_handle(client)
         .counts_of(&request.collection, &tenants)
         .await?;
     lookup::warn_of_slow_counts(session, client);
@@ -478,7 +490,7 @@ pub(super) fn chosen(
     let names = chosen_names(request, tenants)?;
     let chosen = tenants.iter().filter(|tenant| names.contains(&tenant.name));
     let chosen: Vec<TenantState> = chosen.cloned().collect();
-    Ok(definition::active(&chosen))
+    Ok(definition::active_tenants_among(&chosen))
 }
 
 /// True if an unfinished job was confirmed and continues with the same collection.
@@ -512,7 +524,7 @@ async fn is_agreed_to(
     }
     Ok(match same {
         Same::Unknown(_) => {
-            earlier.has_committed()? || is_vouched_at_home(session, state, client, &same)
+            earlier.has_committed()? || is_vouched_for_at_job_address(session, state, client, &same)
         }
         // A different collection is refused later.
         Same::Yes(_) | Same::No(_) => true,

@@ -1,7 +1,7 @@
 //! Checks that a server re-creates a definition exactly, with a scratch collection.
 
 use crate::commands::clear::recreate::{Recreation, create, still_there};
-use crate::commands::live::obligations::definition::Kept;
+use crate::commands::live::obligations::definition::SavedSchema;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::journal::Obligation;
 use crate::model::{CollectionName, Definition};
@@ -67,7 +67,7 @@ impl Recreation {
     }
 
     /// The definition must read back equal, and the server must accept the tenants: it may limit their number.
-    async fn try_scratch(&self, kept: &Kept, wanted: &Definition) -> Result<()> {
+    async fn try_scratch(&self, kept: &SavedSchema, wanted: &Definition) -> Result<()> {
         let made = create(&self.client, wanted).await?;
         compare(&self.client, kept, wanted, &made)?;
         // Inactive tenants cost the server next to nothing.
@@ -122,7 +122,12 @@ impl Recreation {
     }
 }
 
-fn compare(client: &Client, kept: &Kept, wanted: &Definition, made: &Definition) -> Result<()> {
+fn compare(
+    client: &Client,
+    kept: &SavedSchema,
+    wanted: &Definition,
+    made: &Definition,
+) -> Result<()> {
     let left_out = creatable(&kept.definition)?.left_out.into_iter();
     let mut differences = definitions_match(wanted, made)?;
     differences.extend(client.repair_difference(wanted, made)?);

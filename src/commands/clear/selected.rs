@@ -23,7 +23,7 @@ impl Selected {
     /// The selection, of which no object was read.
     pub fn unread(request: &ClearOptions, found: &LiveCollection) -> Result<Self> {
         Ok(Selected {
-            selection: request.subset.selection(&found.definition)?,
+            selection: request.subset.to_checked_selection(&found.definition)?,
             count: None,
             first: Vec::new(),
         })

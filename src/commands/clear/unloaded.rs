@@ -28,12 +28,12 @@ pub(super) async fn plan_removal(
     error: &Error,
 ) -> Result<ClearPlan> {
     let name = &request.collection;
-    let found = lookup::find(session, client, name).await?;
+    let found = lookup::connect_and_find_collection(session, client, name).await?;
     let mut tenants = Vec::new();
     if found.definition.has_tenants()? {
-        tenants = session.at(client).tenants(name).await?;
+        tenants = session.server_handle(client).tenants(name).await?;
     }
-    permissions::check(
+    permissions::check_key_allows_steps(
         session,
         client,
         name.as_str(),
@@ -58,7 +58,7 @@ pub(super) async fn plan_removal(
         "later writes",
         "what no archive holds is lost, unless you have copied the server's data folder",
     );
-    lookup::describe_referring(session, client, name, &mut plan).await?;
+    lookup::describe_referring_collections(session, client, name, &mut plan).await?;
     source::describe_aliases(
         session,
         client,

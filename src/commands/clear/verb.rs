@@ -16,10 +16,10 @@ use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{LastDeletion, first_witnesses};
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition;
-use crate::commands::live::tenants::WINDOW;
+use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::owed;
 use crate::commands::session::Session;
-use crate::commands::session::notes::began;
+use crate::commands::session::notes::job_start_millis;
 use crate::count::counted;
 use crate::engine::{Ends, Verb};
 use crate::error::{Error, Kind, Reaction, Result};
@@ -138,7 +138,7 @@ impl Clear<'_> {
                 _ => Err(self.recreation.created_after_deletion()),
             };
         }
-        replicas::keep(self.session, &self.client, &self.folder)?;
+        replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         // An earlier run may have failed here, and deactivated them.
         self.activate(facts).await?;
         let witnesses = match self.is_by_id(facts) {
@@ -157,9 +157,9 @@ impl Clear<'_> {
         };
         if all > 0 && self.is_by_id(facts) {
             let policy = self.session.context().policy;
-            let began = began(&self.folder.state()?)?;
+            let began = job_start_millis(&self.folder.state()?)?;
             // Over REST: gRPC may lead to a stale copy that shows other objects.
-            let source = self.source(facts, Fields::ListedKeys);
+            let source = self.source(facts, Fields::KeysOverRest);
             self.wait_for_replicas(facts).await?;
             let times = (began, self.updated_until);
             let remains = reconcile::remains(&policy, &self.client, name, &source, times);
@@ -172,9 +172,16 @@ impl Clear<'_> {
 
     /// Waits while the replica that answers lacks objects, because those would neither be deleted nor reported.
     async fn wait_for_replicas(&self, facts: &ClearFacts) -> Result<()> {
-        let source = self.source(facts, Fields::ListedKeys);
+        let source = self.source(facts, Fields::KeysOverRest);
         let (name, tenants) = (&self.request.collection, self.tenants_to_clear());
-        assurance::list_until_settled(self.session, &self.client, name, tenants, &source).await
+        assurance::list_ids_until_no_replica_is_stale(
+            self.session,
+            &self.client,
+            name,
+            tenants,
+            &source,
+        )
+        .await
     }
 
     /// The tenants whose objects are deleted by id, including those activated for it.
@@ -232,7 +239,7 @@ impl Clear<'_> {
             false => Vec::new(),
         };
         let tenants = tenants.into_iter().map(|tenant| tenant.name).collect();
-        self.guard.change(|marks| {
+        self.guard.update_marks(|marks| {
             marks.last_deletion = Some(LastDeletion {
                 definition,
                 tenants,
@@ -252,7 +259,7 @@ impl Clear<'_> {
             if !cold.is_empty() {
                 self.announce("count the objects of inactive tenants");
             }
-            for some in cold.chunks(WINDOW) {
+            for some in cold.chunks(TENANTS_PER_WINDOW) {
                 count += self.count_activated(some).await?;
             }
         }
@@ -264,7 +271,7 @@ impl Clear<'_> {
         owed::activate(&self.folder, &self.client, name, tenants).await?;
         let named: Vec<Tenant> = tenants.iter().map(|name| Tenant::named(name)).collect();
         let count = self.client.count_in(name, &named).await?;
-        owed::deactivate_own(&self.folder, &self.client, name, tenants).await?;
+        owed::deactivate_own_activations(&self.folder, &self.client, name, tenants).await?;
         Ok(count)
     }
 
@@ -292,7 +299,7 @@ impl Clear<'_> {
             .only(self.selection.clone());
         let policy = self.session.context().policy.apart();
         let first = first_witnesses(&policy, &source).await?;
-        self.guard.change(|marks| marks.add(first))
+        self.guard.update_marks(|marks| marks.add_witnesses(first))
     }
 
     /// Deactivates tenants again and allows writes, whether the job succeeded or not. What fails now stays recorded as an
@@ -308,7 +315,7 @@ impl Clear<'_> {
             return Ok(());
         }
         let ends = (&*self.folder, &*self.client);
-        obligations::settle_after(outcome, self.session, ends, &self.guard).await
+        obligations::undo_changes_after_attempt(outcome, self.session, ends, &self.guard).await
     }
 
     /// The tenants whose remaining objects are counted: the cleared ones, or all active ones after a re-creation.
@@ -319,7 +326,7 @@ impl Clear<'_> {
         self.client
             .tenants(&self.request.collection)
             .await
-            .map(|tenants| definition::active(&tenants))
+            .map(|tenants| definition::active_tenants_among(&tenants))
     }
 }
 
@@ -370,15 +377,20 @@ impl Verb for Clear<'_> {
             }
             Stage::CountLeft => facts.count_left(self.count_left(&facts).await?),
             Stage::Deactivate => {
-                obligations::settle_if_same(self.session, &self.folder, &self.client, &self.guard)
-                    .await?
+                obligations::undo_changes_if_same(
+                    self.session,
+                    &self.folder,
+                    &self.client,
+                    &self.guard,
+                )
+                .await?
             }
         }
         Ok(facts)
     }
 
     async fn ends(&self, _: Pass, _: &Job, facts: &ClearFacts) -> Result<Ends> {
-        replicas::keep(self.session, &self.client, &self.folder)?;
+        replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         if self.activate(facts).await? {
             self.note_witnesses().await?;
         }
@@ -422,7 +434,10 @@ impl Verb for Clear<'_> {
             true => Verdict::Complete,
             false => Verdict::Incomplete,
         };
-        let verdict = verdict.max(replicas::note(&self.folder, &mut notes)?);
+        let verdict = verdict.max(replicas::verdict_on_missing_replicas(
+            &self.folder,
+            &mut notes,
+        )?);
         let mut tally = job.tally;
         match self.is_by_id(facts) {
             true => tally.accepted += left.witnesses,
@@ -433,7 +448,7 @@ impl Verb for Clear<'_> {
                 }
             }
         }
-        notes.extend(self.request.subset.sentences(tally.accepted));
+        notes.extend(self.request.subset.report_sentences(tally.accepted));
         if self.is_unloaded {
             notes.push("its objects could not be counted, because it was not loaded".to_owned());
         }

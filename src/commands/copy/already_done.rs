@@ -4,9 +4,9 @@ use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::request::vectors_left_out;
 use crate::commands::live::identity::{as_source, check_address};
-use crate::commands::receiver::{Expiry, is_done_already, repeated_outcome};
-use crate::commands::session::notes::began;
-use crate::commands::session::{Outcome, Session, earlier_outcome};
+use crate::commands::receiver::{Expiry, is_finished_job_still_valid, report_job_already_done};
+use crate::commands::session::notes::job_start_millis;
+use crate::commands::session::{Outcome, Session, outcome_of_finished_job};
 use crate::count::counted;
 use crate::error::{Error, Result};
 use crate::journal::State;
@@ -22,7 +22,7 @@ pub(super) async fn answer_again(
     let identity = &state.spec.identity;
     if session.is_dry_run
         || identity.merge
-        || !is_done_already(session, &super::targets(group), state).await?
+        || !is_finished_job_still_valid(session, &super::targets(group), state).await?
     {
         return Ok(None);
     }
@@ -36,7 +36,7 @@ pub(super) async fn answer_again(
                 "it kept the vectors of the old model",
             ));
         }
-        if request.switch_alias.is_some() && !planned.target.is_aliased() {
+        if request.switch_alias.is_some() && !planned.target.is_alias_already_switched() {
             return Err(changed(planned, state, "the alias does not lead to it"));
         }
         if request.block_writes.is_some_and(|block| block.stays) {
@@ -50,9 +50,11 @@ pub(super) async fn answer_again(
     }
     let (done, outcome) = (
         format!("copied `{}`", identity.source),
-        earlier_outcome(session, state)?,
+        outcome_of_finished_job(session, state)?,
     );
-    Ok(Some(repeated_outcome(session, state, &done, outcome)))
+    Ok(Some(report_job_already_done(
+        session, state, &done, outcome,
+    )))
 }
 
 /// With `--leave-blocked`, success means that the source refuses writes. A restart of its server ends that.
@@ -62,7 +64,7 @@ async fn check_still_blocked(
     state: &State,
 ) -> Result<()> {
     let shards = session
-        .at(&planned.ends.source)
+        .server_handle(&planned.ends.source)
         .shard_states(&planned.request.collection)
         .await?;
     match shards.iter().any(|shard| shard.status.accepts_writes()) {
@@ -78,7 +80,7 @@ async fn count_differences(
     state: &State,
 ) -> Result<u64> {
     let request = &planned.request;
-    let Collection::Found(made) = &planned.target.there else {
+    let Collection::Found(made) = &planned.target.current_collection else {
         return Err(changed(planned, state, "the target no longer exists"));
     };
     let ends = &planned.ends;
@@ -95,8 +97,9 @@ async fn count_differences(
         (&ends.target, made),
         (&active, planned.target.renames.clone()),
     )?;
-    let began = began(state)?;
-    let selection = Expiry::alive(planned.selection.clone(), &ends.found.definition, began)?;
+    let began = job_start_millis(state)?;
+    let selection =
+        Expiry::select_unexpired(planned.selection.clone(), &ends.found.definition, began)?;
     // Objects of the target may have changed, too. That is expected once applications use it, and of computed vectors.
     let compares_all = request.verify && request.switch_alias.is_none() && !request.revectorize;
     let comparison = Comparison {
@@ -108,5 +111,5 @@ async fn count_differences(
 
 fn changed(planned: &CollectionPlan, state: &State, why: &str) -> Error {
     let in_use = planned.check_not_in_use().err();
-    in_use.unwrap_or_else(|| planned.target.changed(state, why))
+    in_use.unwrap_or_else(|| planned.target.changed_since_job_error(state, why))
 }

@@ -21,10 +21,10 @@ pub(in crate::commands) async fn cancel(
     let state = folder.state()?;
     // The source comes first, so that its applications need not wait for the repair of the target.
     if !folder.obligations()?.is_empty() {
-        let source = source.client(Role::Source)?;
+        let source = source.new_client(Role::Source)?;
         check_address(session, &as_source(&state)?, &source)?;
-        receiver::check_cancel(session, target, &folder, remove_target).await?;
-        obligations::put_back(session, (&folder, &state), &source).await?;
+        receiver::check_cancel_is_safe(session, target, &folder, remove_target).await?;
+        obligations::undo_all_changes(session, (&folder, &state), &source).await?;
     }
     receiver::cancel(session, target, folder, remove_target).await
 }

@@ -120,7 +120,7 @@ impl End {
     pub fn new(live: Handle, tenants: &[Tenant], with_vectors: bool, shape: Arc<Shape>) -> Self {
         End {
             keys: live.source(Fields::Keys, tenants.to_vec()),
-            objects: live.source(Fields::of_objects(with_vectors), tenants.to_vec()),
+            objects: live.source(Fields::whole_objects(with_vectors), tenants.to_vec()),
             live,
             shape,
         }
@@ -128,12 +128,14 @@ impl End {
 
     /// The current version of these objects, which must be sorted.
     pub async fn read(&self, keys: &[Key]) -> Result<Page> {
-        self.live.these(&self.objects, keys).await
+        self.live.read_by_keys(&self.objects, keys).await
     }
 
     /// Like [`End::read`], and lists the objects for which the server fails. Some can never be read.
     pub async fn readable(&self, keys: &[Key]) -> Result<Page> {
-        self.live.readable(&self.objects, keys).await
+        self.live
+            .read_by_keys_listing_unreadable(&self.objects, keys)
+            .await
     }
 
     fn only(self, selection: &Selection) -> Self {
@@ -218,13 +220,15 @@ impl Comparison {
         (tenants, renames): (&[Tenant], Renames),
     ) -> Result<Self> {
         let (with_vectors, definition) = (!request.skip_vectors, &source.definition);
-        let references = request.reshape.reference_names(definition)?;
+        let references = request
+            .reshape
+            .patched_reference_property_names(definition)?;
         let conversion = request.conversion(definition, made)?;
         let hidden = match request.skip_references {
             true => references.clone(),
             false => BTreeSet::new(),
         };
-        let selection = request.subset.selection(definition)?;
+        let selection = request.subset.to_checked_selection(definition)?;
         let shape = written_shape(made, &renames)?;
         let target = Handle::new(session, target, &request.name, made);
         // Each object counts once, at the source.
@@ -362,13 +366,13 @@ impl Comparison {
 
     async fn contents(&self, end: &End, keys: &[Key]) -> Result<Contents> {
         let page = end.read(keys).await?;
-        self.hasher(end).of(&*page.objects)
+        self.hasher(end).hash_objects(&*page.objects)
     }
 
     pub fn hasher(&self, end: &End) -> ContentHasher {
         ContentHasher {
             computed: self.computed.clone(),
-            ..ContentHasher::without(end.shape.clone(), self.hidden.clone())
+            ..ContentHasher::ignoring_properties(end.shape.clone(), self.hidden.clone())
         }
     }
 
@@ -379,7 +383,7 @@ impl Comparison {
         written: &[Key],
         may_expire: bool,
     ) -> Result<Vec<Key>> {
-        let ours = self.hasher(&self.source).of(&*page.objects)?;
+        let ours = self.hasher(&self.source).hash_objects(&*page.objects)?;
         let theirs = self.contents(&self.target, written).await?;
         let is_altered = |key: &&Key| match (ours.get(key), theirs.get(key)) {
             (Some(ours), Some(theirs)) => !ours.equals(theirs),

@@ -9,16 +9,16 @@ use crate::commands::compare::diff::{CopiedPart, verify_copy};
 use crate::commands::compare::verify::stage::{self, Verification};
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::member::{Definitions, Member};
+use crate::commands::copy::member::{CollectionCopy, Definitions};
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::ReplicaCheck;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::live::tenants::inactive::divide;
+use crate::commands::live::tenants::inactive::divide_into_windows;
 use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::receiver::{FoundConflicts, TargetFacts, refuse_conflicts};
+use crate::commands::receiver::{FoundConflicts, TargetFacts, conflict_error};
 use crate::commands::session::notes::CATCH_UP;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -29,7 +29,7 @@ use crate::pipe::Selection;
 /// The maximum number of rejected objects that are looked up in the source.
 const MAX_LOOKED_UP: usize = 1_000;
 
-impl Member<'_> {
+impl CollectionCopy<'_> {
     /// True if ids are selected that several tenants may have.
     pub fn may_repeat_ids(&self) -> bool {
         self.request.subset.required_ids().is_some() && !self.seen.tenants.is_empty()
@@ -37,8 +37,12 @@ impl Member<'_> {
 
     /// The number of selected ids that any copied tenant has.
     pub async fn count_distinct_ids(&self, facts: &MemberFacts) -> Result<u64> {
-        let source = self.source(&self.copied(facts)?, Fields::ListedKeys);
-        let ids = reconcile::ids(&self.session.context().policy, &source.without_counts()).await?;
+        let source = self.source(&self.copied(facts)?, Fields::KeysOverRest);
+        let ids = reconcile::ids(
+            &self.session.context().policy,
+            &source.without_count_checks(),
+        )
+        .await?;
         Ok(ids.len() as u64)
     }
 
@@ -46,14 +50,16 @@ impl Member<'_> {
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
         let (now, made, mut tenants) = (
             self.definitions().await?,
-            facts.made()?,
+            facts.creation_result()?,
             self.copied(facts)?,
         );
         let existing = &made.active | &made.inactive;
         tenants.retain(|it| existing.contains(&self.request.tenant_in_target(it)));
         let comparison = |tenants: &[Tenant]| {
             let mut comparison = self.comparison(&now, tenants)?;
-            comparison.hidden.extend(self.target.unwritten(made)?);
+            comparison
+                .hidden
+                .extend(self.target.properties_not_written(made)?);
             // Every object is compared, whatever its time.
             comparison.began = 0;
             Ok(comparison)
@@ -61,7 +67,7 @@ impl Member<'_> {
         let (live, mut changed) = (&self.seen.live, 0);
         let scope = TenantScope::new(&live.policy, &self.target.folder, &live.client, &live.name);
         let is_inactive = |it: &Tenant| self.seen.to_activate.contains(it);
-        for window in divide(tenants.iter(), is_inactive) {
+        for window in divide_into_windows(tenants.iter(), is_inactive) {
             let inactive = Vec::from_iter(
                 window
                     .iter()
@@ -69,21 +75,21 @@ impl Member<'_> {
                     .map(Tenant::to_string),
             );
             let count = Box::pin(self.count_in_windows(&window, &comparison));
-            changed += scope.with_active(&inactive, count).await?.changed;
+            changed += scope.with_tenants_active(&inactive, count).await?.changed;
         }
         match changed {
             0 => Ok(()),
             count => {
                 let (name, words) = (&self.target.name, self.target.rules.words);
-                Err(refuse_conflicts(name, words, count, None).with_nothing_written())
+                Err(conflict_error(name, words, count, None).with_nothing_written())
             }
         }
     }
 
     /// Divides tenants of the source so that few of each window are borrowed in the target, and adds their names there.
     fn windows(&self, tenants: &[Tenant]) -> Vec<(Vec<Tenant>, Vec<Tenant>)> {
-        let is_borrowed = |it: &Tenant| self.target.inactive.borrows(it);
-        let windows = divide(tenants.iter(), is_borrowed).into_iter();
+        let is_borrowed = |it: &Tenant| self.target.inactive.is_borrowed(it);
+        let windows = divide_into_windows(tenants.iter(), is_borrowed).into_iter();
         windows
             .map(|it| (it.clone(), Vec::from_iter(self.request.in_target(&it))))
             .collect()
@@ -99,7 +105,7 @@ impl Member<'_> {
             let comparison = comparison(&window)?;
             changes.add(
                 self.target
-                    .with_active(&in_target, comparison.count())
+                    .with_tenants_active(&in_target, comparison.count())
                     .await?,
             );
         }
@@ -113,8 +119,8 @@ impl Member<'_> {
         });
         self.source_guard.check().await?;
         self.target.guard.check().await?;
-        replicas::keep(self.session, &self.source, &self.target.folder)?;
-        replicas::keep(self.session, &self.target.client, &self.target.folder)?;
+        replicas::record_missing_replicas(self.session, &self.source, &self.target.folder)?;
+        replicas::record_missing_replicas(self.session, &self.target.client, &self.target.folder)?;
         let followed = facts.followed_tenants();
         let mut tenants = self.source_tenants(facts, &followed).await?;
         let now = self.definitions().await?;
@@ -139,21 +145,21 @@ impl Member<'_> {
                 .iter()
                 .map(|name| Tenant::named(name))
                 .any(|it| {
-                    let is_left_out =
-                        seen.chosen.binary_search(&it).is_err() || seen.presence.is_absent(&it);
+                    let is_left_out = seen.chosen.binary_search(&it).is_err()
+                        || seen.presence.is_deleted_or_unreadable(&it);
                     is_left_out || verifies && !seen.presence.may_activate
                 });
         changes.new_properties = self.new_properties(facts, &now)?.names().len() as u64;
-        self.target.count_what_is_left().await?;
+        self.target.record_final_counts().await?;
         if !self.owns_target(facts)? && !CATCH_UP.is_in(&self.target.folder.state()?) {
             // The target may hold other objects. With --catch-up it is meant to equal the source.
             changes.removed = 0;
         }
         // Some of them were kept on request.
-        let kept = FoundConflicts::of(job, self.number).kept;
+        let kept = FoundConflicts::from_receipts(job, self.number).kept;
         changes.changed = changes.changed.saturating_sub(kept);
         changes.uncounted = self.uncounted()?;
-        if self.source_guard.renewals() > 0 {
+        if self.source_guard.renewal_count() > 0 {
             // Inactive tenants are not compared, and may have been read from another collection.
             let settled = tenants.active.len() + tenants.deleted.len();
             let inactive = self.copied(facts)?.len().saturating_sub(settled);
@@ -188,13 +194,16 @@ impl Member<'_> {
         });
         let comparison = |tenants: &[Tenant]| {
             let mut comparison = self.comparison(now, tenants)?;
-            comparison
-                .hidden
-                .extend(self.target.unwritten(facts.made()?)?);
+            comparison.hidden.extend(
+                self.target
+                    .properties_not_written(facts.creation_result()?)?,
+            );
             Ok::<_, Error>(Comparison {
                 rejected: self.rejected(facts)?,
                 copied: Some(versions.clone()),
-                vanished: is_in_use.then(|| self.target.absent_keys()).transpose()?,
+                vanished: is_in_use
+                    .then(|| self.target.open_absent_keys())
+                    .transpose()?,
                 ..comparison
             })
         };
@@ -210,9 +219,9 @@ impl Member<'_> {
         let mut may_copy = true;
         let mut copied_late = 0;
         loop {
-            check.begin().await?;
+            check.before_read().await?;
             let changes = self.count_in_windows(&tenants, &comparison).await?;
-            let ControlFlow::Break(assurance) = check.end().await? else {
+            let ControlFlow::Break(assurance) = check.judge_read_or_repeat().await? else {
                 continue;
             };
             if changes.added + changes.lost == 0
@@ -227,7 +236,7 @@ impl Member<'_> {
             }
             for (window, in_target) in self.windows(&tenants) {
                 let copy = Box::pin(self.copy_missing(now, comparison(&window)?));
-                copied_late += self.target.with_active(&in_target, copy).await?;
+                copied_late += self.target.with_tenants_active(&in_target, copy).await?;
             }
         }
     }
@@ -256,18 +265,20 @@ impl Member<'_> {
     /// Compares every object.
     pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
         let (presence, mut copied) = (&self.seen.presence, self.copied(facts)?);
-        presence.include(&copied);
-        presence.refresh().await?;
+        presence.track_tenants(&copied);
+        presence.refresh_states().await?;
         copied.retain(|it| !presence.is_deleted(it) && !facts.shared.deleted_tenants.contains(it));
         let has_tenants = self.source_definition.has_tenants()?;
         let tenants = has_tenants.then(|| copied.into_iter().collect());
-        let mut skipped = self.target.unwritten(facts.made()?)?;
+        let mut skipped = self
+            .target
+            .properties_not_written(facts.creation_result()?)?;
         if self.request.skip_references {
             skipped.extend(self.source_definition.reference_names()?);
         }
         let mut excused = self.rejected(facts)?;
         if facts.changes().is_ok_and(|it| it.vanished > 0) {
-            self.target.add_absent_to(&mut excused).await?;
+            self.target.add_missing_object_keys_to(&mut excused).await?;
         }
         let part = CopiedPart {
             source: &self.source,
@@ -285,13 +296,13 @@ impl Member<'_> {
             conversion: self.conversion.clone(),
             rejected: excused,
             merged: !self.owns_target(facts)?,
-            keeps: self.target.rules.keeps_existing(),
+            keeps: self.target.rules.may_keep_existing(),
             began: self.began,
             presence: Some(presence).filter(|it| has_tenants && it.may_activate),
             cut_over: facts
                 .cut_over_done()
                 .map(|done| (done.target_time, done.source_time)),
-            to_activate_in_target: self.target.to_activate().await?,
+            to_activate_in_target: self.target.tenants_to_activate().await?,
             to_activate: TenantsToActivate {
                 tenants: self.seen.to_activate.clone(),
                 folder: self.target.folder.clone(),

@@ -13,7 +13,8 @@ use crate::commands::live::lookup::{self, LiveCollection};
 use crate::commands::live::permissions::{self, Step};
 use crate::commands::live::source::SourceState;
 use crate::commands::receiver::{
-    TargetPlan, Wanted, alias_in_use, check_cost, incompatible, to_server,
+    TargetPlan, WantedSchema, adapt_schema_to_server_version, alias_in_use_error,
+    incompatible_error, refuse_unconfirmed_vectorization,
 };
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
@@ -41,7 +42,10 @@ impl Ends {
         target: &Server,
         requests: &[CopyOptions],
     ) -> Result<Vec<Self>> {
-        let (source, target) = (source.client(Role::Source)?, target.client(Role::Target)?);
+        let (source, target) = (
+            source.new_client(Role::Source)?,
+            target.new_client(Role::Target)?,
+        );
         let writes_source =
             |one: &&CopyOptions| requests.iter().any(|it| it.collection == one.name);
         if source.address() == target.address()
@@ -60,14 +64,15 @@ impl Ends {
                 None => "choose another name for the target, or name its server",
             }));
         }
-        let source_version = lookup::version_and_grpc(session, &source).await?;
+        let source_version = lookup::connect_rest_and_grpc(session, &source).await?;
         let mut sources = Vec::new();
         for CopyOptions { collection, .. } in requests {
             sources.push(
-                lookup::look_for(session, &source, collection, source_version.clone()).await?,
+                lookup::require_collection(session, &source, collection, source_version.clone())
+                    .await?,
             );
         }
-        let version = lookup::version_and_grpc(session, &target).await?;
+        let version = lookup::connect_rest_and_grpc(session, &target).await?;
         let ends = |found| Ends {
             source: source.clone(),
             found,
@@ -136,10 +141,13 @@ impl CollectionPlan {
         renames: Renames,
     ) -> Result<Self> {
         let request = &request.with_move(&ends.found.definition)?;
-        let selection = request.subset.selection(&ends.found.definition)?;
+        let selection = request
+            .subset
+            .to_checked_selection(&ends.found.definition)?;
         let activated = &earlier.activated;
         let reads = request.reads();
-        let seen = SourceState::look(session, &ends.source, &ends.found, reads, activated).await?;
+        let seen =
+            SourceState::inspect(session, &ends.source, &ends.found, reads, activated).await?;
         if let Some(tenant) = request.moved_tenant().filter(|_| seen.chosen.is_empty()) {
             let message = format!(
                 "tenant `{tenant}` of `{}` is not active",
@@ -151,14 +159,17 @@ impl CollectionPlan {
         }
         let wanted = match earlier.definition {
             // The source may have changed since the target was created.
-            Some(definition) => Wanted {
+            Some(definition) => WantedSchema {
                 definition,
                 changes: Vec::new(),
                 cautions: Vec::new(),
             },
             None => wanted(request, &ends.found.definition, &renames)?,
         };
-        let there = session.at(&ends.target).collection(&request.name).await?;
+        let there = session
+            .server_handle(&ends.target)
+            .collection(&request.name)
+            .await?;
         let is_standby =
             request.sync.is_some() && !earlier.is_claimed && matches!(there, Collection::Found(_));
         if is_standby {
@@ -169,7 +180,7 @@ impl CollectionPlan {
             version: ends.version.clone(),
             name: request.name.clone(),
             rules: request.rules(),
-            fitted: to_server(&wanted.definition, &ends.version)?,
+            fitted: adapt_schema_to_server_version(&wanted.definition, &ends.version)?,
             compares_schema: true,
             filled: BTreeSet::new(),
             aliased: None,
@@ -177,17 +188,19 @@ impl CollectionPlan {
             member,
             renames,
             wanted,
-            there,
+            current_collection: there,
         };
         if !is_standby {
             target.filled = request.in_target(&seen.chosen);
-            target
-                .cautions
-                .extend(target.rules.new_times(&target.wanted.definition)?);
+            target.cautions.extend(
+                target
+                    .rules
+                    .caution_about_new_timestamps(&target.wanted.definition)?,
+            );
         }
         if let Some(alias) = &request.switch_alias {
             target
-                .plan_switch(session, alias, &request.collection)
+                .plan_alias_switch(session, alias, &request.collection)
                 .await?;
         }
         Ok(CollectionPlan {
@@ -207,8 +220,8 @@ impl CollectionPlan {
             .request
             .switch_alias
             .as_ref()
-            .filter(|_| self.target.is_aliased());
-        alias.map_or(Ok(()), |it| Err(alias_in_use(it, &self.request.name)))
+            .filter(|_| self.target.is_alias_already_switched());
+        alias.map_or(Ok(()), |it| Err(alias_in_use_error(it, &self.request.name)))
     }
 
     /// The active tenants that the job may write in the target.
@@ -217,7 +230,11 @@ impl CollectionPlan {
         session: &Session,
         found: &Definition,
     ) -> Result<Vec<Tenant>> {
-        let mut tenants = self.target.handle(session, found).active_tenants().await?;
+        let mut tenants = self
+            .target
+            .collection_handle(session, found)
+            .active_tenants()
+            .await?;
         if let Some(own) = self.request.added_tenant().filter(|_| self.request.merge) {
             tenants.retain(|tenant| *tenant == own);
         }
@@ -256,9 +273,9 @@ impl CollectionPlan {
         let Some(namesake) = group.iter().find(|it| it.request.collection == *name) else {
             return Ok(());
         };
-        let marks = namesake.seen.marks().await?;
+        let marks = namesake.seen.collect_identity_marks().await?;
         let policy = session.context().policy;
-        let same = identity::ask(&policy, target, name, &marks).await?;
+        let same = identity::identify_collection(&policy, target, name, &marks).await?;
         if !same.is_yes() || identity::are_different_clusters(&policy, source, target).await? {
             return Ok(());
         }
@@ -281,11 +298,13 @@ impl CollectionPlan {
         };
         let is_copied =
             |name: &&String| self.seen.chosen.binary_search(&Tenant::named(name)).is_ok();
-        let created = group.iter().filter(|it| it.target.merged_into().is_none());
+        let created = group
+            .iter()
+            .filter(|it| it.target.schema_to_merge_into().is_none());
         for other in created.filter(is_referenced) {
             if let Some(tenant) = other.seen.skipped.iter().find(is_copied) {
                 let (from, to) = (&self.request.collection, &other.request.collection);
-                return Err(incompatible(
+                return Err(incompatible_error(
                     format!(
                         "`{from}` refers to `{to}`, whose inactive tenant `{tenant}` would be left out"
                     ),
@@ -317,7 +336,7 @@ impl CollectionPlan {
             ),
             _ => return Ok(()),
         };
-        Err(incompatible(message, hint))
+        Err(incompatible_error(message, hint))
     }
 
     /// Refuses if the servers or the keys do not allow this copy, or if the user has not confirmed its cost.
@@ -333,14 +352,20 @@ impl CollectionPlan {
         identity::warn_of_unfinished_writers(session, source, &request.collection).await?;
         self.check_tenancy()?;
         for (client, name) in [(source, &request.collection), (target, &request.name)] {
-            session.at(client).check_reads_objects(name).await?;
+            session
+                .server_handle(client)
+                .check_reads_objects(name)
+                .await?;
         }
         let block = request.block_writes.map(|_| Step::BlockWrites);
-        permissions::check(session, source, request.collection.as_str(), &[block]).await?;
+        permissions::check_key_allows_steps(session, source, request.collection.as_str(), &[block])
+            .await?;
         let added = Vec::from_iter(request.tenant_for_all.clone());
         let tenants = request.moved_tenant().map_or(&request.tenants, |_| &added);
         let follows = block.is_some() || request.catch_up || request.sync.is_some();
-        self.target.check(session, tenants, true, follows).await?;
+        self.target
+            .check_server_and_permissions(session, tenants, true, follows)
+            .await?;
         self.check_skipped_tenants(group)?;
         if request.sync.is_some() && !self.is_standby {
             record::warn_of_failback(session, request, [source, target])?;
@@ -356,7 +381,7 @@ impl CollectionPlan {
                 .source(Fields::Keys, active)
                 .only(self.selection.clone());
             let keys = (!follows).then(|| keys.shown_in(request.moved.clone()));
-            Box::pin(self.target.check_erases_nothing(
+            Box::pin(self.target.check_partial_merge_erases_nothing(
                 session,
                 keys,
                 self.selection.left_out.clone(),
@@ -365,28 +390,29 @@ impl CollectionPlan {
         }
         if earlier.is_none() {
             self.check_not_in_use()?;
-            check_cost(self.cost()?)?;
+            refuse_unconfirmed_vectorization(self.cost()?)?;
         }
         Ok(())
     }
 }
 
 /// The definition of the source with the new name and the user's changes.
-fn wanted(request: &CopyOptions, source: &Definition, renames: &Renames) -> Result<Wanted> {
+fn wanted(request: &CopyOptions, source: &Definition, renames: &Renames) -> Result<WantedSchema> {
     let (reshape, mut definition) = (&request.reshape, with_names(source, renames)?);
     // A list of properties replaces the selected ones. Changes by name may concern any property.
-    let is_by_name = !reshape.by_name().is_empty();
+    let is_by_name = !reshape.property_patches().is_empty();
     if !is_by_name {
-        definition = request.subset.narrow(definition)?;
+        definition = request.subset.keep_selected_properties(definition)?;
     }
     if request.tenant_for_all.is_some() {
         definition = with_tenants(definition)?;
     }
-    let mut wanted = reshape.apply(&definition, &request.name, renames)?;
+    let mut wanted = reshape.derive_target_schema(&definition, &request.name, renames)?;
     if is_by_name {
-        wanted.definition = reshape.narrow(&request.subset, source, wanted.definition)?;
+        wanted.definition =
+            reshape.keep_selected_properties(&request.subset, source, wanted.definition)?;
     }
-    reshape.complete(source, &mut wanted)?;
+    reshape.apply_implied_changes(source, &mut wanted)?;
     if request.skip_references {
         wanted.definition = without_references(&wanted.definition)?;
     }

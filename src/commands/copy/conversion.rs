@@ -7,7 +7,10 @@ use serde_json::Value;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::live::handle::Fields;
-use crate::commands::receiver::{Caution, incompatible, omitted, spellings, vector_names};
+use crate::commands::receiver::{
+    Caution, equivalent_vector_names, implicitly_dropped_properties, incompatible_error,
+    vector_names,
+};
 use crate::commands::request::CopyOptions;
 use crate::commands::session::Session;
 use crate::count::counted;
@@ -26,7 +29,8 @@ impl CopyOptions {
         source: &Definition,
         target: &Definition,
     ) -> Result<Option<Arc<Conversion>>> {
-        self.reshape.conversion(source, target, self.coerce_dates)
+        self.reshape
+            .derive_object_conversion(source, target, self.coerce_dates)
     }
 }
 
@@ -39,7 +43,7 @@ impl CollectionPlan {
         if self.is_standby || reshape.patch.is_none() && reshape.schema.is_none() {
             return Ok(());
         }
-        reshape.check_references(source, target)?;
+        reshape.check_references_stay_references(source, target)?;
         let conversion = request.conversion(source, target)?;
         self.check_vectors(conversion.as_deref())?;
         let mut selected = source.properties()?;
@@ -47,7 +51,11 @@ impl CollectionPlan {
             self.selection.has_property(&it.name) && !(request.skip_references && it.is_reference())
         });
         let mut look = Look {
-            omitted: omitted(&selected, &target.properties()?, reshape.by_name()),
+            omitted: implicitly_dropped_properties(
+                &selected,
+                &target.properties()?,
+                reshape.property_patches(),
+            ),
             key: Key::of(ObjectId::NIL),
             with_omitted: None,
             misfits: BTreeMap::new(),
@@ -75,8 +83,8 @@ impl CollectionPlan {
                 "the new schema lacks `{}`, and {who}",
                 look.omitted.join("`, `")
             );
-            let hint = reshape.hint_for_list(source, &look.omitted);
-            return Err(incompatible(
+            let hint = reshape.hint_to_patch_properties_by_name(source, &look.omitted);
+            return Err(incompatible_error(
                 message,
                 hint.as_deref().unwrap_or("add them to the schema"),
             ));
@@ -91,12 +99,12 @@ impl CollectionPlan {
         };
         let misfits = Vec::from_iter(look.misfits.values().map(words)).join("; ");
         if look.fitting == 0 && !misfits.is_empty() && is_read {
-            return Err(incompatible(
+            return Err(incompatible_error(
                 format!("no object fits the new types: {misfits}"),
                 HINT_FOR_TYPES,
             ));
         }
-        let mut cautions = reshape.describe(source, conversion.as_deref())?;
+        let mut cautions = reshape.describe_conversion(source, conversion.as_deref())?;
         if session.is_dry_run && !misfits.is_empty() {
             let text = format!("objects will be rejected: {misfits}");
             cautions.push(Caution::new("rejected", text));
@@ -110,7 +118,7 @@ impl CollectionPlan {
         let (source, target) = (&self.ends.found.definition, &self.target.wanted.definition);
         let mut known = Vec::from_iter(conversion.iter().flat_map(|it| it.vectors.keys().cloned()));
         for vector in vector_names(target)? {
-            known.extend(spellings(target, &vector)?);
+            known.extend(equivalent_vector_names(target, &vector)?);
         }
         let mut names = vector_names(source)?
             .into_iter()
@@ -119,11 +127,11 @@ impl CollectionPlan {
             return Ok(());
         };
         Err(match name.as_str() {
-            "" => incompatible(
+            "" => incompatible_error(
                 "the new schema has no place for the unnamed vector".to_owned(),
                 "call one of the new vectors `default`, which then gets it, or leave the vectors out with --skip-vectors",
             ),
-            _ => incompatible(
+            _ => incompatible_error(
                 format!("the new schema lacks vector `{name}`"),
                 format!(r#"to drop it, use the patch {{"vectorConfig":{{"{name}":null}}}}"#),
             ),
@@ -138,7 +146,7 @@ impl CollectionPlan {
     ) -> Result<()> {
         let (live, counts) = (&self.seen.live, self.seen.counts.iter().cloned());
         let source = live
-            .source(Fields::Properties, self.seen.active().cloned())
+            .source(Fields::Properties, self.seen.active_tenants().cloned())
             .counted(counts);
         let source = source.only(self.selection.clone()).converted(conversion);
         let mut pages = live.pages(&source, vec![Bounds::ALL_KEYS], PAGE);

@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 
 use crate::commands::copy::changes::{Comparison, End};
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::member::Member;
-use crate::commands::live::tenants::owed::{activate, deactivate_own};
+use crate::commands::copy::member::CollectionCopy;
+use crate::commands::live::tenants::owed::{activate, deactivate_own_activations};
 use crate::commands::live::tenants::presence::Obstacle;
-use crate::commands::receiver::{ContentHasher, Dangling, Supplier};
+use crate::commands::receiver::{ContentHasher, DanglingReferenceFinder, Supplier};
 use crate::error::Result;
 use crate::model::{Key, Renames};
 
-impl Member<'_> {
+impl CollectionCopy<'_> {
     /// Those among its rejected objects. `group` has all collections of the job.
     pub(super) async fn find_dangling(
         &self,
         facts: &MemberFacts,
-        group: &[Member<'_>],
+        group: &[CollectionCopy<'_>],
     ) -> Result<BTreeSet<Key>> {
         let (mut found, target) = (BTreeSet::new(), &self.target);
         if !self.has_references() || !target.definition.has_tenants()? || self.is_move()? {
@@ -26,10 +26,11 @@ impl Member<'_> {
         if rejected.is_empty() || self.request.moved_tenant().is_some() {
             return Ok(found);
         }
-        self.seen.presence.refresh().await?;
+        self.seen.presence.refresh_states().await?;
         let deleted = &facts.shared.deleted_tenants;
         rejected.retain(|key| {
-            !self.seen.presence.is_absent(&key.tenant) && !deleted.contains(&key.tenant)
+            !self.seen.presence.is_deleted_or_unreadable(&key.tenant)
+                && !deleted.contains(&key.tenant)
         });
         let comparison = self.comparison(&self.definitions().await?, &[])?;
         let runs = Vec::from_iter(rejected.chunk_by(|one, two| one.tenant == two.tenant));
@@ -52,14 +53,16 @@ impl Member<'_> {
                 }
             }
             // On one server, the source refers to the same collections outside of the job as the target.
-            let _in_use = target.activate(&target.referred, &tenant).await?;
+            let _in_use = target
+                .activate_tenants_in(&target.referred, &tenant)
+                .await?;
             found.extend(
                 target
-                    .with_active(&tenant, self.dangling_among(&comparison, keys))
+                    .with_tenants_active(&tenant, self.dangling_among(&comparison, keys))
                     .await?,
             );
             for name in inactive {
-                deactivate_own(&target.folder, &self.source, name, &names).await?;
+                deactivate_own_activations(&target.folder, &self.source, name, &names).await?;
             }
         }
         Ok(found)
@@ -70,10 +73,10 @@ impl Member<'_> {
         let hasher = |end: &End| ContentHasher {
             references: comparison.references.clone(),
             computed: comparison.computed.clone(),
-            ..ContentHasher::without(end.shape.clone(), BTreeSet::new())
+            ..ContentHasher::ignoring_properties(end.shape.clone(), BTreeSet::new())
         };
         let (source, target) = (&comparison.source, &comparison.target);
-        let mut dangling = Dangling::at(
+        let mut dangling = DanglingReferenceFinder::new(
             &self.source,
             &comparison.policy,
             Renames::default(),
@@ -82,9 +85,13 @@ impl Member<'_> {
         let mut found = Vec::new();
         for keys in keys.chunks(comparison.group()) {
             let (ours, theirs) = (source.readable(keys).await?, target.readable(keys).await?);
-            let ours = hasher(source).of(&*ours.objects)?;
-            let theirs = hasher(target).of(&*theirs.objects)?;
-            found.extend(dangling.among(&ours, &theirs).await?);
+            let ours = hasher(source).hash_objects(&*ours.objects)?;
+            let theirs = hasher(target).hash_objects(&*theirs.objects)?;
+            found.extend(
+                dangling
+                    .objects_lacking_only_dangling_references(&ours, &theirs)
+                    .await?,
+            );
         }
         Ok(found)
     }

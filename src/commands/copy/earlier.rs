@@ -5,12 +5,13 @@ use crate::commands::copy::migration::{left_blocked, pause};
 use crate::commands::copy::{CopyOperation, CopyOptions};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
-    Continue, Marks, Same, as_source, ask, ask_activating, holds_only_intended, is_vouched_for,
-    may_continue, record_source_move, refused,
+    Marks, Resumption, Same, as_source, cannot_continue_error, decide_resumption,
+    holds_only_unfinished_batches, identify_activating_tenants, identify_collection,
+    is_vouched_for, record_source_move,
 };
 use crate::commands::live::obligations::{self, blocked_writes};
 use crate::commands::live::source::Inactive;
-use crate::commands::receiver::Created;
+use crate::commands::receiver::CreatedCollection;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Identity, Member};
@@ -26,7 +27,7 @@ pub(super) fn known(earlier: &Earlier, requests: &[CopyOptions]) -> Result<Vec<R
     let owed = earlier.folder.obligations()?;
     let known = |request: &CopyOptions| {
         Ok(RecordedEnds {
-            is_claimed: Created::claim(&owed, &request.name).is_some(),
+            is_claimed: CreatedCollection::creation_obligation(&owed, &request.name).is_some(),
             activated: earlier.activated(&request.collection)?,
             definition: definitions.next().map(Definition::parse).transpose()?,
         })
@@ -47,14 +48,16 @@ impl CopyOperation<'_> {
         let (folder, state) = earlier.job();
         let (client, name) = (&ends.source, &request.collection);
         if !is_continued {
-            blocked_writes::must_end(folder)?;
+            blocked_writes::mark_blocks_as_temporary(folder)?;
         }
         left_blocked::release(session, folder, client).await?;
         let policy = session.context().policy;
-        let marks = Marks::of_source(folder, name)?;
+        let marks = Marks::read_for_copy_source(folder, name)?;
         let same = match request.inactive {
-            Inactive::Activate => ask_activating(&policy, client, name, &marks, folder).await?,
-            _ => ask(&policy, client, name, &marks).await?,
+            Inactive::Activate => {
+                identify_activating_tenants(&policy, client, name, &marks, folder).await?
+            }
+            _ => identify_collection(&policy, client, name, &marks).await?,
         };
         let at_source = as_source(state)?;
         if is_continued {
@@ -62,30 +65,33 @@ impl CopyOperation<'_> {
                 Same::Unknown(_) => folder.open_store()?.job.tally_of(member).batches > 0,
                 _ => true,
             };
-            match may_continue(session, (&at_source, client), &same, has_committed)? {
-                Continue::AsItIs => {
+            match decide_resumption(session, (&at_source, client), &same, has_committed)? {
+                Resumption::AsItIs => {
                     let end = (&**client, self.source.reached.as_ref());
                     record_source_move(session, folder, end, name, &same).await?;
                 }
                 // Nothing was copied, so everything is read from the collection that is there now.
-                Continue::PlanAgain => {}
+                Resumption::PlanAgain => {}
             }
         }
         if is_vouched_for(session, &at_source, client, &same)
-            || obligations::may_undo(session, (folder, &at_source), (client, name), &same).await?
+            || obligations::may_undo_changes(session, (folder, &at_source), (client, name), &same)
+                .await?
         {
-            return obligations::settle(session, folder, client, name).await;
+            return obligations::undo_changes(session, folder, client, name).await;
         }
         match (
             &same,
-            obligations::owed_in(folder, client, name)?.is_empty(),
+            obligations::obligations_in_collection(folder, client, name)?.is_empty(),
         ) {
             (_, true) => Ok(()),
             (Same::Unknown(_), _) if is_continued => Ok(()),
-            (Same::Unknown(doubt), _) => {
-                Err(obligations::cannot_undo(state, folder, &doubt.to_string()))
-            }
-            (Same::No(why), _) => Err(obligations::cannot_undo(state, folder, why)),
+            (Same::Unknown(doubt), _) => Err(obligations::cannot_undo_error(
+                state,
+                folder,
+                &doubt.to_string(),
+            )),
+            (Same::No(why), _) => Err(obligations::cannot_undo_error(state, folder, why)),
             (Same::Yes(_), _) => Ok(()),
         }
     }
@@ -99,22 +105,28 @@ pub(super) async fn check_in_dry_run(
 ) -> Result<()> {
     let (policy, is_continued) = (session.context().policy, earlier.continues());
     let (folder, state) = earlier.job();
-    let check = async |client: &Client, name: &CollectionName, marks: Marks| match ask(
-        &policy, client, name, &marks,
-    )
-    .await?
-    {
-        Same::No(why) if marks.know_anything() => Err(refused(state, &why)),
-        _ => Ok(()),
-    };
+    let check =
+        async |client: &Client, name: &CollectionName, marks: Marks| match identify_collection(
+            &policy, client, name, &marks,
+        )
+        .await?
+        {
+            Same::No(why) if marks.has_any_evidence() => Err(cannot_continue_error(state, &why)),
+            _ => Ok(()),
+        };
     for planned in group.iter().filter(|it| !it.is_standby) {
         let (request, ends) = (&planned.request, &planned.ends);
         let (source, target) = (&request.collection, &request.name);
         if is_continued {
-            check(&ends.source, source, Marks::of_source(folder, source)?).await?;
+            check(
+                &ends.source,
+                source,
+                Marks::read_for_copy_source(folder, source)?,
+            )
+            .await?;
         }
         // A restart deletes the target that the job has created.
-        if is_continued || !state.spec.identity.merge && planned.target.exists() {
+        if is_continued || !state.spec.identity.merge && planned.target.collection_exists() {
             check(&ends.target, target, Marks::read(folder, state, target)?).await?;
         }
     }
@@ -134,13 +146,13 @@ pub(super) async fn recognise_targets(
     // The record of a standby identifies it.
     for planned in group.iter().filter(|it| !it.is_standby) {
         let holds_nothing_of_others = async |found: &Definition| {
-            let live = planned.target.handle(session, found);
-            holds_only_intended(&live, &earlier.folder, planned.target.member).await
+            let live = planned.target.collection_handle(session, found);
+            holds_only_unfinished_batches(&live, &earlier.folder, planned.target.member).await
         };
 
         if let replaced @ Fate::Replaced(_) = planned
             .target
-            .recognise(session, earlier, holds_nothing_of_others)
+            .decide_whether_earlier_job_continues(session, earlier, holds_nothing_of_others)
             .await?
         {
             fate = replaced;

@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::copy::changes::Changes;
-use crate::commands::receiver::{Aliases, Made, Shared, Stage, TargetFacts};
-use crate::commands::session::facts::learned_by;
+use crate::commands::receiver::{
+    CommonTargetFacts, PreparedCollection, SkippedAliases, Stage, TargetFacts,
+};
+use crate::commands::session::facts::require_stage_result;
 use crate::engine;
 use crate::error::Result;
 use crate::model::Key;
@@ -36,7 +38,7 @@ pub(super) struct MemberFacts {
     is_switched: Option<bool>,
     cut_over: Option<CutOver>,
     #[serde(flatten)]
-    pub shared: Shared,
+    pub shared: CommonTargetFacts,
     /// True if a pattern had matched the source, and it was deleted during the job.
     #[serde(default)]
     pub is_source_deleted: bool,
@@ -72,7 +74,7 @@ pub(super) struct Synced {
 /// The result of [`Stage::Create`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Created {
-    pub made: Made,
+    pub made: PreparedCollection,
     /// The tenants that are copied, with their final states.
     pub tenants: Vec<TenantState>,
     /// The names of all tenants of the source at the start.
@@ -159,7 +161,7 @@ impl CutOver {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Settled {
     /// The aliases that were not created.
-    pub aliases: Aliases,
+    pub aliases: SkippedAliases,
     /// Why the aliases of the source could not be listed.
     pub unlisted: Option<String>,
     /// The number of objects that were left out because they had expired.
@@ -169,7 +171,7 @@ pub(super) struct Settled {
 
 impl MemberFacts {
     pub fn created(&self) -> Result<&Created> {
-        learned_by(Stage::Create, self.created.as_ref())
+        require_stage_result(Stage::Create, self.created.as_ref())
     }
 
     pub fn catch_up(&mut self, done: CaughtUp) {
@@ -210,24 +212,24 @@ impl MemberFacts {
     }
 
     pub fn changes(&self) -> Result<&Changes> {
-        learned_by(Stage::Compare, self.changes.as_ref())
+        require_stage_result(Stage::Compare, self.changes.as_ref())
     }
 
     pub fn settled(&self) -> Result<&Settled> {
-        learned_by(Stage::Settle, self.settled.as_ref())
+        require_stage_result(Stage::Settle, self.settled.as_ref())
     }
 }
 
 impl TargetFacts for MemberFacts {
-    fn made(&self) -> Result<&Made> {
+    fn creation_result(&self) -> Result<&PreparedCollection> {
         Ok(&self.created()?.made)
     }
 
-    fn shared(&self) -> &Shared {
+    fn shared(&self) -> &CommonTargetFacts {
         &self.shared
     }
 
-    fn shared_mut(&mut self) -> &mut Shared {
+    fn shared_mut(&mut self) -> &mut CommonTargetFacts {
         &mut self.shared
     }
 }

@@ -14,11 +14,13 @@ use crate::commands::listing::versions::Versions;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::Guard;
 use crate::commands::live::source::{Inactive, SourceState};
-use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable, UNCOUNTED};
+use crate::commands::live::tenants::activation::{
+    ActivatingSource, IfUnreadable, TENANTS_WITH_COUNT_MISMATCH,
+};
 use crate::commands::live::{lookup, obligations};
 use crate::commands::receiver::{
-    ALIAS, Additions, ConflictSink, ContentHasher, Expiry, Made, Sinks, Target, TargetFacts,
-    inherit, lost_blobs,
+    COPY_SWITCH_ALIAS, ConflictSink, ContentHasher, Expiry, MissingProperties, PreparedCollection,
+    SinkFactory, Target, TargetFacts, blob_hash_warning, inherit_vectorizer_settings,
 };
 use crate::commands::session::Session;
 use crate::commands::session::notes::CATCH_UP;
@@ -47,23 +49,26 @@ impl Definitions {
         request: &CopyOptions,
         renames: &Renames,
         removed: &BTreeSet<String>,
-    ) -> Result<Additions> {
-        let source = request.subset.narrow(with_names(&self.source, renames)?)?;
+    ) -> Result<MissingProperties> {
+        let source = request
+            .subset
+            .keep_selected_properties(with_names(&self.source, renames)?)?;
         let mut wanted = source.properties()?;
         wanted.retain(|it| {
             !(removed.contains(&it.name) || request.skip_references && it.is_reference())
         });
         let names = wanted.into_iter().map(|property| property.name).collect();
-        let new = Additions::of(&with_properties(&source, &names)?, &self.target)?;
+        let new =
+            MissingProperties::between_schemas(&with_properties(&source, &names)?, &self.target)?;
         if new.is_empty() || request.reshape.is_empty() {
             return Ok(new);
         }
         // The target may have another vectorizer.
-        let whole = inherit(
-            &request.reshape.renamed(&source)?,
-            &new.in_addition_to(&self.target)?,
+        let whole = inherit_vectorizer_settings(
+            &request.reshape.schema_with_new_property_names(&source)?,
+            &new.added_to_schema(&self.target)?,
         )?;
-        Additions::of(&whole, &self.target)
+        MissingProperties::between_schemas(&whole, &self.target)
     }
 
     /// True if the source has other vectors than before. Dropping one changes objects without a new update time.
@@ -74,7 +79,7 @@ impl Definitions {
 }
 
 /// One collection of a running copy.
-pub(super) struct Member<'a> {
+pub(super) struct CollectionCopy<'a> {
     /// Its number in the group.
     pub number: job::Member,
     pub session: &'a Session,
@@ -98,12 +103,13 @@ pub(super) struct Member<'a> {
     pub target: Target<'a>,
 }
 
-impl Member<'_> {
+impl CollectionCopy<'_> {
     /// What the job records once it has `made` the target.
-    pub fn created(&self, made: Made) -> Result<Created> {
+    pub fn created(&self, made: PreparedCollection) -> Result<Created> {
         let mut removed = BTreeSet::new();
         if is_reshaped(&self.target.folder.state()?) {
-            let lacking = Additions::of(&self.source_definition, &made.definition)?;
+            let lacking =
+                MissingProperties::between_schemas(&self.source_definition, &made.definition)?;
             removed.extend(lacking.names().into_iter().map(str::to_owned));
         }
         Ok(Created {
@@ -117,9 +123,9 @@ impl Member<'_> {
     /// Reads the definitions of both ends.
     pub async fn definitions(&self) -> Result<Definitions> {
         let (name, version) = (&self.request.collection, self.source_version.clone());
-        let source = lookup::look_for(self.session, &self.source, name, version).await?;
+        let source = lookup::require_collection(self.session, &self.source, name, version).await?;
         let policy = self.session.context().policy;
-        let target = policy.run("find the collection", || self.target.current_definition());
+        let target = policy.run("find the collection", || self.target.fetch_current_schema());
         Ok(Definitions {
             source: source.definition,
             target: target.await?,
@@ -127,7 +133,11 @@ impl Member<'_> {
     }
 
     /// The selected properties that the source has gained during the copy and the target lacks.
-    pub fn new_properties(&self, facts: &MemberFacts, now: &Definitions) -> Result<Additions> {
+    pub fn new_properties(
+        &self,
+        facts: &MemberFacts,
+        now: &Definitions,
+    ) -> Result<MissingProperties> {
         now.new_properties(
             &self.request,
             &self.target.renames,
@@ -136,13 +146,15 @@ impl Member<'_> {
     }
 
     /// Adds properties to the target, and returns its new definition.
-    pub async fn add_properties(&self, new: &Additions) -> Result<Definition> {
+    pub async fn add_properties(&self, new: &MissingProperties) -> Result<Definition> {
         self.source_guard.check().await?;
         let policy = self.session.context().policy;
         let made = policy
-            .run("add properties", || self.target.extend(new))
+            .run("add properties", || {
+                self.target.add_properties_while_running(new)
+            })
             .await?;
-        let (name, words) = (&self.target.name, new.words());
+        let (name, words) = (&self.target.name, new.describe());
         let note = format!("new in the source and added to `{name}`: {words}");
         self.session.reporter.event(&Event::Note(&note));
         Ok(made)
@@ -164,7 +176,7 @@ impl Member<'_> {
 
     /// The alias that is to lead to the target, if any run of the job has named one.
     pub fn alias(&self) -> Result<Option<String>> {
-        ALIAS
+        COPY_SWITCH_ALIAS
             .of_member(self.number)
             .of(&self.target.folder.state()?)
     }
@@ -180,16 +192,21 @@ impl Member<'_> {
                 offloaded.join(", ")
             ));
         }
-        left_out
-            .extend(lost_blobs(&self.target.definition)?.filter(|_| self.expected() != Some(0)));
+        left_out.extend(
+            blob_hash_warning(&self.target.definition)?.filter(|_| self.expected() != Some(0)),
+        );
         let tally = job.tally_of(self.number);
-        left_out.extend(self.request.subset.missing_ids(tally, facts.distinct_ids));
+        left_out.extend(
+            self.request
+                .subset
+                .missing_ids_sentence(tally, facts.distinct_ids),
+        );
         Ok(left_out)
     }
 
     /// The number of activated tenants whose objects changed while they were read.
     pub fn uncounted(&self) -> Result<u64> {
-        let noted = UNCOUNTED
+        let noted = TENANTS_WITH_COUNT_MISMATCH
             .of_member(self.number)
             .of(&self.target.folder.state()?)?;
         Ok(noted.unwrap_or(0))
@@ -212,7 +229,7 @@ impl Member<'_> {
 
     /// True if the job has created the collection or the tenant that it writes, so that every object there is its own.
     pub fn owns_target(&self, facts: &MemberFacts) -> Result<bool> {
-        let existing = &facts.made()?.active | &facts.made()?.inactive;
+        let existing = &facts.creation_result()?.active | &facts.creation_result()?.inactive;
         let tenant = self.request.added_tenant();
         Ok(!self.request.merge || tenant.is_some_and(|tenant| !existing.contains(&tenant)))
     }
@@ -250,26 +267,33 @@ impl Member<'_> {
             tenants,
             &self.seen.to_activate,
         )
-        .following(&self.seen.presence)
+        .tracking_tenant_changes(&self.seen.presence)
         .if_unreadable(match self.request.inactive {
             Inactive::Skip => IfUnreadable::LeaveOut,
             _ => IfUnreadable::Fail,
         })
-        .guarded(Some(self.source_guard.clone()))
+        .with_identity_guard(Some(self.source_guard.clone()))
     }
 
     /// The sinks for objects with the definition `source`, in a target that has the definition `made`.
-    pub fn sinks<'s>(&'s self, source: &Definition, made: &'s Definition) -> Result<Sinks<'s>> {
+    pub fn sinks<'s>(
+        &'s self,
+        source: &Definition,
+        made: &'s Definition,
+    ) -> Result<SinkFactory<'s>> {
         let shape = written_shape(made, &self.target.renames)?;
-        Ok(Sinks {
+        Ok(SinkFactory {
             known_equal: None,
             target: &self.target,
             made,
-            references: self.request.reshape.reference_names(source)?,
+            references: self
+                .request
+                .reshape
+                .patched_reference_property_names(source)?,
             requirements: Requirements::of_live_source(made, !self.request.revectorize)?,
             hasher: ContentHasher {
                 hidden_vectors: self.selection.left_out.clone(),
-                ..ContentHasher::without(shape, BTreeSet::new())
+                ..ContentHasher::ignoring_properties(shape, BTreeSet::new())
             },
             is_stored_as_read: !is_reshaped(&self.target.folder.state()?),
             has_repeated_ids: false,
@@ -289,12 +313,12 @@ impl Member<'_> {
         facts: &MemberFacts,
     ) -> Result<(PassSource, ConflictSink)> {
         let target = &self.target;
-        target.confirm_grpc().await?;
+        target.confirm_grpc_reaches_same_server().await?;
         let source = self.source(&self.copied(facts)?, self.seen.fields);
         let is_own = |lane: &Lane| lane.member == self.number;
         let mut receipts = job.receipts_in_order();
         receipts.retain(|receipt| job.lane(receipt.lane).is_some_and(is_own));
-        let source = source.continuing(&receipts, &self.selection);
+        let source = source.continuing_from_receipts(&receipts, &self.selection);
         let versions = self.recorder()?;
         let sink = self.first_pass(job, facts, versions.file.clone())?;
         let now = Definitions {
@@ -324,14 +348,15 @@ impl Member<'_> {
     /// Ends the work on a collection whose source was deleted. The target keeps what it has.
     pub async fn leave_deleted(&self, facts: &mut MemberFacts) -> Result<()> {
         let (target, name) = (&self.target, &self.request.collection);
-        for owed in obligations::owed_in(&target.folder, &self.source, name)? {
+        for owed in obligations::obligations_in_collection(&target.folder, &self.source, name)? {
             target.folder.discharge(&owed)?;
         }
-        obligations::settle(self.session, &target.folder, &target.client, &target.name).await?;
-        target.inactive_tenants().await?;
-        target.inactive.forget()?;
+        obligations::undo_changes(self.session, &target.folder, &target.client, &target.name)
+            .await?;
+        target.deactivate_and_list_inactive_tenants().await?;
+        target.inactive.clear_record()?;
         (facts.shared.is_released, facts.is_source_deleted) = (true, true);
-        target.release()
+        target.discharge_obligations()
     }
 
     /// The versions of the source's objects that the target has.
@@ -351,7 +376,7 @@ impl Member<'_> {
         let comparison = Comparison::new(
             self.session,
             &self.request,
-            self.seen.live.with(&now.source),
+            self.seen.live.with_definition(&now.source),
             (&self.target.client, &now.target),
             (tenants, self.target.renames.clone()),
         )?
@@ -376,17 +401,21 @@ impl Member<'_> {
         };
         Ok(Settled {
             expired: self.count_expired(facts).await?,
-            aliases: self.target.make_aliases(&aliases).await?,
+            aliases: self.target.create_missing_aliases(&aliases).await?,
             unlisted,
         })
     }
 
     /// The number of selected objects in active tenants that were left out because they had expired.
     async fn count_expired(&self, facts: &MemberFacts) -> Result<u64> {
-        let Some(expiry) = Expiry::at(self.began, &self.source_definition)? else {
+        let Some(expiry) = Expiry::evaluated_at(self.began, &self.source_definition)? else {
             return Ok(0);
         };
-        let selection = expiry.expired(self.request.subset.selection(&self.source_definition)?)?;
+        let selection = expiry.select_expired(
+            self.request
+                .subset
+                .to_checked_selection(&self.source_definition)?,
+        )?;
         let tenants = self
             .compare_tenants(facts, &facts.followed_tenants())
             .await?
@@ -404,6 +433,7 @@ impl Member<'_> {
     /// recorded for the next run or for `jobs cancel`.
     pub async fn put_tenants_back(&self, outcome: &Result<Summary>) -> Result<()> {
         let ends = (&*self.target.folder, &*self.source);
-        obligations::settle_after(outcome, self.session, ends, &self.source_guard).await
+        obligations::undo_changes_after_attempt(outcome, self.session, ends, &self.source_guard)
+            .await
     }
 }

@@ -32,16 +32,18 @@ use std::sync::{Arc, OnceLock};
 use super::access::{Transfer, WithAccess};
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
-use super::live::identity::{Guard, Renewal, as_source, check_address, note_source};
-use super::live::source::Reads;
-use super::receiver::{self, Created, Rules, Target, Wording, subject_of};
+use super::live::identity::{Guard, Renewal, as_source, check_address, record_source_address};
+use super::live::source::ReadScope;
+use super::receiver::{
+    self, CreatedCollection, Target, TargetRules, Wording, display_names_of_group,
+};
 use super::request::{BlockWrites, CopyOptions, Work};
-use super::session::notes::SERVER_TIME;
+use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
-use super::session::{self, Claimed, Outcome, Running, Session, Unfinished};
+use super::session::{self, ClaimedJob, Outcome, Running, Session, Unfinished};
 use crate::commands::receiver::{Expiry, Receiver, TargetPlan};
-use crate::commands::session::notes::is_sync;
+use crate::commands::session::notes::is_sync_job;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{ConflictPolicy, Identity};
@@ -50,7 +52,7 @@ use crate::model::{CollectionName, matches_glob};
 pub(super) use cancel::cancel;
 use collection_plan::{CollectionPlan, Ends};
 pub(super) use earlier::decode_definitions;
-use member::Member;
+use member::CollectionCopy;
 use plan::plan;
 use request::first;
 pub(super) use request::with_noted_wishes;
@@ -60,8 +62,8 @@ pub(super) use unloaded::copy_what_loads;
 use verb::Copy;
 
 impl CopyOptions {
-    fn reads(&self) -> Reads<'_> {
-        Reads {
+    fn reads(&self) -> ReadScope<'_> {
+        ReadScope {
             within: None,
             collection: &self.collection,
             tenants: &self.tenants,
@@ -82,8 +84,8 @@ impl CopyOptions {
     }
 
     /// What is allowed in the target collection.
-    fn rules(&self) -> Rules {
-        Rules {
+    fn rules(&self) -> TargetRules {
+        TargetRules {
             words: Wording::COPY,
             merge: self.merge,
             on_conflict: self.on_conflict,
@@ -133,7 +135,7 @@ async fn attempt(
         if first(requests)?.sync.is_some() && driver.unfinished == Unfinished::Refuse {
             driver.unfinished = Unfinished::Resume;
         }
-        let outcome = driver.drive(&mut operation).await;
+        let outcome = driver.plan_and_run(&mut operation).await;
         let holds_targets = operation.holds_targets.load(Ordering::Relaxed);
         is_bound.store(holds_targets, Ordering::Relaxed);
         outcome
@@ -186,8 +188,8 @@ impl<'a> CopyOperation<'a> {
 
     /// True for an unfinished sync that creates no standby. A new job finds in the records what is left to do.
     fn replaces(&self, earlier: &Earlier) -> Result<bool> {
-        let are_syncs = first(&self.requests)?.sync.is_some() && is_sync(&earlier.state);
-        Ok(are_syncs && Created::all(&earlier.folder, &earlier.state)?.is_empty())
+        let are_syncs = first(&self.requests)?.sync.is_some() && is_sync_job(&earlier.state);
+        Ok(are_syncs && CreatedCollection::all_of_job(&earlier.folder, &earlier.state)?.is_empty())
     }
 
     /// Both servers.
@@ -197,41 +199,47 @@ impl<'a> CopyOperation<'a> {
 
     /// Refuses references that lead nowhere, and targets that applications already use.
     async fn check_group(&self, group: &[CollectionPlan], earlier: Option<&Earlier>) -> Result<()> {
-        receiver::check_earlier(self.session, &self.servers()?.target, earlier).await?;
+        receiver::refuse_earlier_job_if_targets_in_use(
+            self.session,
+            &self.servers()?.target,
+            earlier,
+        )
+        .await?;
         if earlier.is_some_and(|it| it.fate == Fate::Restarts) {
             group
                 .iter()
                 .try_for_each(CollectionPlan::check_not_in_use)?;
         }
-        receiver::check_references(self.session, &targets(group)).await
+        receiver::check_referenced_collections(self.session, &targets(group)).await
     }
 }
 
 impl Operation for CopyOperation<'_> {
     type Plan = Vec<CollectionPlan>;
 
-    fn key(&self) -> &Identity {
+    fn job_key(&self) -> &Identity {
         &self.identity
     }
 
-    fn check_addresses(&self, job: &State) -> Result<()> {
+    fn check_same_servers(&self, job: &State) -> Result<()> {
         check_address(self.session, job, &self.servers()?.target)?;
         check_address(self.session, &as_source(job)?, &self.servers()?.source)
     }
 
-    async fn has_lost_targets(&self, job: &State) -> Result<bool> {
+    async fn are_written_targets_gone(&self, job: &State) -> Result<bool> {
         // A sync and a live migration have changed more than their targets, so their user decides.
         let request = first(&self.requests)?;
         Ok(request.sync.is_none()
             && request.block_writes.is_none()
-            && receiver::has_lost_targets(self.session, &self.servers()?.target, job).await?)
+            && receiver::are_all_written_targets_gone(self.session, &self.servers()?.target, job)
+                .await?)
     }
 
-    async fn restart_questions(&self, earlier: &Earlier) -> Result<Vec<Question>> {
-        receiver::restart_questions(self.session, &self.servers()?.target, earlier).await
+    async fn questions_before_restart(&self, earlier: &Earlier) -> Result<Vec<Question>> {
+        receiver::questions_before_restart(self.session, &self.servers()?.target, earlier).await
     }
 
-    async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+    async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
         if self.replaces(earlier)? {
             earlier.fate = Fate::Replaced(None);
         } else {
@@ -242,7 +250,7 @@ impl Operation for CopyOperation<'_> {
             self.recognise_one_source(member, request, ends, earlier)
                 .await?;
         }
-        receiver::put_back(self.session, &self.servers()?.target, earlier).await
+        receiver::undo_temporary_changes(self.session, &self.servers()?.target, earlier).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<CollectionPlan>> {
@@ -256,7 +264,10 @@ impl Operation for CopyOperation<'_> {
         for (member, planned) in (0..).zip(&mut group) {
             let recorded = continued.map(|it| request::vectors_left_out(&it.state, member));
             let lacking = planned.choose_vectors(recorded.transpose()?)?;
-            planned.target.warn_of_erased(self.session, lacking).await?;
+            planned
+                .target
+                .warn_of_data_lost_by_overwriting(self.session, lacking)
+                .await?;
             if continued.is_none() {
                 planned.find_expired(self.session).await?;
                 Box::pin(planned.check_conversion(self.session)).await?;
@@ -264,18 +275,18 @@ impl Operation for CopyOperation<'_> {
         }
         if continued.is_none() {
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
-            Box::pin(receiver::plan_tenants(self.session, targets)).await?;
+            Box::pin(receiver::plan_tenant_activations(self.session, targets)).await?;
         }
         plan::blocked_writes::estimate(self.session, &mut group).await?;
         Ok(group)
     }
 
-    async fn repeat(
+    async fn outcome_if_already_done(
         &self,
         group: &Vec<CollectionPlan>,
         finished: &State,
     ) -> Result<Option<Outcome>> {
-        if is_sync(finished) {
+        if is_sync_job(finished) {
             return Ok(None);
         }
         already_done::answer_again(self.session, group, finished).await
@@ -296,7 +307,7 @@ impl Operation for CopyOperation<'_> {
         }
     }
 
-    async fn questions(
+    async fn questions_to_confirm(
         &self,
         group: &Vec<CollectionPlan>,
         earlier: Option<&Earlier>,
@@ -304,14 +315,14 @@ impl Operation for CopyOperation<'_> {
         plan::questions::questions(self.session, group, earlier).await
     }
 
-    fn accept(&mut self, group: &mut Vec<CollectionPlan>, risk: &Risk) {
+    fn accept_risk(&mut self, group: &mut Vec<CollectionPlan>, risk: &Risk) {
         let planned = group.iter_mut().map(|planned| &mut planned.request);
         for request in planned.chain(&mut self.requests) {
             request.revectorize |= matches!(risk, Risk::Cost(_));
         }
     }
 
-    async fn check(
+    async fn show_and_check_plan(
         &mut self,
         group: &Vec<CollectionPlan>,
         earlier: Option<&Earlier>,
@@ -334,11 +345,15 @@ impl Operation for CopyOperation<'_> {
         Ok(())
     }
 
-    async fn recognise(&self, group: &Vec<CollectionPlan>, earlier: &Earlier) -> Result<Fate> {
+    async fn decide_fate_of_earlier_job(
+        &self,
+        group: &Vec<CollectionPlan>,
+        earlier: &Earlier,
+    ) -> Result<Fate> {
         let fate = earlier::recognise_targets(self.session, group, earlier).await?;
         if fate == Fate::Continues {
             migration::pause::check_targets_unused(self.session, group, &earlier.state).await?;
-            if is_sync(&earlier.state) {
+            if is_sync_job(&earlier.state) {
                 Box::pin(sync::check_not_promoted(
                     self.session,
                     group,
@@ -353,27 +368,37 @@ impl Operation for CopyOperation<'_> {
         Ok(fate)
     }
 
-    async fn make_room(
+    async fn prepare_for_new_job(
         &self,
         group: &mut Vec<CollectionPlan>,
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Obligation>> {
         let new = group.iter_mut().filter(|planned| !planned.is_standby);
         let targets = new.map(|planned| &mut planned.target).collect();
-        receiver::make_room(self.session, &self.servers()?.target, targets, earlier).await
+        receiver::prepare_targets_for_writing(
+            self.session,
+            &self.servers()?.target,
+            targets,
+            earlier,
+        )
+        .await
     }
 
-    fn work(&self) -> Work {
+    fn options_to_record(&self) -> Work {
         Work::Copy(self.requests.clone())
     }
 
-    async fn begin(&self, group: &mut Vec<CollectionPlan>, new: NewJob<'_>) -> Result<Claimed> {
+    async fn create_job(
+        &self,
+        group: &mut Vec<CollectionPlan>,
+        new: NewJob<'_>,
+    ) -> Result<ClaimedJob> {
         let (group, ends) = (&*group, self.servers()?);
         let mut marks = Vec::new();
         for planned in group {
             let name = &planned.request.collection;
-            let found = planned.seen.marks().await?;
-            marks.push(found.at_source(&self.identity, name));
+            let found = planned.seen.collect_identity_marks().await?;
+            marks.push(found.keyed_as_copy_source(&self.identity, name));
         }
         let fill = |folder: &JobFolder| {
             marks.iter().try_for_each(|marks| marks.save(folder))?;
@@ -385,28 +410,33 @@ impl Operation for CopyOperation<'_> {
         let is_known = |it: &CollectionPlan| {
             !it.is_standby && it.seen.to_activate.is_empty() && !it.request.subset.selects_objects()
         };
-        let note_targets = receiver::notes_of_new_job(self.session, targets(group)).await?;
+        let note_targets =
+            receiver::state_initializer_for_new_job(self.session, targets(group)).await?;
         let server_time = first(group)?.seen.server_time;
         new.create(self.identity.clone(), fill, |state| {
             let total = || group.iter().map(|it| it.seen.count).sum();
             state.total = group.iter().all(is_known).then(total);
             note_targets(state);
-            note_source(state, &ends.source, self.source.reached.as_ref());
+            record_source_address(state, &ends.source, self.source.reached.as_ref());
             note_wishes(group, state);
-            if is_sync(state) {
+            if is_sync_job(state) {
                 sent::RECORDS_SENT.set(state);
             }
             for (member, planned) in (0..).zip(group) {
                 request::note_vectors(&planned.selection.left_out, member, state);
             }
             if let Some(time) = server_time {
-                SERVER_TIME.set(state, &time);
+                SERVER_START_TIME.set(state, &time);
             }
         })
     }
 
-    async fn run(&mut self, group: Vec<CollectionPlan>, claimed: Claimed) -> Result<Outcome> {
-        let subject = subject_of(&self.identity.targets().collect::<Vec<&str>>());
+    async fn run_job(
+        &mut self,
+        group: Vec<CollectionPlan>,
+        claimed: ClaimedJob,
+    ) -> Result<Outcome> {
+        let subject = display_names_of_group(&self.identity.targets().collect::<Vec<&str>>());
         let verb = verb(self, group, &claimed)?;
         // The last stage may still refuse the sync of standbys, so they get roles and users after the job.
         let only_syncs = verb.receiver.members.iter().all(|it| it.is_standby);
@@ -415,7 +445,7 @@ impl Operation for CopyOperation<'_> {
             verb: &verb,
             access: self.access.filter(|_| !only_syncs),
         };
-        let run = Box::pin(self.session.run(&job, claimed, &subject));
+        let run = Box::pin(self.session.run_job(&job, claimed, &subject));
         let outcome = migration::pause::with_heartbeat(first(&verb.receiver.members)?, run).await;
         for member in &verb.receiver.members {
             member.put_tenants_back(&outcome).await?;
@@ -423,12 +453,12 @@ impl Operation for CopyOperation<'_> {
         match outcome {
             Ok(summary) => verb.complete_report().map(|()| summary.into()),
             Err(error) if verb.is_sync() => {
-                verb.receiver.tidy_up(&error).await;
+                verb.receiver.clean_up_after_failure(&error).await;
                 // A job that stays is replaced by the next sync.
                 let _ = sync::leftover::close_refused(&verb.receiver.folder, &error);
                 Err(error)
             }
-            Err(error) => Err(verb.receiver.give_up(error).await),
+            Err(error) => Err(verb.receiver.end_failed_attempt(error).await),
         }
     }
 }
@@ -442,7 +472,7 @@ fn note_wishes(group: &[CollectionPlan], state: &mut State) {
 fn verb<'a>(
     operation: &CopyOperation<'a>,
     group: Vec<CollectionPlan>,
-    claimed: &Claimed,
+    claimed: &ClaimedJob,
 ) -> Result<Copy<'a>> {
     let (session, state) = (operation.session, &claimed.state);
     let targets = Target::open_all(session, &targets(&group), claimed)?;
@@ -456,7 +486,7 @@ fn verb<'a>(
             claimed.folder.clone(),
             members.collect::<Result<_>>()?,
         ),
-        moves_together: is_sync(state)
+        moves_together: is_sync_job(state)
             || request::switches_aliases(state)
             || request::block_writes(state)?.is_some(),
         judged: OnceLock::new(),
@@ -467,22 +497,27 @@ fn targets(group: &[CollectionPlan]) -> Vec<&TargetPlan> {
     group.iter().map(|planned| &planned.target).collect()
 }
 
-fn member<'a>(planned: CollectionPlan, target: Target<'a>, state: &State) -> Result<Member<'a>> {
+fn member<'a>(
+    planned: CollectionPlan,
+    target: Target<'a>,
+    state: &State,
+) -> Result<CollectionCopy<'a>> {
     let (request, source, folder) = (&planned.request, planned.ends.source, &target.folder);
     let source_name = request.collection.clone();
     let source_guard = Guard::of_source(source.clone(), source_name, folder.clone())?;
     // The last comparison must show every object that is not the source's, and no application may depend on it.
     let is_cut_over = request::switches_aliases(state) || request::block_writes(state)?.is_some();
     let may_renew = request.sync.is_some() || !request.merge && !is_cut_over;
-    let source_guard = source_guard.renewing(if may_renew {
+    let source_guard = source_guard.with_witness_renewal(if may_renew {
         Renewal::IfAnyExists
     } else {
         Renewal::Never
     });
-    source_guard.trust()?;
-    let began = session::notes::began(state)?;
-    let selection = Expiry::alive(planned.selection, &planned.ends.found.definition, began)?;
-    Ok(Member {
+    source_guard.mark_as_just_checked()?;
+    let began = session::notes::job_start_millis(state)?;
+    let selection =
+        Expiry::select_unexpired(planned.selection, &planned.ends.found.definition, began)?;
+    Ok(CollectionCopy {
         number: target.member,
         session: target.session,
         request: request.clone(),

@@ -3,19 +3,19 @@
 
 use crate::commands::copy::changes::{Change, Comparison};
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::member::{Definitions, Member};
+use crate::commands::copy::member::{CollectionCopy, Definitions};
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::listing::keys::Keys;
-use crate::commands::live::assurance::Record;
+use crate::commands::live::assurance::AssuranceRecord;
 use crate::commands::live::handle::Fields;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::Job;
 use crate::model::Key;
 
-impl Member<'_> {
-    pub(super) fn assurance(&self) -> Record<'_> {
-        Record {
+impl CollectionCopy<'_> {
+    pub(super) fn assurance(&self) -> AssuranceRecord<'_> {
+        AssuranceRecord {
             session: self.session,
             client: &self.source,
             name: &self.request.collection,
@@ -28,16 +28,20 @@ impl Member<'_> {
     pub(super) async fn spread_written(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         let versions = self.versions()?;
         // Unlike a listing, the versions include objects that were deleted from the source since.
-        self.target.spread_all(versions.between(None, None)).await?;
+        self.target
+            .replicate_all_written(versions.between(None, None))
+            .await?;
         if versions.count().await? >= job.tally_of(self.number).accepted {
             return Ok(());
         }
 
         let source = self
             .source(&self.copied(facts)?, Fields::Keys)
-            .without_counts();
+            .without_count_checks();
         let policy = self.session.context().policy;
-        self.target.spread_all(Keys::of(&policy, &source)).await
+        self.target
+            .replicate_all_written(Keys::of(&policy, &source))
+            .await
     }
 
     /// True if objects that only the source has are copied now. A cluster leaves objects out of a listing without an

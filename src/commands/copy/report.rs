@@ -6,14 +6,14 @@ use serde_json::{Value, json};
 
 use crate::commands::copy::changes::{ALTERED, Changes};
 use crate::commands::copy::facts::{MemberFacts, Synced};
-use crate::commands::copy::member::Member;
+use crate::commands::copy::member::CollectionCopy;
 use crate::commands::copy::migration::{DAMAGE, left_blocked};
 use crate::commands::copy::request::block_writes;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::drain;
-use crate::commands::receiver::{FoundConflicts, dangling_note};
+use crate::commands::receiver::{FoundConflicts, dangling_references_note};
 use crate::commands::session::notes::CATCH_UP;
-use crate::commands::session::rejects::{self, SameReason};
+use crate::commands::session::rejects::{self, RejectGroup};
 use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::job::{Job, Summary, Tally, Verdict};
@@ -29,7 +29,7 @@ pub(super) struct Judged {
     pub report: Value,
 }
 
-impl Member<'_> {
+impl CollectionCopy<'_> {
     pub(super) fn judge(&self, job: &Job, facts: &MemberFacts) -> Result<Judged> {
         let (mut summary, rejects) = match &facts.synced {
             _ if facts.is_source_deleted => (self.summarise_deleted(job), Vec::new()),
@@ -40,7 +40,7 @@ impl Member<'_> {
             summary.verdict = summary.verdict.max(Verdict::Different);
         }
         let tally = summary.tally;
-        let digests = facts.shared.digests();
+        let digests = facts.shared.verified_digests();
         let left_blocked = left_blocked::total(&self.target.folder)?;
         let mut report = json!({
             "source": self.request.collection.as_str(),
@@ -129,7 +129,7 @@ impl Member<'_> {
             let tenants = counted(done.tenants_skipped, "inactive tenant");
             notes.push(format!("left out: {tenants}"));
         }
-        notes.extend(dangling_note(done.dangling));
+        notes.extend(dangling_references_note(done.dangling));
         let mut verdict = judge_rejects(&done.rejects, 0, &mut notes);
         if !done.left_out.is_empty() {
             verdict = verdict.max(Verdict::Incomplete);
@@ -144,9 +144,9 @@ impl Member<'_> {
 
     /// Adds what is known about the replicas of both ends, and about the indexes of the target.
     fn judge_replicas(&self, notes: &mut Vec<String>) -> Result<Verdict> {
-        let verdict =
-            replicas::note(&self.target.folder, notes)?.max(self.target.judge_searches(notes)?);
-        notes.extend(self.assurance().sentence()?);
+        let verdict = replicas::verdict_on_missing_replicas(&self.target.folder, notes)?
+            .max(self.target.search_verdict_with_notes(notes)?);
+        notes.extend(self.assurance().summary_if_unproven()?);
         Ok(verdict.max(self.assurance().verdict()?))
     }
 
@@ -156,10 +156,10 @@ impl Member<'_> {
         facts: &MemberFacts,
         rejects: &[Reject],
     ) -> Result<Summary> {
-        let mut notes = Vec::from_iter(dangling_note(facts.dangling.len() as u64));
+        let mut notes = Vec::from_iter(dangling_references_note(facts.dangling.len() as u64));
         let mut verdict = judge_rejects(rejects, facts.changes()?.gone, &mut notes);
         verdict = verdict.max(judge_changes(facts.changes()?, self.is_move()?, &mut notes));
-        notes.extend(self.request.subset.sentences(tally.accepted));
+        notes.extend(self.request.subset.report_sentences(tally.accepted));
         let left_out = self.left_out(job, facts)?;
         if !left_out.is_empty() {
             verdict = verdict.max(Verdict::Incomplete);
@@ -174,13 +174,17 @@ impl Member<'_> {
         if let expired @ 1.. = facts.settled()?.expired {
             notes.push(format!("left out: {}", counted(expired, "expired object")));
         }
-        notes.extend(self.target.remarks()?);
-        notes.extend(FoundConflicts::of(job, self.number).sentence());
+        notes.extend(self.target.remarks_for_report()?);
+        notes.extend(FoundConflicts::from_receipts(job, self.number).summary_sentence());
         verdict = verdict.max(self.judge_migration(job, facts, &mut notes)?);
         verdict = verdict.max(self.judge_replicas(&mut notes)?);
-        verdict = verdict.max(facts.shared.judge(self.is_to_be_verified()?, &mut notes)?);
+        verdict = verdict.max(
+            facts
+                .shared
+                .verdict_with_notes(self.is_to_be_verified()?, &mut notes)?,
+        );
         if facts.is_switched() == Some(true) {
-            notes.extend(self.target.note_of_new_alias()?);
+            notes.extend(self.target.new_alias_warning()?);
         }
         Ok(Summary {
             verdict,
@@ -205,7 +209,8 @@ impl Member<'_> {
             ));
         }
         let stays = folder.obligations()?.iter().any(Obligation::may_stay);
-        let doubt = drain::doubt(folder)?.filter(|_| facts.is_switched() == Some(true));
+        let doubt =
+            drain::reason_writes_may_be_lost(folder)?.filter(|_| facts.is_switched() == Some(true));
         if let Some(done) = facts.cut_over_done().filter(|done| done.blocked_ms > 0) {
             let time = humantime::format_duration(Duration::from_millis(done.blocked_ms));
             let name = &self.request.collection;
@@ -270,7 +275,7 @@ impl Member<'_> {
         if let Some(why) = &settled.unlisted {
             left_out.push(format!("the aliases were not copied: {why}"));
         }
-        left_out.extend(settled.aliases.sentences());
+        left_out.extend(settled.aliases.explanations());
         Ok(left_out)
     }
 }
@@ -287,7 +292,11 @@ fn judge_rejects(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verd
     if rejected == 0 {
         return Verdict::Complete;
     }
-    notes.extend(rejects::grouped(rejects).iter().map(SameReason::sentence));
+    notes.extend(
+        rejects::group_by_reason(rejects)
+            .iter()
+            .map(RejectGroup::to_sentence),
+    );
 
     Verdict::Incomplete
 }

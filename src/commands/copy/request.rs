@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::commands::compare::verify::stage;
 use crate::commands::copy::{BlockWrites, CopyOptions};
-use crate::commands::receiver::{ALIAS, Reshape};
+use crate::commands::receiver::{COPY_SWITCH_ALIAS, Reshape};
 use crate::commands::session::notes::{CATCH_UP, SYNC};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind, Member};
@@ -74,7 +74,7 @@ pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
         .collect();
     let targets: Vec<&str> = requests.iter().map(|it| it.name.as_str()).collect();
     let plain = Identity::of(JobKind::Copy, &sources.join(", "), &targets.join(", "));
-    let mut settings: Vec<(String, String)> = inactive.setting().into_iter().collect();
+    let mut settings: Vec<(String, String)> = inactive.job_identity_setting().into_iter().collect();
     let is_reshaped = requests.iter().any(|it| !it.reshape.is_empty());
     // Each collection may have another part of the patch.
     let mut hashes = Vec::from_iter(requests.iter().map(|it| hash_of(&it.reshape)));
@@ -94,7 +94,7 @@ pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
     if sync.is_some() {
         settings.push((SYNC.to_owned(), "yes".to_owned()));
     }
-    Ok(subset.identify(Identity {
+    Ok(subset.add_to_job_identity(Identity {
         collections: if sources.len() > 1 {
             sources
         } else {
@@ -124,7 +124,7 @@ pub(super) fn is_reshaped(state: &State) -> bool {
 /// True if any run has named an alias for one of the collections.
 pub(super) fn switches_aliases(state: &State) -> bool {
     let mut members = (0..).zip(state.spec.identity.targets());
-    members.any(|(member, _)| ALIAS.of_member(member).is_in(state))
+    members.any(|(member, _)| COPY_SWITCH_ALIAS.of_member(member).is_in(state))
 }
 
 fn hash_of(reshape: &Reshape) -> String {
@@ -150,7 +150,7 @@ pub(super) fn note(request: &CopyOptions, member: Member, state: &mut State) {
         CATCH_UP.set(state);
     }
     if let Some(alias) = &request.switch_alias {
-        ALIAS.of_member(member).set(state, alias);
+        COPY_SWITCH_ALIAS.of_member(member).set(state, alias);
     }
     if let Some(block) = &request.block_writes {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
@@ -201,7 +201,7 @@ pub(in crate::commands) fn with_noted_wishes(
     request.verify |= stage::WANTED.is_in(state);
     request.force_schema |= FORCE_SCHEMA.is_in(state);
     request.revectorize |= REVECTORIZE.is_in(state);
-    request.switch_alias = ALIAS.of_member(member).of(state)?;
+    request.switch_alias = COPY_SWITCH_ALIAS.of_member(member).of(state)?;
     request.block_writes = block_writes(state)?;
     // A block implies it.
     request.catch_up |= CATCH_UP.is_in(state) && request.block_writes.is_none();

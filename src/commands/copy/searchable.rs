@@ -7,14 +7,14 @@ use tokio::sync::OnceCell;
 
 use crate::archive::Training;
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::member::Member;
+use crate::commands::copy::member::CollectionCopy;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::copy::request::block_writes;
 use crate::commands::copy::sent::Sent;
 use crate::commands::listing::pages::Pages;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::Fields;
-use crate::commands::receiver::{Supplier, Writer};
+use crate::commands::receiver::{IndexStageJob, Supplier};
 use crate::commands::session::Running;
 use crate::commands::session::notes::CATCH_UP;
 use crate::error::{Error, Kind, Restart, Result};
@@ -26,7 +26,7 @@ const PAGE: Budget = Budget::of(1_000, 4 << 20);
 /// The number of objects that are read by their ids at once.
 const BY_ID: usize = 100;
 
-impl Member<'_> {
+impl CollectionCopy<'_> {
     /// Returns once searches find what was copied so far.
     pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         let state = self.target.folder.state()?;
@@ -37,7 +37,7 @@ impl Member<'_> {
             accepted: job.tally_of(self.number).accepted,
             keys: OnceCell::new(),
         };
-        let tenants = self.filled(facts)?;
+        let tenants = self.tenants_with_objects(facts)?;
         self.target
             .make_searchable(&copied, self.request.merge.then_some(tenants))
             .await
@@ -45,7 +45,7 @@ impl Member<'_> {
 }
 
 struct CopiedObjects<'a> {
-    member: &'a Member<'a>,
+    member: &'a CollectionCopy<'a>,
     facts: &'a MemberFacts,
     accepted: u64,
     catches_up: bool,
@@ -56,7 +56,7 @@ impl CopiedObjects<'_> {
     /// The recorded keys. A power failure or another machine may lack some; then the source is listed, too.
     async fn read_keys(&self) -> Result<Versions> {
         let (member, versions) = (self.member, self.member.versions()?);
-        let keys = member.target.key_file("written")?;
+        let keys = member.target.open_emptied_key_file("written")?;
         keys.add_all(&versions)?;
         if keys.count().await? < self.accepted {
             let now = member
@@ -67,7 +67,7 @@ impl CopiedObjects<'_> {
                 now.active.binary_search(it).is_ok() || member.seen.to_activate.contains(it)
             });
             let (source, policy) = (
-                member.source(&tenants, Fields::Keys).without_counts(),
+                member.source(&tenants, Fields::Keys).without_count_checks(),
                 member.session.context().policy,
             );
             let mut pages = Pages::of(&policy, "list ids", &source, vec![Bounds::ALL_KEYS], PAGE);
@@ -113,7 +113,7 @@ impl CopiedObjects<'_> {
             });
             let source = member
                 .source(&inactive, member.seen.fields)
-                .without_counts();
+                .without_count_checks();
             let mut pages = member
                 .seen
                 .live
@@ -130,27 +130,27 @@ impl CopiedObjects<'_> {
     }
 }
 
-impl Writer for CopiedObjects<'_> {
-    fn written(&self) -> Running<'_, &Versions> {
+impl IndexStageJob for CopiedObjects<'_> {
+    fn written_keys(&self) -> Running<'_, &Versions> {
         Box::pin(self.keys.get_or_try_init(|| self.read_keys()))
     }
 
-    fn is_alone(&self) -> bool {
+    fn is_only_writer(&self) -> bool {
         self.facts.cut_over_done().is_none() && self.facts.is_switched().is_none()
     }
 
-    fn training(&self) -> Result<Option<Training>> {
-        if !self.is_alone() {
+    fn source_training_state(&self) -> Result<Option<Training>> {
+        if !self.is_only_writer() {
             return Ok(None);
         }
         self.member.source_training(self.facts)?().map(Some)
     }
 
-    fn catches_up(&self) -> bool {
+    fn copies_missing_objects_itself(&self) -> bool {
         self.catches_up
     }
 
-    fn write_again<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
+    fn write_again_from_source<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
         Box::pin(async move {
             // The second time, the objects that they refer to are there.
             if self.copy(keys).await?.is_empty() {

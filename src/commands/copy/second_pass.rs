@@ -4,16 +4,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::member::Member;
+use crate::commands::copy::member::CollectionCopy;
 use crate::commands::copy::source::{OnRead, PassSource};
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::Fields;
-use crate::commands::receiver::{ConflictSink, FirstPass, SecondPassOf, Supplier, TargetFacts};
+use crate::commands::receiver::{
+    ConflictSink, FirstPassOutcome, SecondPassMember, Supplier, TargetFacts,
+};
 use crate::error::Result;
 use crate::job::Job;
 use crate::journal::JobFolder;
 
-impl<'a> Member<'a> {
+impl<'a> CollectionCopy<'a> {
     /// The file with the existing objects that the first pass has not written. Positions in a live source change, so it holds
     /// keys. A merge that an earlier release has begun has no such file, and overwrites in its first pass.
     fn left_path(&self) -> Result<PathBuf> {
@@ -30,15 +32,21 @@ impl<'a> Member<'a> {
         let (target, path) = (&self.target, self.left_path()?);
         let is_recorded = self.request.merge
             && self.has_references()
-            && (path.exists() || !target.has_begun(job));
-        let sinks = self.sinks(&self.source_definition, &facts.made()?.definition)?;
-        let sink = sinks.first_pass(job, self.expected(), is_recorded)?;
+            && (path.exists() || !target.may_have_received_batches(job));
+        let sinks = self.sinks(
+            &self.source_definition,
+            &facts.creation_result()?.definition,
+        )?;
+        let sink = sinks.first_pass_sink(job, self.expected(), is_recorded)?;
         if !is_recorded {
             return Ok(sink);
         }
-        let (left, overwrites) = (Versions::open(&path)?, target.rules.replaces());
+        let (left, overwrites) = (
+            Versions::open(&path)?,
+            target.rules.may_overwrite_existing(),
+        );
         JobFolder::sync_names(&path)?;
-        Ok(sink.telling(move |keys| {
+        Ok(sink.reporting_unwritten_to(move |keys| {
             if overwrites {
                 // The target has the version of the source only once the second pass has read the object, too.
                 versions.set(keys, Version::Uncertain)?;
@@ -51,15 +59,20 @@ impl<'a> Member<'a> {
     pub(super) fn second_pass(
         &'a self,
         facts: &'a MemberFacts,
-    ) -> Result<SecondPassOf<'a, PassSource>> {
+    ) -> Result<SecondPassMember<'a, PassSource>> {
         let (path, rejected, rules) = (self.left_path()?, self.rejected(facts)?, self.target.rules);
-        let sinks = self.sinks(&self.source_definition, &facts.made()?.definition)?;
+        let sinks = self.sinks(
+            &self.source_definition,
+            &facts.creation_result()?.definition,
+        )?;
         let left = path.exists().then(|| Versions::open(&path).map(Arc::new));
         let left = left.transpose()?;
         let on_read = match &left {
-            Some(left) if rules.replaces() => OnRead::RecordLeft(self.recorder()?, left.clone()),
-            None if rules.keeps_existing() => {
-                let existing = Box::new(sinks.existing(rules.with_vectors)?);
+            Some(left) if rules.may_overwrite_existing() => {
+                OnRead::RecordLeft(self.recorder()?, left.clone())
+            }
+            None if rules.may_keep_existing() => {
+                let existing = Box::new(sinks.existing_objects_reader(rules.with_vectors)?);
                 OnRead::HideKept(existing, self.target.inactive.clone())
             }
             _ => OnRead::Nothing,
@@ -68,11 +81,13 @@ impl<'a> Member<'a> {
             OnRead::Nothing => Fields::Properties,
             _ => self.seen.fields,
         };
-        Ok(SecondPassOf {
-            overwrites: left.is_some() && rules.replaces(),
+        Ok(SecondPassMember {
+            overwrites: left.is_some() && rules.may_overwrite_existing(),
             source: PassSource {
                 matched: self.matched()?,
-                source: self.source(&self.copied(facts)?, fields).without_counts(),
+                source: self
+                    .source(&self.copied(facts)?, fields)
+                    .without_count_checks(),
                 on_read,
             },
             first_pass: Box::new(move |_, page| {
@@ -80,7 +95,7 @@ impl<'a> Member<'a> {
                 let left = left.transpose()?.unwrap_or_default();
                 let outcome = |key| {
                     let is_rejected = rejected.contains(key);
-                    FirstPass::of(!is_rejected && !left.contains(key), is_rejected)
+                    FirstPassOutcome::from_flags(!is_rejected && !left.contains(key), is_rejected)
                 };
                 Ok(page.keys.iter().map(outcome).collect())
             }),

@@ -86,7 +86,7 @@ impl Sent {
 
 /// Sorted by key.
 fn fingerprints(hasher: &ContentHasher, page: &Page) -> Result<Vec<(Key, Version)>> {
-    let contents = hasher.of(&*page.objects)?.into_iter();
+    let contents = hasher.hash_objects(&*page.objects)?.into_iter();
     let mut all =
         Vec::from_iter(contents.map(|(key, it)| (key, Version::Updated(it.fingerprint()))));
     all.sort_by(|one, two| one.0.cmp(&two.0));

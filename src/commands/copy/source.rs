@@ -101,7 +101,7 @@ impl PassSource {
                 let _in_use = Box::pin(inactive.activate(&tenants))
                     .await
                     .map_err(of_target)?;
-                let lacking = Box::pin(existing.lacking_references(&page)).await;
+                let lacking = Box::pin(existing.keys_lacking_references(&page)).await;
                 let lacking = lacking.map_err(of_target)?;
                 let shown = page.keys.iter().map(|key| lacking.contains(key));
                 page.objects = Arc::new(Masked(page.objects, PropertiesOf(shown.collect())));

@@ -14,7 +14,7 @@ impl CopyOptions {
     /// The request with the tenant that it moves out of this source, if it moves one.
     pub(super) fn with_move(&self, source: &Definition) -> Result<CopyOptions> {
         let (name, mut request) = (self.tenant_for_all.as_deref(), self.clone());
-        if name.is_none() && !(self.reshape.removes_tenants() && source.has_tenants()?) {
+        if name.is_none() && !(self.reshape.disables_multi_tenancy() && source.has_tenants()?) {
             return Ok(request);
         }
         if self.sync.is_some() && name.is_none() {

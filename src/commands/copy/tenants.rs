@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::commands::copy::changes::Changes;
 use crate::commands::copy::facts::{FollowedTenants, MemberFacts};
-use crate::commands::copy::member::Member;
+use crate::commands::copy::member::CollectionCopy;
 use crate::commands::live::tenants::presence;
 use crate::error::{Error, Kind, Result};
 use crate::model::Tenant;
@@ -32,7 +32,7 @@ impl SourceTenants {
     }
 }
 
-impl Member<'_> {
+impl CollectionCopy<'_> {
     /// The only tenant that is copied. The target has it under another name, so nothing there follows its state.
     async fn state_of_moved(&self, tenant: &Tenant) -> Result<SourceTenants> {
         let (name, mut found) = (&self.request.collection, SourceTenants::default());
@@ -67,7 +67,7 @@ impl Member<'_> {
             &self.target.inactive,
         );
         let (mut needed, is_move) = (self.request.in_target(&found.active), self.is_move()?);
-        needed.retain(|it| is_move || !inactive.borrows(it));
+        needed.retain(|it| is_move || !inactive.is_borrowed(it));
         inactive.keep_active(&Vec::from_iter(needed)).await?;
         Ok(found)
     }
@@ -113,7 +113,8 @@ impl Member<'_> {
         }
         // The list leaves out tenants that the key may not see.
         let unlisted = Vec::from_iter(copied.into_keys().map(Tenant::named));
-        let deleted = presence::deleted(&self.source, &self.request.collection, &unlisted).await?;
+        let deleted =
+            presence::deleted_tenants(&self.source, &self.request.collection, &unlisted).await?;
         if deleted.len() < unlisted.len() {
             return Err(Error::transient(
                 "the list of tenants lacks one that exists",

@@ -4,20 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::archive::Training;
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::member::Member;
-use crate::commands::live::indexes::{Filled, SourceTraining};
+use crate::commands::copy::member::CollectionCopy;
+use crate::commands::live::indexes::{FillProgress, SourceTraining};
 use crate::commands::live::quantizers;
-use crate::commands::receiver::Likeness;
+use crate::commands::receiver::TrainingLikeness;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::Job;
 use crate::model::{Definition, Tenant};
 use crate::pipe::Sink;
 
-impl Member<'_> {
+impl CollectionCopy<'_> {
     /// Records the state of the active tenants of the source.
     pub(super) async fn record_training(&self) -> Result<()> {
-        quantizers::record(&self.seen.live, &self.target.folder, &self.seen.chosen).await
+        quantizers::record_training_states(&self.seen.live, &self.target.folder, &self.seen.chosen)
+            .await
     }
 
     /// What the job has recorded about its source, by the tenants of the target.
@@ -26,15 +27,16 @@ impl Member<'_> {
         let (tenants, meaning) = (self.copied(facts)?, self.training_in_target()?);
         let in_target = Vec::from_iter(tenants.iter().map(|it| self.request.tenant_in_target(it)));
         Ok(Box::new(move || {
-            let states = quantizers::recorded(&folder, &name, &tenants)?;
+            let states = quantizers::recorded_training_states(&folder, &name, &tenants)?;
             let states = in_target.iter().cloned().zip(states.into_values());
-            Ok(meaning.apply(Training::of(states.collect())))
+            Ok(meaning.adapt_source_training(Training::of(states.collect())))
         }))
     }
 
-    fn training_in_target(&self) -> Result<Likeness> {
+    fn training_in_target(&self) -> Result<TrainingLikeness> {
         let is_selection = self.request.subset.selects_objects();
-        self.target.likeness(&self.source_definition, is_selection)
+        self.target
+            .training_likeness_to_source(&self.source_definition, is_selection)
     }
 
     /// Makes the sink of the first pass train.
@@ -51,20 +53,27 @@ impl Member<'_> {
             &facts.created()?.made.definition,
             self.source_training(facts)?,
         );
-        self.target.training(sink, job, made, source, &totals)
+        self.target
+            .wrap_sink_with_training(sink, job, made, source, &totals)
     }
 
     /// Trains those of these tenants of a standby that the source has trained since. They must be active at both ends.
     pub(super) async fn train_standby(&self, now: &Definition, tenants: Vec<Tenant>) -> Result<()> {
-        let Some(trainer) = self.target.trainer(now)?.filter(|_| !tenants.is_empty()) else {
+        let Some(trainer) = self
+            .target
+            .quantizer_trainer(now)?
+            .filter(|_| !tenants.is_empty())
+        else {
             return Ok(());
         };
         let (live, tenants) = (&self.seen.live, BTreeSet::from_iter(tenants));
-        let look = || Box::pin(quantizers::look(live, &tenants));
+        let look = || Box::pin(quantizers::fetch_training_states(live, &tenants));
         let states = live.policy.run("ask for the state of the indexes", look);
         let states: BTreeMap<Tenant, Option<bool>> = states.await?;
-        let source = self.training_in_target()?.apply(Training::of(states));
-        let outcome = trainer.train(&source, Some(&tenants), Filled::Earlier);
+        let source = self
+            .training_in_target()?
+            .adapt_source_training(Training::of(states));
+        let outcome = trainer.train(&source, Some(&tenants), FillProgress::Earlier);
         for note in Box::pin(outcome).await?.notes {
             self.session.reporter.event(&Event::Note(&note));
         }

@@ -25,7 +25,7 @@ pub(in crate::commands) async fn copy_what_loads(
     let mut left_out = Vec::new();
     // Applications move to all collections at once, or to none.
     let moves_together = |it: &CopyOptions| it.switch_alias.is_some() || it.block_writes.is_some();
-    let is_divisible = !driver.is_by_id && !requests.iter().any(moves_together);
+    let is_divisible = !driver.is_resumed_by_id && !requests.iter().any(moves_together);
     loop {
         let driver = Driver {
             request: &request,
@@ -59,7 +59,10 @@ async fn find_left_out(
     all: &[CopyOptions],
     first: &Error,
 ) -> Result<Vec<LeftOut>> {
-    let (source, target) = (source.client(Role::Source)?, target.client(Role::Target)?);
+    let (source, target) = (
+        source.new_client(Role::Source)?,
+        target.new_client(Role::Target)?,
+    );
     let (mut left_out, mut intact) = (Vec::new(), Vec::new());
     for request in all {
         let mut found = None;
@@ -77,7 +80,12 @@ async fn find_left_out(
         match found {
             Some(part) => left_out.push(part),
             None => {
-                let live = lookup::find(driver.session, &source, &request.collection).await?;
+                let live = lookup::connect_and_find_collection(
+                    driver.session,
+                    &source,
+                    &request.collection,
+                )
+                .await?;
                 let referred = live.definition.referred_collections()?.into_iter();
                 intact.push((
                     request,

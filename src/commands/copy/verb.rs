@@ -7,16 +7,17 @@ use serde_json::json;
 
 use crate::commands::compare::verify::stage;
 use crate::commands::copy::facts::{CopyFacts, MemberFacts};
-use crate::commands::copy::member::Member;
+use crate::commands::copy::member::CollectionCopy;
 use crate::commands::copy::migration::{self, Participant};
 use crate::commands::copy::report::Judged;
 use crate::commands::copy::request::{block_writes, switches_aliases};
 use crate::commands::copy::sync;
 use crate::commands::receiver::{
-    Finished, Receiver, Stage, Supplier, Target, create_all, second_pass_ends,
+    FinishedTarget, Receiver, Stage, Supplier, Target, create_or_check_targets,
+    second_pass_source_and_sink,
 };
 use crate::commands::session::notes::CATCH_UP;
-use crate::commands::session::rejects::{self, SameReason};
+use crate::commands::session::rejects::{self, RejectGroup};
 use crate::commands::session::{Running, add_to_report};
 use crate::engine::{Ends, FarSource, Stage as _, Verb};
 use crate::error::Result;
@@ -27,7 +28,7 @@ use crate::weaviate::TenantState;
 
 /// The collections that one job copies.
 pub(super) struct Copy<'a> {
-    pub receiver: Receiver<'a, Member<'a>>,
+    pub receiver: Receiver<'a, CollectionCopy<'a>>,
     /// True if applications move to the targets at the end. Then no collection is finished without the others.
     pub moves_together: bool,
     /// The results for each collection, for the report.
@@ -53,7 +54,7 @@ impl Copy<'_> {
             Stage::CheckStandbys => sync::check_standbys(&group).await?,
             Stage::Sync => {
                 sync::sync(&mut group).await?;
-                self.receiver.give_back().await?;
+                self.receiver.deactivate_borrowed_tenants().await?;
             }
             Stage::CatchUp => {
                 // The long wait comes first, so that little changes after the last pass.
@@ -77,7 +78,11 @@ impl Copy<'_> {
             | Stage::RecordStandby
             | Stage::Settle
             | Stage::Release
-            | Stage::Switch => self.receiver.run_each(stage, job, group).await?,
+            | Stage::Switch => {
+                self.receiver
+                    .run_stage_for_each_member(stage, job, group)
+                    .await?
+            }
         }
         Ok(())
     }
@@ -88,7 +93,7 @@ impl Copy<'_> {
         for (member, facts) in self.receiver.members.iter().zip(&facts.members) {
             if facts.shared.is_released {
                 let judged = member.judge(job, facts)?;
-                finished.push(Finished {
+                finished.push(FinishedTarget {
                     name: member.target.name.clone(),
                     verdict: judged.summary.verdict,
                     notes: judged.summary.notes.clone(),
@@ -102,7 +107,7 @@ impl Copy<'_> {
 
     fn stages(&self, facts: &CopyFacts) -> Result<(Vec<Stage>, Vec<Stage>)> {
         let (state, is_sync) = (self.receiver.folder.state()?, self.is_sync());
-        let any = |is: fn(&Member<'_>) -> bool| self.receiver.members.iter().any(is);
+        let any = |is: fn(&CollectionCopy<'_>) -> bool| self.receiver.members.iter().any(is);
         // Once an alias was switched, applications write to the target, and nothing may be copied any more.
         let may_block =
             |facts: &MemberFacts| facts.is_switched().is_none() || facts.cut_over_done().is_some();
@@ -113,7 +118,7 @@ impl Copy<'_> {
             .any(|it| it.is_switched() == Some(true));
         let is_growing = any(|it| it.is_standby) && any(|it| !it.is_standby);
         let catches_up = CATCH_UP.is_in(&state) && !is_blocking && !is_switched;
-        Ok(self.receiver.stages(&[
+        Ok(self.receiver.stages_before_and_after_passes(&[
             (Stage::CheckStandbys, is_growing),
             (Stage::FindIds, any(|it| it.may_repeat_ids())),
             (Stage::CheckReplicas, any(|it| it.target.has_replicas())),
@@ -144,8 +149,8 @@ impl Copy<'_> {
         if self.receiver.members.len() == 1 {
             stage::complete_report(folder)?;
         }
-        let reasons = rejects::by_reason(folder, None)?;
-        let reasons: Vec<_> = reasons.iter().map(SameReason::value).collect();
+        let reasons = rejects::read_grouped_by_reason(folder, None)?;
+        let reasons: Vec<_> = reasons.iter().map(RejectGroup::to_report_json).collect();
         add_to_report(folder, "rejects", json!({"by_reason": reasons}))
     }
 }
@@ -174,7 +179,7 @@ impl Verb for Copy<'_> {
         if self.moves_together {
             return (0..self.members()).filter(|it| *it != member).collect();
         }
-        self.receiver.dependents(member)
+        self.receiver.members_referring_to(member)
     }
 
     async fn run(&self, stage: Stage, job: &Job, mut facts: CopyFacts) -> Result<CopyFacts> {
@@ -222,7 +227,7 @@ impl Verb for Copy<'_> {
         for (member, facts) in open {
             all.push(member.second_pass(facts)?);
         }
-        second_pass_ends(all).await
+        second_pass_source_and_sink(all).await
     }
 
     fn summary(&self, job: &Job, facts: &CopyFacts) -> Result<Summary> {
@@ -252,14 +257,14 @@ async fn create(mut group: Vec<Participant<'_>>) -> Result<()> {
             member.request.in_target(&member.seen.chosen),
         ));
     }
-    let all = create_all(targets).await?;
+    let all = create_or_check_targets(targets).await?;
     for ((member, facts), made) in group.into_iter().zip(all) {
         facts.created = Some(member.created(made)?);
     }
     Ok(())
 }
 
-impl Supplier for Member<'_> {
+impl Supplier for CollectionCopy<'_> {
     type Facts = MemberFacts;
 
     fn target(&self) -> &Target<'_> {
@@ -270,13 +275,13 @@ impl Supplier for Member<'_> {
         !self.is_standby
     }
 
-    fn tenants(&self, facts: &MemberFacts) -> Result<Vec<TenantState>> {
+    fn tenants_to_create(&self, facts: &MemberFacts) -> Result<Vec<TenantState>> {
         let (mut tenants, followed) = (facts.created()?.tenants.clone(), facts.followed_tenants());
         tenants.retain(|tenant| followed.has(&tenant.name, true));
         Ok(tenants)
     }
 
-    fn filled(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
+    fn tenants_with_objects(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
         Ok(self.request.in_target(&self.copied(facts)?))
     }
 
@@ -313,7 +318,7 @@ impl Supplier for Member<'_> {
         command + " --merge"
     }
 
-    fn run<'s>(
+    fn run_source_stage<'s>(
         &'s self,
         stage: Stage,
         job: &'s Job,

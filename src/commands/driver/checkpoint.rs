@@ -21,9 +21,9 @@ use crate::journal::checkpoint::{Cipher, Hold, KeyName, Keys, is_of_one_log};
 use crate::journal::{Checkpoint, Holder};
 
 /// Encrypts and decrypts the files of a checkpoint with age, using the key that `--index-key` names.
-struct IndexKeys;
+struct IndexKeyCipher;
 
-impl Cipher for IndexKeys {
+impl Cipher for IndexKeyCipher {
     fn encrypt(&self, key: &KeyName, plain: &[u8]) -> Result<Vec<u8>> {
         encrypt_for(std::slice::from_ref(&key.public), plain)
     }
@@ -68,7 +68,7 @@ pub(crate) fn use_index_key(
         })
     };
     checkpoint.use_keys(Keys {
-        cipher: &IndexKeys,
+        cipher: &IndexKeyCipher,
         own: file.map(name).transpose()?,
         starts_jobs,
     });
@@ -78,7 +78,7 @@ pub(crate) fn use_index_key(
 /// Gives the checkpoint the protection that the request asks for its archives, as far as possible. The checkpoint
 /// becomes append-only if it lies at an append-only destination, and the user is warned if the archives are encrypted
 /// but the checkpoint is not.
-pub(crate) fn protect(session: &Session, request: &Request) -> Result<()> {
+pub(crate) fn protect_like_archives(session: &Session, request: &Request) -> Result<()> {
     let Some(checkpoint) = session.state.checkpoint() else {
         return Ok(());
     };
@@ -104,7 +104,7 @@ pub(crate) fn protect(session: &Session, request: &Request) -> Result<()> {
         _ => (false, None),
     };
     if let Some(destination) = append_only {
-        checkpoint.append_only_at(lookup::absolute(destination)?.as_ref());
+        checkpoint.append_only_at(lookup::absolute_path(destination)?.as_ref());
     }
     if is_encrypted && !checkpoint.has_key() {
         session.warn(&format!(
@@ -119,7 +119,10 @@ pub(crate) fn protect(session: &Session, request: &Request) -> Result<()> {
 /// Downloads the jobs of the named checkpoint logs into the scratch state directory. Returns the errors of the logs
 /// that cannot be read, instead of failing: a damaged log must not stop the others, and the command of its own job
 /// meets the error again.
-pub(crate) fn fetch(checkpoint: &Checkpoint, logs: &[String]) -> Result<Vec<Error>> {
+pub(crate) fn fetch_checkpoint_logs(
+    checkpoint: &Checkpoint,
+    logs: &[String],
+) -> Result<Vec<Error>> {
     let mut unreadable = Vec::new();
     for log in logs {
         match checkpoint.fetch(log) {
@@ -133,7 +136,7 @@ pub(crate) fn fetch(checkpoint: &Checkpoint, logs: &[String]) -> Result<Vec<Erro
 /// Returns `server` with a check before each write that this process still holds its leases at the checkpoint. Also
 /// gives the checkpoint this process's retry policy, its write timeout and a way to stop it. Without a checkpoint, the
 /// server is returned unchanged.
-pub(crate) fn guarded(session: &Session, server: &Server) -> Result<Server> {
+pub(crate) fn server_with_lease_check(session: &Session, server: &Server) -> Result<Server> {
     let Some(checkpoint) = session.state.checkpoint().cloned() else {
         return Ok(server.clone());
     };
@@ -156,12 +159,12 @@ pub(crate) fn guarded(session: &Session, server: &Server) -> Result<Server> {
         Err(error) if error.kind() == Kind::Exhausted => Err(Error::transient(error.message())),
         checked => checked,
     };
-    Ok(server.with_gate(Arc::new(gate)))
+    Ok(server.with_write_gate(Arc::new(gate)))
 }
 
 /// Takes ownership of a checkpoint log from whichever process holds it, and waits until that process can no longer
 /// write to a server. Returns `None` if this process already holds the log.
-pub(crate) async fn take_over(
+pub(crate) async fn take_over_log(
     session: &Session,
     checkpoint: &Checkpoint,
     log: &str,
@@ -173,14 +176,14 @@ pub(crate) async fn take_over(
         session.warn(&format!("taking the job over from {holder}"));
     }
     let hold = checkpoint.hold(log)?;
-    outwait(session, &hold).await?;
+    wait_for_previous_owner(session, &hold).await?;
     Ok(Some(hold))
 }
 
 /// After a takeover, waits until the previous owner of the jobs can no longer write to a server, because a server has
 /// no conditional write that would stop that process. There is no wait if the previous owner had nothing to write. An
 /// unfinished restore that may have written objects is also marked to be verified.
-pub(crate) async fn outwait(session: &Session, hold: &Hold) -> Result<()> {
+pub(crate) async fn wait_for_previous_owner(session: &Session, hold: &Hold) -> Result<()> {
     let Some(time) = hold.contest() else {
         return Ok(());
     };
@@ -217,21 +220,21 @@ pub(crate) async fn outwait(session: &Session, hold: &Hold) -> Result<()> {
 }
 
 /// The error for a job that another process, on this or another machine, is working on. `what` names the job.
-pub(crate) fn in_use(what: &str, holder: &Holder) -> Error {
+pub(crate) fn job_in_use_error(what: &str, holder: &Holder) -> Error {
     Error::new(Kind::Locked, format!("{what} is in use by {holder}"))
         .with_hint("wait until that process ends, or pass --resume to take it over")
 }
 
 /// Replaces `error` by its real cause, if another process has taken the job over or the checkpoint's store is lost.
 /// Both show up as other errors, such as an interruption. Any other error is returned unchanged.
-pub(crate) fn explain(session: &Session, error: Error) -> Error {
+pub(crate) fn replace_error_by_takeover(session: &Session, error: Error) -> Error {
     // A process that was suspended may fail on its successor's changes before it notices the takeover, so the store is
     // asked.
     let is_stop = matches!(error.kind(), Kind::Interrupted | Kind::Exhausted);
     if let Some(checkpoint) = session.state.checkpoint().filter(|_| !is_stop) {
         let _ = checkpoint.check_leases(true);
     }
-    match fenced(session) {
+    match lost_ownership_error(session) {
         Some(cause) if cause.hint().is_none() => cause.with_hint_of(&error),
         cause => cause.unwrap_or(error),
     }
@@ -239,6 +242,6 @@ pub(crate) fn explain(session: &Session, error: Error) -> Error {
 
 /// The error which says that another process has taken this process's job over, or that its checkpoint is lost. `None`
 /// if neither is known to have happened.
-pub(crate) fn fenced(session: &Session) -> Option<Error> {
+pub(crate) fn lost_ownership_error(session: &Session) -> Option<Error> {
     session.state.checkpoint()?.check_not_fenced().err()
 }

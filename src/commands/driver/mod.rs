@@ -17,13 +17,16 @@ use crate::commands::access::Transfer;
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::request::{Request, Work};
-use crate::commands::session::cancel::forget;
+use crate::commands::session::cancel::drop_obligations_and_delete_job;
 use crate::commands::session::notes::{
-    JOURNAL_LOST, OWN_TIME, REPLACED_JOB, REPLACES, RESUMED, RUN, SKIPS_INDEX_WAIT,
+    JOURNAL_LOST, LOCAL_START_TIME, REPLACED_JOB, REPLACES_A_JOB, RESUME_COUNT, RUN,
+    SKIPS_INDEX_WAIT,
 };
 use crate::commands::session::question::{Confirm, Question, Risk};
 use crate::commands::session::shares::{PLANNED, RUN_ID, SHARES};
-use crate::commands::session::{Claimed, Outcome, Session, Unfinished, describe};
+use crate::commands::session::{
+    ClaimedJob, Outcome, Session, Unfinished, describe_source_and_target,
+};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Notice};
 use crate::job::{Identity, JobId, JobKind, Spec};
@@ -38,32 +41,32 @@ pub(super) trait Operation {
 
     /// The kind of job, its source and its target, by which an unfinished job of the same command is found. Only one
     /// unfinished job may have the same key.
-    fn key(&self) -> &Identity;
+    fn job_key(&self) -> &Identity;
 
     /// Fails if the unfinished `job` was started against other servers than those that this command connects to.
-    fn check_addresses(&self, job: &State) -> Result<()>;
+    fn check_same_servers(&self, job: &State) -> Result<()>;
 
     /// Fails if a repeated command must not take the unfinished job over from a process that may still be alive. Only
     /// `jobs resume` may then take the job over.
-    fn check_takeover(&self, _: &State) -> Result<()> {
+    fn check_takeover_allowed(&self, _: &State) -> Result<()> {
         Ok(())
     }
 
     /// True if everything that an unfinished job has written is gone, because its target collections no longer exist. A
     /// repeated command then starts over instead of resuming.
-    async fn has_lost_targets(&self, _: &State) -> Result<bool> {
+    async fn are_written_targets_gone(&self, _: &State) -> Result<bool> {
         Ok(false)
     }
 
     /// The questions that the user must confirm before `--restart` undoes the earlier, unfinished job.
-    async fn restart_questions(&self, _: &Earlier) -> Result<Vec<Question>> {
+    async fn questions_before_restart(&self, _: &Earlier) -> Result<Vec<Question>> {
         Ok(Vec::new())
     }
 
     /// Checks that the source is still that of the earlier, unfinished job, and undoes that job's temporary changes to
     /// the source, so that the plan sees the source as the user left it. May decide that a new job replaces the earlier
     /// one. Not called in a dry run.
-    async fn recognise_source(&self, _: &mut Earlier) -> Result<()> {
+    async fn check_source_and_undo_changes(&self, _: &mut Earlier) -> Result<()> {
         Ok(())
     }
 
@@ -72,13 +75,17 @@ pub(super) trait Operation {
 
     /// The full identity of the planned job: its key and the settings that a later command must match to resume the
     /// job.
-    fn identity(&self, _: &Self::Plan) -> Identity {
-        self.key().clone()
+    fn job_identity(&self, _: &Self::Plan) -> Identity {
+        self.job_key().clone()
     }
 
     /// Returns the outcome of the `finished` job with the same identity, if a repeated command has nothing left to do.
     /// `None` means that a new job must run.
-    async fn repeat(&self, _: &Self::Plan, _finished: &State) -> Result<Option<Outcome>> {
+    async fn outcome_if_already_done(
+        &self,
+        _: &Self::Plan,
+        _finished: &State,
+    ) -> Result<Option<Outcome>> {
         Ok(None)
     }
 
@@ -88,41 +95,53 @@ pub(super) trait Operation {
 
     /// The questions that the user must confirm before the plan is carried out. Empty if the user has already confirmed
     /// them for the earlier, unfinished job.
-    async fn questions(&self, _: &Self::Plan, _: Option<&Earlier>) -> Result<Vec<Question>> {
+    async fn questions_to_confirm(
+        &self,
+        _: &Self::Plan,
+        _: Option<&Earlier>,
+    ) -> Result<Vec<Question>> {
         Ok(Vec::new())
     }
 
     /// Tells the operation that the user has confirmed a risk of the plan, so that the operation can adjust the plan.
-    fn accept(&mut self, _: &mut Self::Plan, _: &Risk) {}
+    fn accept_risk(&mut self, _: &mut Self::Plan, _: &Risk) {}
 
     /// Shows the plan to the user, and fails if the servers, the keys or the destination do not allow the job.
-    async fn check(&mut self, plan: &Self::Plan, earlier: Option<&Earlier>) -> Result<()>;
+    async fn show_and_check_plan(
+        &mut self,
+        plan: &Self::Plan,
+        earlier: Option<&Earlier>,
+    ) -> Result<()>;
 
     /// Decides whether the earlier, unfinished job can continue with the collections that exist now, or must be
     /// replaced by a new job.
-    async fn recognise(&self, plan: &Self::Plan, earlier: &Earlier) -> Result<Fate>;
+    async fn decide_fate_of_earlier_job(
+        &self,
+        plan: &Self::Plan,
+        earlier: &Earlier,
+    ) -> Result<Fate>;
 
     /// Prepares for a new job: undoes what the earlier, unfinished job has done, and refuses a target that cannot be
     /// used. Returns the obligations of the earlier job that the new job takes over.
-    async fn make_room(
+    async fn prepare_for_new_job(
         &self,
         plan: &mut Self::Plan,
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Obligation>>;
 
     /// Deletes the folder of the earlier, unfinished job, which has no obligations left.
-    fn discard(&self, folder: JobFolder, _: &State) -> Result<()> {
+    fn delete_earlier_job(&self, folder: JobFolder, _: &State) -> Result<()> {
         folder.remove()
     }
 
     /// The options of the operation, in the form in which the job records them in its `request.json`.
-    fn work(&self) -> Work;
+    fn options_to_record(&self) -> Work;
 
     /// Creates the new job in the state directory, with the files and notes that its stages need.
-    async fn begin(&self, plan: &mut Self::Plan, new: NewJob<'_>) -> Result<Claimed>;
+    async fn create_job(&self, plan: &mut Self::Plan, new: NewJob<'_>) -> Result<ClaimedJob>;
 
     /// Runs the new or resumed job, and undoes its temporary changes whether it succeeds or fails.
-    async fn run(&mut self, plan: Self::Plan, claimed: Claimed) -> Result<Outcome>;
+    async fn run_job(&mut self, plan: Self::Plan, claimed: ClaimedJob) -> Result<Outcome>;
 }
 
 /// Takes the operations of one request through the life cycle of a job: lock, plan, confirm, start or resume, and run.
@@ -138,10 +157,10 @@ pub(super) struct Driver<'a> {
     /// The id of the run (one command over several collections) that the jobs belong to, if there is one.
     pub run: Option<&'a JobId>,
     /// True if the user resumes a job or a run by its id, and so has not seen the plan again.
-    pub is_by_id: bool,
+    pub is_resumed_by_id: bool,
     /// Set if the job is one step of a larger operation, such as the backup before a clear. The job then records the
     /// options of that larger operation instead of its own, so that a resume continues with the whole operation.
-    pub step_of: Option<Work>,
+    pub enclosing_work: Option<Work>,
     /// The roles and users that are added to the target server before the objects are written.
     pub access: Option<&'a Transfer<'a>>,
     /// Collects the archives that backups create. At its end, the run adds those archives to the catalogues of their
@@ -158,23 +177,24 @@ impl<'a> Driver<'a> {
             unfinished: session.unfinished,
             confirm: None,
             run: None,
-            is_by_id: false,
-            step_of: None,
+            is_resumed_by_id: false,
+            enclosing_work: None,
             access: None,
             new_archives: None,
         }
     }
 
     /// Locks and plans the operation, and then runs it as a new job or resumes its unfinished job.
-    pub async fn drive<O: Operation>(&self, operation: &mut O) -> Result<Outcome> {
-        let _claim = self.session.claim(operation.key())?;
-        let _hold = self.hold_checkpoint(operation).await?;
-        let earlier = self.find_earlier(operation);
+    pub async fn plan_and_run<O: Operation>(&self, operation: &mut O) -> Result<Outcome> {
+        let _claim = self.session.lock_source_and_target(operation.job_key())?;
+        let _hold = self.acquire_job_at_checkpoint(operation).await?;
+        let earlier = self.find_earlier_job(operation);
         let unfinished = earlier.iter().flatten().find(|it| it.may_have_written());
         let unfinished = unfinished.map(|it| it.state.job.clone());
         let mut attempted = Vec::new();
         let outcome =
-            async { Box::pin(self.drive_claimed(operation, earlier?, &mut attempted)).await }.await;
+            async { Box::pin(self.plan_and_run_locked(operation, earlier?, &mut attempted)).await }
+                .await;
         outcome.map_err(|error| {
             for job in &attempted {
                 self.session
@@ -187,7 +207,7 @@ impl<'a> Driver<'a> {
                 }
                 _ => error,
             };
-            checkpoint::explain(self.session, error)
+            checkpoint::replace_error_by_takeover(self.session, error)
         })
     }
 
@@ -195,9 +215,12 @@ impl<'a> Driver<'a> {
     /// command that would be refused anyway fails first, so that it takes the job from nobody.
     ///
     /// Returns `None` without a checkpoint, in a dry run, and if this process already holds the log.
-    async fn hold_checkpoint<O: Operation>(&self, operation: &mut O) -> Result<Option<Hold>> {
+    async fn acquire_job_at_checkpoint<O: Operation>(
+        &self,
+        operation: &mut O,
+    ) -> Result<Option<Hold>> {
         let session = self.session;
-        let key = operation.key();
+        let key = operation.job_key();
         let Some(checkpoint) = session.state.checkpoint().filter(|_| !session.is_dry_run) else {
             return Ok(None);
         };
@@ -208,27 +231,27 @@ impl<'a> Driver<'a> {
         checkpoint.fetch(&log)?;
         let holder = checkpoint.active_holder(&log);
         if let (Some(holder), Unfinished::Refuse) = (&holder, self.unfinished) {
-            let what = format!("the {} of {}", key.noun(), describe(key));
-            return Err(checkpoint::in_use(&what, holder));
+            let what = format!("the {} of {}", key.noun(), describe_source_and_target(key));
+            return Err(checkpoint::job_in_use_error(&what, holder));
         }
         if let Some(earlier) = Earlier::find(session, key, self.unfinished)? {
             if earlier.is_refused() {
                 return Err(earlier.refusal(session));
             }
-            operation.check_addresses(&earlier.state)?;
+            operation.check_same_servers(&earlier.state)?;
             if holder.is_some() && key.kind != JobKind::Clear {
                 earlier.check_settings(session, key)?;
             }
-            if !self.is_by_id && checkpoint.is_unreleased(&log) {
-                operation.check_takeover(&earlier.state)?;
+            if !self.is_resumed_by_id && checkpoint.is_unreleased(&log) {
+                operation.check_takeover_allowed(&earlier.state)?;
             }
         }
-        checkpoint::take_over(session, checkpoint, &log).await
+        checkpoint::take_over_log(session, checkpoint, &log).await
     }
 
     /// Plans, confirms and runs the operation once this process has locked its source and target. Adds the id of each
     /// job that it works on to `attempted`, so that the caller can report an error for those jobs.
-    async fn drive_claimed<O: Operation>(
+    async fn plan_and_run_locked<O: Operation>(
         &self,
         operation: &mut O,
         mut earlier: Option<Earlier>,
@@ -236,76 +259,85 @@ impl<'a> Driver<'a> {
     ) -> Result<Outcome> {
         let session = self.session;
         if let Some(earlier) = earlier.as_mut().filter(|it| !it.is_refused()) {
-            operation.check_addresses(&earlier.state)?;
+            operation.check_same_servers(&earlier.state)?;
             if earlier.continues()
-                && !self.is_by_id
-                && Box::pin(operation.has_lost_targets(&earlier.state)).await?
+                && !self.is_resumed_by_id
+                && Box::pin(operation.are_written_targets_gone(&earlier.state)).await?
             {
                 session
                     .reporter
-                    .event(&Event::Note(&starts_over(&earlier.state)));
+                    .event(&Event::Note(&starting_over_message(&earlier.state)));
                 earlier.fate = Fate::Restarts;
             }
             if !session.is_dry_run {
                 if earlier.continues() {
-                    let attempts = RESUMED.of(&earlier.state)?.unwrap_or(0).saturating_add(1);
+                    let attempts = RESUME_COUNT
+                        .of(&earlier.state)?
+                        .unwrap_or(0)
+                        .saturating_add(1);
                     session
                         .reporter
                         .notice(Notice::Resuming(&earlier.state.job, attempts));
                     attempted.push(earlier.state.job.clone());
                 }
                 if earlier.fate == Fate::Restarts && self.confirm.is_some() {
-                    let questions = Box::pin(operation.restart_questions(earlier)).await?;
-                    self.ask(&questions).await?;
+                    let questions = Box::pin(operation.questions_before_restart(earlier)).await?;
+                    self.ask_for_confirmation(&questions).await?;
                 }
-                Box::pin(operation.recognise_source(earlier)).await?;
+                Box::pin(operation.check_source_and_undo_changes(earlier)).await?;
                 earlier.state = earlier.folder.state()?;
             }
         }
 
         let mut plan = Box::pin(operation.plan(earlier.as_ref())).await?;
-        let identity = operation.identity(&plan);
+        let identity = operation.job_identity(&plan);
         // A finished backup is never reused: a repeated command makes a new archive.
         if earlier.is_none()
             && self.unfinished == Unfinished::Resume
             && identity.kind != JobKind::Backup
             && let Some(finished) = session.state.last_finished(&identity)?
-            && let Some(outcome) = Box::pin(operation.repeat(&plan, &finished)).await?
+            && let Some(outcome) =
+                Box::pin(operation.outcome_if_already_done(&plan, &finished)).await?
         {
-            return self.add_access().await.map(|()| outcome);
+            return self.add_roles_and_users().await.map(|()| outcome);
         }
         if session.is_dry_run {
             Box::pin(operation.dry_run(&plan, earlier.as_ref())).await?;
             return self
-                .admit(earlier.as_ref(), &identity)
+                .refuse_conflicting_earlier_job(earlier.as_ref(), &identity)
                 .map(|()| Outcome::default());
         }
-        self.admit(earlier.as_ref(), &identity)?;
+        self.refuse_conflicting_earlier_job(earlier.as_ref(), &identity)?;
         self.confirm_plan(operation, &mut plan, earlier.as_ref())
             .await?;
-        Box::pin(operation.check(&plan, earlier.as_ref())).await?;
+        Box::pin(operation.show_and_check_plan(&plan, earlier.as_ref())).await?;
 
         if let Some(earlier) = earlier.as_mut().filter(|it| it.continues()) {
-            earlier.fate = Box::pin(operation.recognise(&plan, earlier)).await?;
+            earlier.fate = Box::pin(operation.decide_fate_of_earlier_job(&plan, earlier)).await?;
         }
         let claimed = match earlier {
-            Some(earlier) if earlier.continues() => self.resume(operation.work(), earlier)?,
-            earlier => Box::pin(self.start(operation, &mut plan, earlier)).await?,
+            Some(earlier) if earlier.continues() => {
+                self.resume_earlier_job(operation.options_to_record(), earlier)?
+            }
+            earlier => Box::pin(self.start_new_job(operation, &mut plan, earlier)).await?,
         };
         attempted.push(claimed.state.job.clone());
-        match (Box::pin(operation.run(plan, claimed)).await, self.access) {
+        match (
+            Box::pin(operation.run_job(plan, claimed)).await,
+            self.access,
+        ) {
             (Err(error), Some(access)) => Err(access.explain(error)),
             (Err(error), None) => Err(error),
             // Most jobs have already added the roles and users before their first object.
-            (Ok(outcome), _) => self.add_access().await.map(|()| outcome),
+            (Ok(outcome), _) => self.add_roles_and_users().await.map(|()| outcome),
         }
     }
 
     /// Finds and locks the unfinished job with the operation's source and target. If a restart was interrupted after it
     /// had created its new job, two such jobs exist, and the replaced one is deleted first.
-    fn find_earlier(&self, operation: &impl Operation) -> Result<Option<Earlier>> {
+    fn find_earlier_job(&self, operation: &impl Operation) -> Result<Option<Earlier>> {
         let session = self.session;
-        let key = operation.key();
+        let key = operation.job_key();
         let found = Earlier::find(session, key, self.unfinished)?;
         if found.is_none() || session.is_dry_run {
             return Ok(found);
@@ -322,12 +354,14 @@ impl<'a> Driver<'a> {
         };
         drop(found);
         let folder = Arc::new(session.state.open_job(&old.job)?);
-        forget(folder, old, |folder| operation.discard(folder, old))?;
+        drop_obligations_and_delete_job(folder, old, |folder| {
+            operation.delete_earlier_job(folder, old)
+        })?;
         Earlier::find(session, key, self.unfinished)
     }
 
     /// Adds the requested roles and users to the target server. Does nothing in a dry run.
-    async fn add_access(&self) -> Result<()> {
+    async fn add_roles_and_users(&self) -> Result<()> {
         match self.access.filter(|_| !self.session.is_dry_run) {
             Some(access) => access.apply().await,
             None => Ok(()),
@@ -336,7 +370,11 @@ impl<'a> Driver<'a> {
 
     /// Fails if there is an unfinished job that this command may neither resume nor replace: the user has passed
     /// neither `--resume` nor `--restart`, or wants to resume the job with different settings.
-    fn admit(&self, earlier: Option<&Earlier>, identity: &Identity) -> Result<()> {
+    fn refuse_conflicting_earlier_job(
+        &self,
+        earlier: Option<&Earlier>,
+        identity: &Identity,
+    ) -> Result<()> {
         match earlier {
             Some(earlier) if earlier.is_refused() => Err(earlier.refusal(self.session)),
             Some(earlier) => earlier.check_settings(self.session, identity),
@@ -352,24 +390,24 @@ impl<'a> Driver<'a> {
         plan: &mut O::Plan,
         earlier: Option<&Earlier>,
     ) -> Result<()> {
-        let resumed = earlier.filter(|it| self.is_by_id && it.continues());
+        let resumed = earlier.filter(|it| self.is_resumed_by_id && it.continues());
         if self.confirm.is_none() && resumed.is_none() {
             return Ok(());
         }
-        let questions = Box::pin(operation.questions(plan, earlier)).await?;
+        let questions = Box::pin(operation.questions_to_confirm(plan, earlier)).await?;
         if let Some(earlier) = resumed.filter(|_| !questions.is_empty()) {
             return Err(earlier.needs_confirmation());
         }
-        self.ask(&questions).await?;
+        self.ask_for_confirmation(&questions).await?;
         for question in &questions {
-            operation.accept(plan, &question.risk);
+            operation.accept_risk(plan, &question.risk);
         }
         Ok(())
     }
 
     /// Asks the user each question, and fails unless every answer is yes. If nobody is there to answer, all questions
     /// are still shown, and the error combines the hints of all refusals.
-    pub async fn ask(&self, questions: &[Question]) -> Result<()> {
+    pub async fn ask_for_confirmation(&self, questions: &[Question]) -> Result<()> {
         let Some(confirm) = self.confirm else {
             return Ok(());
         };
@@ -394,22 +432,22 @@ impl<'a> Driver<'a> {
 
     /// Opens the journal of the unfinished job, and counts the resume in the job's state. The request of the current
     /// command replaces the one that the job had recorded.
-    fn resume(&self, work: Work, earlier: Earlier) -> Result<Claimed> {
+    fn resume_earlier_job(&self, work: Work, earlier: Earlier) -> Result<ClaimedJob> {
         let folder = earlier.folder;
         let opened = folder.open_store()?;
-        self.record(work, &folder)?;
+        self.save_request(work, &folder)?;
         if JOURNAL_LOST.is_in(&earlier.state) && opened.store.last_number() == 0 {
             self.session.warn(&format!(
                 "the journal of job {} is from an earlier release; its work is repeated",
                 folder.id()
             ));
         }
-        let runs = RESUMED.of(&folder.state()?)?.unwrap_or(0) + 1;
+        let runs = RESUME_COUNT.of(&folder.state()?)?.unwrap_or(0) + 1;
         let state = folder.update_state(|state| {
-            RESUMED.set(state, &runs);
-            self.note_run(state);
+            RESUME_COUNT.set(state, &runs);
+            self.note_run_and_index_wait(state);
         })?;
-        Ok(Claimed {
+        Ok(ClaimedJob {
             folder,
             opened,
             state,
@@ -419,19 +457,21 @@ impl<'a> Driver<'a> {
 
     /// Creates a new job. An earlier, unfinished job is undone and deleted, and the new job inherits its open
     /// obligations, its doubts and its record of inactive tenants.
-    async fn start<O: Operation>(
+    async fn start_new_job<O: Operation>(
         &self,
         operation: &O,
         plan: &mut O::Plan,
         mut earlier: Option<Earlier>,
-    ) -> Result<Claimed> {
+    ) -> Result<ClaimedJob> {
         if let Some(earlier) = earlier.as_ref().filter(|it| PLANNED.is_in(&it.state)) {
             return Err(earlier.cannot_start_over());
         }
         if let Some(Fate::Replaced(Some(why))) = earlier.as_ref().map(|it| &it.fate) {
             self.session.warn(why);
         }
-        let taken_over = operation.make_room(plan, earlier.as_ref()).await?;
+        let taken_over = operation
+            .prepare_for_new_job(plan, earlier.as_ref())
+            .await?;
         let inherited = earlier
             .as_ref()
             .map(inheritance::inherited_files)
@@ -442,11 +482,11 @@ impl<'a> Driver<'a> {
                     earlier.folder.discharge(&owed)?;
                 }
             }
-            operation.discard(sole(earlier.folder)?, &earlier.state)
+            operation.delete_earlier_job(into_unshared_folder(earlier.folder)?, &earlier.state)
         };
         // What the new job inherits must be recorded in one of the two jobs at all times, so a job with such records is
         // deleted only after the new one exists. Any other job is deleted first, because its files may fill the disk.
-        let writes = matches!(operation.key().kind, JobKind::Restore | JobKind::Copy);
+        let writes = matches!(operation.job_key().kind, JobKind::Restore | JobKind::Copy);
         let is_undone = |it: &Earlier| {
             it.fate == Fate::Restarts
                 || it
@@ -463,9 +503,9 @@ impl<'a> Driver<'a> {
             taken_over: &taken_over,
             replaced: earlier.as_ref().map(|it| it.state.job.to_string()),
             inherited,
-            ..self.new_job(operation.work())
+            ..self.new_job(operation.options_to_record())
         };
-        let claimed = operation.begin(plan, new).await?;
+        let claimed = operation.create_job(plan, new).await?;
         earlier.map_or(Ok(()), discard)?;
         Ok(claimed)
     }
@@ -484,15 +524,15 @@ impl<'a> Driver<'a> {
 
     /// Saves the request in the job's folder, with `work` as its options. A job that is a step of a larger operation
     /// saves the options of that operation instead.
-    fn record(&self, work: Work, folder: &JobFolder) -> Result<()> {
-        let work = self.step_of.clone().unwrap_or(work);
+    fn save_request(&self, work: Work, folder: &JobFolder) -> Result<()> {
+        let work = self.enclosing_work.clone().unwrap_or(work);
         self.request
             .save(work, |name, bytes| folder.save(name, bytes))
     }
 
     /// Records in a job's state which run the job belongs to, and whether the current command has
     /// `--no-wait-for-index`.
-    fn note_run(&self, state: &mut State) {
+    fn note_run_and_index_wait(&self, state: &mut State) {
         SKIPS_INDEX_WAIT.remove(state);
         if self.request.limits.skips_index_wait && self.request.work.may_skip_index_wait() {
             SKIPS_INDEX_WAIT.set(state, &true);
@@ -525,7 +565,7 @@ impl NewJob<'_> {
         identity: Identity,
         fill: impl FnOnce(&JobFolder) -> Result<()>,
         note: impl FnOnce(&mut State),
-    ) -> Result<Claimed> {
+    ) -> Result<ClaimedJob> {
         let session = self.driver.session;
         let spec = Spec {
             identity,
@@ -533,14 +573,14 @@ impl NewJob<'_> {
         };
         let note = |state: &mut State| {
             state.reached.clone_from(&session.reached);
-            OWN_TIME.set(state, &jiff::Timestamp::now().as_millisecond());
-            self.driver.note_run(state);
+            LOCAL_START_TIME.set(state, &jiff::Timestamp::now().as_millisecond());
+            self.driver.note_run_and_index_wait(state);
             if let Some(partition) = &self.driver.request.partition {
                 RUN_ID.set(state, &partition.run_id);
                 SHARES.set(state, &partition.count);
             }
             if self.inherited.is_some() {
-                REPLACES.set(state);
+                REPLACES_A_JOB.set(state);
             }
             if let Some(job) = &self.replaced {
                 REPLACED_JOB.set(state, job);
@@ -550,7 +590,7 @@ impl NewJob<'_> {
         let folder = session
             .state
             .create_noting(&spec, session.store, note, |folder| {
-                self.driver.record(self.work, folder)?;
+                self.driver.save_request(self.work, folder)?;
                 for owed in self.taken_over {
                     folder.save_obligation(owed)?;
                 }
@@ -559,7 +599,7 @@ impl NewJob<'_> {
                 }
                 fill(folder)
             })?;
-        Ok(Claimed {
+        Ok(ClaimedJob {
             opened: folder.open_store()?,
             state: folder.state()?,
             folder: Arc::new(folder),
@@ -569,7 +609,7 @@ impl NewJob<'_> {
 }
 
 /// The message which tells the user that a new job starts, because the target of the unfinished `job` no longer exists.
-pub(crate) fn starts_over(job: &State) -> String {
+pub(crate) fn starting_over_message(job: &State) -> String {
     let id = &job.job;
     let target = &job.spec.identity.target;
     format!("job {id} is not continued, because `{target}` no longer exists; a new job starts")
@@ -577,7 +617,7 @@ pub(crate) fn starts_over(job: &State) -> String {
 
 /// Takes a job's folder out of its `Arc`, so that the job can be deleted. Fails if another part of this process still
 /// uses the folder.
-pub(super) fn sole(folder: Arc<JobFolder>) -> Result<JobFolder> {
+pub(super) fn into_unshared_folder(folder: Arc<JobFolder>) -> Result<JobFolder> {
     Arc::try_unwrap(folder)
         .map_err(|folder| Error::new(Kind::Locked, format!("job {} is still in use", folder.id())))
 }
@@ -590,7 +630,7 @@ mod tests {
     use crate::model::CollectionName;
 
     /// Creates an unfinished backup job in the state directory `state`, as one that a command is going to resume.
-    fn earlier(state: &tempfile::TempDir) -> Earlier {
+    fn unfinished_backup_job(state: &tempfile::TempDir) -> Earlier {
         let spec = Spec {
             identity: Identity::of(JobKind::Backup, "Article", "/a"),
             tuning: Tuning::default(),
@@ -607,7 +647,7 @@ mod tests {
     #[test]
     fn a_job_whose_journal_is_lost_may_have_committed() {
         let state = tempfile::tempdir().unwrap();
-        let mut earlier = earlier(&state);
+        let mut earlier = unfinished_backup_job(&state);
         assert!(!earlier.has_committed().unwrap());
         JOURNAL_LOST.set(&mut earlier.state);
         assert!(earlier.has_committed().unwrap());
@@ -616,7 +656,7 @@ mod tests {
     #[test]
     fn activated_tenants_are_known_for_each_collection() {
         let state = tempfile::tempdir().unwrap();
-        let earlier = earlier(&state);
+        let earlier = unfinished_backup_job(&state);
         for (collection, tenant) in [("Article", "a"), ("Author", "b"), ("Article", "c")] {
             let owed = Obligation::WokenTenants {
                 url: "http://localhost:8080".into(),

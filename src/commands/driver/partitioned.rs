@@ -13,13 +13,15 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::archive::Workspace;
-use crate::commands::driver::checkpoint::take_over;
+use crate::commands::driver::checkpoint::take_over_log;
 use crate::commands::live::identity::Marks;
 use crate::commands::live::{indexes, obligations};
 use crate::commands::session::Session;
-use crate::commands::session::notes::RESUMED;
+use crate::commands::session::notes::RESUME_COUNT;
 use crate::commands::session::server::Server;
-use crate::commands::session::shares::{JOINED, PLANNED, Part, RUN_ID, SHARE, SHARE_DONE, SHARES};
+use crate::commands::session::shares::{
+    JOINED, JobPart, PLANNED, RUN_ID, SHARE, SHARE_DONE, SHARES,
+};
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind, Lane, Tally};
 use crate::journal::checkpoint::{Seed, ShareRecord};
@@ -28,18 +30,21 @@ use crate::model::CollectionName;
 use crate::weaviate::Role;
 
 /// The folder of a checkpoint that holds the logs of all partitioned jobs.
-const FOLDER: &str = "partitioned";
+const PARTITIONED_FOLDER: &str = "partitioned";
 
 /// The name of the checkpoint log that holds the whole partitioned job with this `--run-id`, as opposed to the logs of
 /// its shares.
-pub(crate) fn log_of_whole(run_id: &str) -> String {
-    format!("{FOLDER}/{run_id}/whole")
+pub(crate) fn whole_job_log_name(run_id: &str) -> String {
+    format!("{PARTITIONED_FOLDER}/{run_id}/whole")
 }
 
 /// The names of the logs of all partitioned jobs at the checkpoint, without the logs of their shares.
-pub(crate) fn logs_of_wholes(checkpoint: &Checkpoint) -> Result<Vec<String>> {
-    let listed = checkpoint.storage().list(FOLDER)?;
-    Ok(listed.iter().map(|(name, _)| log_of_whole(name)).collect())
+pub(crate) fn list_whole_job_logs(checkpoint: &Checkpoint) -> Result<Vec<String>> {
+    let listed = checkpoint.storage().list(PARTITIONED_FOLDER)?;
+    Ok(listed
+        .iter()
+        .map(|(name, _)| whole_job_log_name(name))
+        .collect())
 }
 
 /// Deletes the fetched checkpoint logs that no longer hold a job. For a partitioned job, the logs of its shares are
@@ -65,7 +70,7 @@ pub(crate) struct Shares<'a> {
 
 impl<'a> Shares<'a> {
     /// The shares of `job` at the checkpoint; `None` if the job is not partitioned.
-    pub fn of(checkpoint: &'a Checkpoint, job: &State) -> Result<Option<Self>> {
+    pub fn of_job(checkpoint: &'a Checkpoint, job: &State) -> Result<Option<Self>> {
         let noted = RUN_ID.of(job)?.zip(SHARES.of(job)?);
         Ok(noted.map(|(run_id, count)| Shares {
             checkpoint,
@@ -76,27 +81,27 @@ impl<'a> Shares<'a> {
     }
 
     /// The storage key of `name` in the checkpoint folder that holds the shares of this job.
-    fn key(&self, name: &str) -> String {
-        format!("{FOLDER}/{}/{}/{name}", self.run_id, self.job)
+    fn storage_key(&self, name: &str) -> String {
+        format!("{PARTITIONED_FOLDER}/{}/{}/{name}", self.run_id, self.job)
     }
 
     /// The name of the checkpoint log of the share with the number `index`.
-    pub fn log(&self, index: u32) -> String {
-        self.key(&format!("share-{index}"))
+    pub fn log_name(&self, index: u32) -> String {
+        self.storage_key(&format!("share-{index}"))
     }
 
     /// Lists a subfolder of the job's folder at the checkpoint, and returns the share numbers in the names that consist
     /// of `prefix` and a number. An empty `folder` means the job's folder itself.
-    fn numbers(&self, folder: &str, prefix: &str) -> Result<BTreeSet<u32>> {
-        let key = self.key(folder);
+    fn list_share_numbers(&self, folder: &str, prefix: &str) -> Result<BTreeSet<u32>> {
+        let key = self.storage_key(folder);
         let listed = self.checkpoint.storage().list(key.trim_end_matches('/'))?;
         let number = |(name, _): &(String, u64)| name.strip_prefix(prefix)?.parse().ok();
         Ok(listed.iter().filter_map(number).collect())
     }
 
     /// The numbers of the shares that are not yet marked as done at the checkpoint.
-    pub fn missing(&self) -> Result<Vec<u32>> {
-        let done = self.numbers("done", "")?;
+    pub fn unfinished_indexes(&self) -> Result<Vec<u32>> {
+        let done = self.list_share_numbers("done", "")?;
         Ok((0..self.count).filter(|it| !done.contains(it)).collect())
     }
 
@@ -104,28 +109,28 @@ impl<'a> Shares<'a> {
     /// the share's own log has the proof.
     pub fn mark_done(&self, index: u32) -> Result<()> {
         let storage = self.checkpoint.storage();
-        storage.make_folder(&self.key("done"))?;
-        let key = self.key(&format!("done/{index}"));
+        storage.make_folder(&self.storage_key("done"))?;
+        let key = self.storage_key(&format!("done/{index}"));
         storage.create(&key, b"").map(drop)
     }
 
     /// Reads what the log of the share with the number `index` records about that share; `None` if the share has not
     /// begun.
-    pub fn record(&self, index: u32) -> Result<Option<ShareRecord<'a>>> {
-        self.checkpoint.share(&self.log(index))
+    pub fn read_share_record(&self, index: u32) -> Result<Option<ShareRecord<'a>>> {
+        self.checkpoint.share(&self.log_name(index))
     }
 
     /// Takes a snapshot of the whole job, from which each share starts. It omits the archive's working files that only
     /// the end of the job reads. The log of the whole job must be in focus.
-    pub fn seed(&self) -> Seed {
+    pub fn snapshot_whole_job(&self) -> Seed {
         let skipped = Workspace::lists_for_the_end().map(|name| format!("archive/{name}"));
         self.checkpoint.seed(&skipped)
     }
 
     /// Starts the share with the number `index` as a copy of `seed`, the snapshot of the whole job. The share's log
     /// must be in focus, and held by this process.
-    pub fn begin(&self, index: u32, seed: &Seed) -> Result<()> {
-        self.checkpoint.branch(&self.log(index), seed, || {
+    pub fn begin_share(&self, index: u32, seed: &Seed) -> Result<()> {
+        self.checkpoint.branch(&self.log_name(index), seed, || {
             let folder = &StateDir::look(self.checkpoint.path()).open_job(&self.job)?;
             // The obligations stay with the whole job, so the share drops its copies of them.
             for owed in folder.obligations()? {
@@ -136,7 +141,7 @@ impl<'a> Shares<'a> {
                 (state.total, state.stopped) = (None, None);
             })?;
             // Other shares may overwrite the witness objects, which gives them new times.
-            for name in targets(&state)? {
+            for name in restore_target_collections(&state)? {
                 let mut marks = Marks::read(folder, &state, &name)?;
                 marks.witnesses.clear();
                 marks.save(folder)?;
@@ -147,27 +152,29 @@ impl<'a> Shares<'a> {
 
     /// Adds the batches, notes and witnesses of all finished shares to the whole job, whose log must be in focus and
     /// held by this process. Safe to repeat.
-    pub fn join(&self, session: &Session) -> Result<()> {
+    pub fn join_into_whole_job(&self, session: &Session) -> Result<()> {
         let folder = session.state.open_job(&self.job)?;
         let before = folder.state()?;
         if JOINED.is_in(&before) {
             return Ok(());
         }
         let opened = folder.open_store()?;
-        let names = targets(&before)?;
+        let names = restore_target_collections(&before)?;
         let mut store = opened.store;
         let mut job = opened.job;
         let mut after = before.clone();
         let mut witnesses = vec![Vec::new(); names.len()];
         for index in 0..self.count {
             session.stop.check()?;
-            let share = self.record(index)?.filter(|it| SHARE_DONE.is_in(&it.state));
-            let share = share.ok_or_else(|| self.lost(index))?;
-            let part = Part::of(&share.state)?;
+            let share = self
+                .read_share_record(index)?
+                .filter(|it| SHARE_DONE.is_in(&it.state));
+            let share = share.ok_or_else(|| self.lost_share_error(index))?;
+            let part = JobPart::from_state(&share.state)?;
             let count = self.count;
-            let is_in_share = |lane: &Lane| Part::Share { index, count }.has(lane.id);
-            if !matches!(part, Some(Part::Share { index: own, .. }) if own == index) {
-                return Err(self.lost(index));
+            let is_in_share = |lane: &Lane| JobPart::Share { index, count }.owns_lane(lane.id);
+            if !matches!(part, Some(JobPart::Share { index: own, .. }) if own == index) {
+                return Err(self.lost_share_error(index));
             }
             if job.open_lanes().any(is_in_share) {
                 job = share.add_to(&folder, &mut *store, job)?;
@@ -176,23 +183,24 @@ impl<'a> Shares<'a> {
             after.retries += share.state.retries;
             after.repeats += share.state.repeats;
             for (name, all) in names.iter().zip(&mut witnesses) {
-                let text = share.identity(Marks::key(&before.spec.identity, name).as_deref())?;
+                let text =
+                    share.identity(Marks::storage_key(&before.spec.identity, name).as_deref())?;
                 let marks = text.as_deref().map(Marks::parse).transpose()?;
                 all.extend(marks.into_iter().flat_map(|it| it.witnesses).take(4));
             }
         }
         if let Some(lane) = job.open_lanes().next() {
-            return Err(self.lost(lane.id % self.count));
+            return Err(self.lost_share_error(lane.id % self.count));
         }
         for (name, all) in names.iter().zip(witnesses).filter(|it| !it.1.is_empty()) {
             let mut marks = Marks::read(&folder, &before, name)?;
             marks.witnesses.clear();
-            marks.add(all);
+            marks.add_witnesses(all);
             marks.save(&folder)?;
         }
         SHARE.remove(&mut after);
         SHARE_DONE.remove(&mut after);
-        RESUMED.remove(&mut after);
+        RESUME_COUNT.remove(&mut after);
         JOINED.set(&mut after);
         after.tally = job.tally;
         folder.write_state(&after)
@@ -200,14 +208,14 @@ impl<'a> Shares<'a> {
 
     /// The error for a share that is marked as done, although its log at the checkpoint does not hold the finished
     /// share.
-    fn lost(&self, index: u32) -> Error {
+    fn lost_share_error(&self, index: u32) -> Error {
         let storage = self.checkpoint.storage();
-        let log = self.log(index);
+        let log = self.log_name(index);
         let message = format!(
             "share {index} is marked as done, but `{}` does not hold it",
             storage.path(&log).display()
         );
-        let mark = storage.path(&self.key(&format!("done/{index}")));
+        let mark = storage.path(&self.storage_key(&format!("done/{index}")));
         Error::new(Kind::JournalDamaged, message).with_hint(format!(
             "delete that folder and `{}`, then run the task of that share again",
             mark.display()
@@ -216,40 +224,45 @@ impl<'a> Shares<'a> {
 
     /// Deletes the data files of all shares from the checkpoint, after the partitioned job has ended. The last record
     /// of each share's log stays, because it stops processes that start late.
-    pub fn delete_blobs(&self) {
-        for index in self.numbers("", "share-").unwrap_or_default() {
+    pub fn delete_data_files(&self) {
+        for index in self.list_share_numbers("", "share-").unwrap_or_default() {
             // A failure is ignored: the files only take up space until `jobs prune`.
-            let data = format!("{}/data", self.log(index));
+            let data = format!("{}/data", self.log_name(index));
             let _ = self.checkpoint.discard(&data);
         }
     }
 
     /// Takes over the shares that have begun and are not done, which stops their processes, and undoes their temporary
     /// changes on the server. Afterwards the log of the whole job is in focus again.
-    pub async fn cancel(&self, session: &Session, server: &Server) -> Result<()> {
-        let begun = self.numbers("", "share-")?;
+    pub async fn cancel_unfinished(&self, session: &Session, server: &Server) -> Result<()> {
+        let begun = self.list_share_numbers("", "share-")?;
         let checkpoint = self.checkpoint;
-        for index in self.missing()?.into_iter().filter(|it| begun.contains(it)) {
-            let log = self.log(index);
+        for index in self
+            .unfinished_indexes()?
+            .into_iter()
+            .filter(|it| begun.contains(it))
+        {
+            let log = self.log_name(index);
             checkpoint.focus(&log)?;
-            let _hold = take_over(session, checkpoint, &log).await?;
+            let _hold = take_over_log(session, checkpoint, &log).await?;
             // A share that was killed as it began has no folder.
             if session.state.folder(&self.job).exists() {
                 let folder = session.state.open_job(&self.job)?;
-                indexes::put_back(session, &server.client(Role::Target)?, &folder).await?;
+                indexes::undo_nudges(session, &server.new_client(Role::Target)?, &folder).await?;
             }
             if !session.state.obligations_of(&self.job)?.is_empty() {
                 let folder: JobFolder = session.state.open_job(&self.job)?;
-                let client = server.client(Role::Target)?;
-                obligations::put_back(session, (&folder, &folder.state()?), &client).await?;
+                let client = server.new_client(Role::Target)?;
+                obligations::undo_all_changes(session, (&folder, &folder.state()?), &client)
+                    .await?;
             }
         }
-        checkpoint.focus(&log_of_whole(&self.run_id))
+        checkpoint.focus(&whole_job_log_name(&self.run_id))
     }
 }
 
 /// The collections that a restore job writes to. Empty for every other kind of job.
-fn targets(state: &State) -> Result<Vec<CollectionName>> {
+fn restore_target_collections(state: &State) -> Result<Vec<CollectionName>> {
     let identity = &state.spec.identity;
     let names = identity
         .targets()
@@ -260,7 +273,7 @@ fn targets(state: &State) -> Result<Vec<CollectionName>> {
 /// Adds up the progress of the shares of each partitioned job (or `only` of one), and writes the sums into the local
 /// copy of the whole job, so that they can be shown to the user. The job counts as running while a process works on one
 /// of its shares, and for the time `gap` after a share's last record.
-pub(crate) fn add_up_shares(
+pub(crate) fn sum_up_share_progress(
     checkpoint: &Checkpoint,
     only: Option<&JobId>,
     gap: Duration,
@@ -269,7 +282,7 @@ pub(crate) fn add_up_shares(
     let states = local.jobs()?.into_iter().filter_map(|it| it.state.ok());
     for whole in states.filter(|it| only.is_none_or(|id| *id == it.job)) {
         let is_in_shares = PLANNED.is_in(&whole) && !JOINED.is_in(&whole);
-        let Some(shares) = Shares::of(checkpoint, &whole)?.filter(|_| is_in_shares) else {
+        let Some(shares) = Shares::of_job(checkpoint, &whole)?.filter(|_| is_in_shares) else {
             checkpoint.note_sharer(&whole.job, None);
             continue;
         };
@@ -278,8 +291,8 @@ pub(crate) fn add_up_shares(
         let mut done = 0;
         let mut running = 0;
         let mut holder = None;
-        for index in shares.numbers("", "share-")? {
-            let Some(share) = shares.record(index)? else {
+        for index in shares.list_share_numbers("", "share-")? {
+            let Some(share) = shares.read_share_record(index)? else {
                 continue;
             };
             let own = share.state.tally;

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::commands::live::identity::{Marks, Witness};
-use crate::commands::session::notes::{JOURNAL_LOST, began};
+use crate::commands::session::notes::{JOURNAL_LOST, job_start_millis};
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
 use crate::journal::{JobFolder, Note, Obligation, State};
@@ -22,9 +22,9 @@ pub(in crate::commands) fn convert_job(folder: &JobFolder) -> Result<State> {
         return Ok(state);
     }
     let mut marks = Marks::of_shards(shards(folder, &state)?);
-    marks.add(witnesses(folder, &state)?);
+    marks.add_witnesses(witnesses(folder, &state)?);
     marks.save(folder)?;
-    let began = began(&state)?;
+    let began = job_start_millis(&state)?;
     folder.update_state(|state| {
         JOURNAL_LOST.set(state);
         state.commit_number = 0;

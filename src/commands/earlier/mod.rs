@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::session::notes::JOURNAL_LOST;
-use crate::commands::session::{Session, Unfinished, describe, kept};
+use crate::commands::session::{
+    Session, Unfinished, describe_source_and_target, describe_work_done_so_far,
+};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
 use crate::job::{Identity, JobKind};
@@ -40,7 +42,7 @@ impl Earlier {
             Unfinished::Resume => Fate::Continues,
             Unfinished::Restart => Fate::Restarts,
         };
-        let Some((folder, mut state)) = session.unfinished(key)? else {
+        let Some((folder, mut state)) = session.lock_unfinished_job(key)? else {
             return Ok(None);
         };
         if fate != Fate::Refused && !session.is_dry_run {
@@ -123,7 +125,7 @@ impl Earlier {
         let message = format!(
             "an earlier {} of {} is unfinished (job {job}){}",
             self.state.spec.identity.noun(),
-            describe(&self.state.spec.identity),
+            describe_source_and_target(&self.state.spec.identity),
             why.unwrap_or_default()
         );
         let hint = match (&self.state.reached, &session.reached) {
@@ -134,7 +136,7 @@ impl Earlier {
             _ => "pass --resume to continue, or --restart to start over".to_owned(),
         };
         Error::new(Kind::Mismatch, message)
-            .with_kept(kept(&self.state, &tally))
+            .with_kept(describe_work_done_so_far(&self.state, &tally))
             .with_hint(hint)
     }
 

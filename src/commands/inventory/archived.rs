@@ -4,7 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::archive::{Archive, Assurance, Contents, short_name, tenants_hash};
-use crate::catalog::{Entry, HALF_FILLED_TAG, Links, Verification, without_tenants};
+use crate::catalog::{
+    AliasesAndReferences, Entry, HALF_FILLED_TAG, Verification, describe_left_out_tenants,
+};
 use crate::commands::inventory::tenants::{left_out, noted};
 use crate::error::{Error, Kind, Result};
 use crate::storage::Storage;
@@ -143,13 +145,13 @@ pub(super) fn entry(archive: &Archive) -> Entry {
 }
 
 /// The aliases and references of its collection; `None` if only the envelope of the archive is open.
-pub(super) fn links(archive: &Archive) -> Option<Links> {
+pub(super) fn links(archive: &Archive) -> Option<AliasesAndReferences> {
     if !archive.is_readable() {
         return None;
     }
     let properties = archive.last_definition().references().unwrap_or_default();
     let targets = properties.iter().flat_map(|it| it.targets());
-    Some(Links {
+    Some(AliasesAndReferences {
         aliases: archive.aliases().to_vec(),
         references: targets.map(ToString::to_string).collect(),
     })
@@ -183,7 +185,7 @@ fn selection(archive: &Archive) -> String {
     if !left_out.is_empty() {
         // The names may be very many, and an archive that lacks other tenants holds other data.
         let hash = tenants_hash(left_out.iter().copied());
-        parts.push(without_tenants(
+        parts.push(describe_left_out_tenants(
             left_out.len(),
             &hash,
             noted(archive).is_some(),

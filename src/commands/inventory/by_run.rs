@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::catalog::{self, Absence, Choice, RunMember, RunRecord, current};
+use crate::catalog::{self, Absence, Choice, RunMember, RunRecord, runs_not_superseded};
 use crate::commands::inventory::chooser::{
     Chooser, ChosenArchives, Paths, WantedState, choose_cluster, nothing_selected,
 };
@@ -39,7 +39,7 @@ impl<'a> Chooser<'a> {
 
     fn is_selected(&self, member: &RunMember) -> bool {
         let is_among = |words: &[String]| {
-            let mut names = member.names();
+            let mut names = member.requested_and_saved_names();
             names.any(|name| words.iter().any(|it| is_meant(it, name)))
         };
         (self.selector.all || is_among(&self.selector.names)) && !is_among(&self.selector.exclude)
@@ -76,7 +76,11 @@ impl<'a> Chooser<'a> {
 
     /// A name or a pattern that matches no collection of the run.
     fn unmatched(&self, run: &RunRecord) -> Option<&String> {
-        let saved = || run.collections.iter().flat_map(RunMember::names);
+        let saved = || {
+            run.collections
+                .iter()
+                .flat_map(RunMember::requested_and_saved_names)
+        };
         let mut names = self.selector.names.iter();
         names.find(|name| !saved().any(|it| is_meant(name, it)))
     }
@@ -97,16 +101,23 @@ impl<'a> Chooser<'a> {
         let gone = all.filter(|it| it.absence.is_some() || it.has_lost_alias);
         let gone = BTreeSet::from_iter(gone.map(|it| it.collection));
         let is_wanted = |it: &RunMember| {
-            self.is_selected(it) && it.names().last().is_none_or(|name| !gone.contains(name))
+            self.is_selected(it)
+                && it
+                    .requested_and_saved_names()
+                    .last()
+                    .is_none_or(|name| !gone.contains(name))
         };
-        let last = current(ended.into_iter(), is_wanted);
+        let last = runs_not_superseded(ended.into_iter(), is_wanted);
         let Some(newest) = last.first() else {
             return Ok(None);
         };
         if let Some(other) = last.iter().find(|it| it.cluster != newest.cluster) {
             return Err(several_clusters(&newest.cluster, &other.cluster));
         }
-        let has_most = |run: &&&RunRecord| last.iter().all(|other| run.covers(other, is_wanted));
+        let has_most = |run: &&&RunRecord| {
+            last.iter()
+                .all(|other| run.covers_collections_of(other, is_wanted))
+        };
         let chosen = last.iter().find(has_most);
         let chosen = chosen.or_else(|| last.iter().find(|it| it.selector.all));
         let chosen = *chosen.ok_or_else(|| several_selections(&last))?;
@@ -117,7 +128,7 @@ impl<'a> Chooser<'a> {
                 newest.selector
             ));
         }
-        if let Some(run) = open.first().filter(|it| it.order() > chosen.order()) {
+        if let Some(run) = open.first().filter(|it| it.sort_key() > chosen.sort_key()) {
             let why = self.until.map_or("has not ended".to_owned(), |it| {
                 format!("had not ended at {it}")
             });
@@ -134,10 +145,12 @@ impl<'a> Chooser<'a> {
         let ([_], false) = (&self.selector.names[..], self.selector.has_pattern()) else {
             return false;
         };
-        let selected = self.choice_of(run).map(|it| it.selected(&self.selector));
+        let selected = self
+            .choice_of(run)
+            .map(|it| it.selected_collections(&self.selector));
         let last = selected.and_then(|it| it.first()?.1.newest);
         last.is_some_and(|at| {
-            self.holdings.timeline.run_of(at).is_none()
+            self.holdings.timeline.run_that_made(at).is_none()
                 && self.holdings.entry(at).timestamp > run.started
         })
     }
@@ -157,10 +170,13 @@ impl<'a> Chooser<'a> {
         let archives = BySeal::of(&self.stock.listing);
         let (mut paths, mut gaps) = (Paths::new(), Vec::new());
         for member in run.collections.iter().filter(|it| self.is_selected(it)) {
-            let path = match (self.replacement(member.names()), archives.remains(member)) {
+            let path = match (
+                self.replacement(member.requested_and_saved_names()),
+                archives.remains(member),
+            ) {
                 (Some(path), _) => path,
                 (None, Remains::Archive(it))
-                    if !it.has_failed() && it.entry.half_filled_by().is_none() =>
+                    if !it.has_failed() && it.entry.job_still_filling_collection().is_none() =>
                 {
                     self.stock.storage.path(&it.entry.file)
                 }
@@ -192,8 +208,12 @@ impl<'a> Chooser<'a> {
         let Some(choice) = self.choice_of(run).filter(|_| !run.is_partial) else {
             return;
         };
-        let saved = BTreeSet::from_iter(run.collections.iter().flat_map(RunMember::names));
-        let mut others = choice.selected(&self.selector);
+        let saved = BTreeSet::from_iter(
+            run.collections
+                .iter()
+                .flat_map(RunMember::requested_and_saved_names),
+        );
+        let mut others = choice.selected_collections(&self.selector);
         others.retain(|(name, it)| {
             it.archive.is_some() && !saved.contains(name) && !saved.contains(it.collection)
         });
@@ -201,7 +221,7 @@ impl<'a> Chooser<'a> {
             .into_iter()
             .map(|it| it.1)
             .partition(|it| matches!(it.absence, Some(Absence::Deleted { .. })));
-        present.retain(|it| it.absence.is_none() && !choice.is_superseded(it));
+        present.retain(|it| it.absence.is_none() && !choice.has_name_moved_to_other_collection(it));
         let left_out = format!("not in {}", describe(run));
         chosen
             .warnings
@@ -270,17 +290,17 @@ fn nearest(choice: &Choice<'_>, run: &RunRecord, name: &str) -> Option<usize> {
     let next = holdings
         .runs
         .iter()
-        .position(|it| it.started > run.started && it.member(name).is_some());
+        .position(|it| it.started > run.started && it.find_collection(name).is_some());
     let is_in_time = |at: &usize| {
         run.end
             .is_none_or(|end| holdings.entry(*at).timestamp <= end.time)
-            && next.is_none_or(|next| holdings.timeline.is_before(*at, next))
+            && next.is_none_or(|next| holdings.timeline.is_archive_older_than_run(*at, next))
     };
-    let all = choice.archives_named(name);
+    let all = choice.archives_by_name_or_alias(name);
     let mut usable = all
         .iter()
         .copied()
-        .filter(|at| holdings.archives[*at].is_usable());
+        .filter(|at| holdings.archives[*at].is_usable_for_restore());
     usable.clone().rfind(is_in_time).or(usable.next())
 }
 

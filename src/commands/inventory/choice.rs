@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 
-use crate::catalog::{self, Absence, Choice, Chosen, RunMember};
+use crate::catalog::{self, Absence, Choice, CollectionChoice, RunMember};
 use crate::commands::inventory::chooser::{
     ArchiveChoice, Chooser, ChosenArchives, Paths, WantedState, choose_cluster, nothing_selected,
 };
@@ -71,7 +71,7 @@ pub(crate) fn choose_archives(
         until,
         choices: match server {
             Some(server) => vec![catalog::choose(holdings, server)],
-            None => catalog::choose_each(holdings),
+            None => catalog::choose_for_each_server(holdings),
         },
         server,
         selector,
@@ -114,7 +114,7 @@ impl Chooser<'_> {
     fn warn_of_idle_patterns(&self) {
         let holdings = &self.stock.holdings;
         let members = holdings.runs.iter().flat_map(|run| &run.collections);
-        let mut known = BTreeSet::from_iter(members.flat_map(RunMember::names));
+        let mut known = BTreeSet::from_iter(members.flat_map(RunMember::requested_and_saved_names));
         for entry in holdings.archives.iter().map(|it| &it.entry) {
             known.extend(entry.alias().into_iter().chain([entry.collection.as_str()]));
         }
@@ -134,7 +134,7 @@ impl Chooser<'_> {
             self.server.is_none_or(|it| it == cluster) && minute(started) == minute(until)
         };
         let archives = holdings.archives.iter().filter(|it| {
-            it.is_usable()
+            it.is_usable_for_restore()
                 && is_meant(&it.entry.cluster, it.entry.timestamp)
                 && self.selector.selects(&it.entry.collection)
         });
@@ -143,7 +143,7 @@ impl Chooser<'_> {
                 && it
                     .collections
                     .iter()
-                    .flat_map(RunMember::names)
+                    .flat_map(RunMember::requested_and_saved_names)
                     .any(|name| self.selector.selects(name))
         });
         let ends = archives
@@ -159,10 +159,11 @@ impl Chooser<'_> {
     fn last_archives(&self) -> Result<Paths> {
         let (mut names, mut unsaved) = (BTreeSet::new(), Vec::new());
         for choice in &self.choices {
-            for (name, chosen) in choice.selected(&self.selector) {
+            for (name, chosen) in choice.selected_collections(&self.selector) {
                 if chosen.archives.is_empty() {
                     unsaved.push(chosen);
-                } else if !(self.selector.all && choice.is_superseded(chosen)) {
+                } else if !(self.selector.all && choice.has_name_moved_to_other_collection(chosen))
+                {
                     if self.replacement([name].into_iter()).is_none() {
                         self.stock.check_readable(self.holdings, chosen)?;
                     }
@@ -191,7 +192,7 @@ impl Chooser<'_> {
             let behind = self
                 .choices
                 .iter()
-                .filter_map(|it| Some(it.named(name)?.collection));
+                .filter_map(|it| Some(it.collection_by_name_or_alias(name)?.collection));
             let path = match self.replacement([name].into_iter().chain(behind)) {
                 Some(path) => path,
                 None => self.path(self.latest(name)?),
@@ -204,9 +205,9 @@ impl Chooser<'_> {
         {
             let run = chosen.expected_by.map(|at| &self.holdings.runs[at]);
             let lacks = |it: &RunMember| it.archive.is_none();
-            if let Some(run) =
-                run.filter(|it| it.end.is_some() && it.member(chosen.collection).is_some_and(lacks))
-            {
+            if let Some(run) = run.filter(|it| {
+                it.end.is_some() && it.find_collection(chosen.collection).is_some_and(lacks)
+            }) {
                 self.session.warn(&format!(
                     "`{}` is not restored: {} did not save it, and it has no archive",
                     chosen.collection,
@@ -218,7 +219,7 @@ impl Chooser<'_> {
     }
 
     fn latest(&self, name: &str) -> Result<usize> {
-        let found = catalog::latest(&self.choices, name);
+        let found = catalog::find_latest_archive(&self.choices, name);
         let (choice, chosen, place) = found.map_err(|error| self.with_remedy(error, name))?;
         self.stock.check_newer(choice, chosen, place)?;
         if self.until.is_none() {
@@ -228,7 +229,7 @@ impl Chooser<'_> {
     }
 
     /// Says so if the archive is older than the last run.
-    fn note_age(&self, choice: &Choice<'_>, chosen: &Chosen<'_>, place: usize) {
+    fn note_age(&self, choice: &Choice<'_>, chosen: &CollectionChoice<'_>, place: usize) {
         let (name, file) = (chosen.collection, &self.holdings.entry(place).file);
         if let Some(Absence::Deleted { run, .. }) = chosen.absence {
             return self.note(&format!(
@@ -238,8 +239,12 @@ impl Chooser<'_> {
         }
         let has_ended = |at: &usize| self.holdings.runs[*at].end.is_some();
         let last = chosen.meant_by.iter().copied().rfind(has_ended);
-        let last = last.or_else(|| choice.runs().map(|it| it.0).rfind(has_ended));
-        if let Some(run) = last.filter(|run| self.holdings.timeline.is_before(place, *run)) {
+        let last = last.or_else(|| choice.full_backup_runs().map(|it| it.0).rfind(has_ended));
+        if let Some(run) = last.filter(|run| {
+            self.holdings
+                .timeline
+                .is_archive_older_than_run(place, *run)
+        }) {
             let run = describe(&self.holdings.runs[run]);
             self.note(&format!("`{file}` is older than the last run, {run}"));
         }
@@ -247,9 +252,9 @@ impl Chooser<'_> {
 
     /// Names the flags that help if a collection has no single last archive.
     fn with_remedy(&self, error: Error, name: &str) -> Error {
-        let with_last = |it: &Choice<'_>| it.named(name)?.newest;
+        let with_last = |it: &Choice<'_>| it.collection_by_name_or_alias(name)?.newest;
         let mut last = Vec::from_iter(self.choices.iter().filter_map(with_last));
-        last.sort_by_key(|at| self.holdings.timeline.order(*at));
+        last.sort_by_key(|at| self.holdings.timeline.sort_key(*at));
         let cluster = |at: usize| &self.holdings.entry(at).cluster;
         match (error.kind(), &last[..]) {
             (Kind::NotFound, _) => error.with_hint(format!(

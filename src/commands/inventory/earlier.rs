@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::archive::{Archive, short_name};
-use crate::catalog::{self, Entry, Verification, is_loss, split_name};
+use crate::catalog::{self, Entry, Verification, is_half_or_more_lost, split_archive_name};
 use crate::commands::inventory::archived::{Archived, entry, entry_at, stamp, stamp_of};
 use crate::commands::inventory::folder_of;
 use crate::commands::inventory::loss::Shrinkage;
@@ -31,7 +31,7 @@ struct Folder {
 impl Folder {
     fn read(session: &Session, path: &Path) -> Result<Self> {
         // A warning or a hint is not worth a long wait.
-        let storage = storage::open(path, &session.hurried().context().policy)?;
+        let storage = storage::open(path, &session.with_short_retries().context().policy)?;
         let names = storage
             .list("")?
             .into_iter()
@@ -64,7 +64,7 @@ impl Folder {
             .filter(|name| **name != later.file && stamp_of(name, &later.collection).is_some());
         others.any(|name| {
             let count = self.counts.get_or_init(read).get(name);
-            count.is_none_or(|it| is_loss(*it, later.object_count))
+            count.is_none_or(|it| is_half_or_more_lost(*it, later.object_count))
         })
     }
 
@@ -115,7 +115,7 @@ impl Folder {
         earlier.filter(move |entry| {
             (&entry.collection, &entry.cluster, &entry.contents)
                 == (&later.collection, &later.cluster, &later.contents)
-                && entry.chosen_part() == later.chosen_part()
+                && entry.selection_by_user() == later.selection_by_user()
         })
     }
 }
@@ -135,8 +135,8 @@ pub(in crate::commands) fn compare_with_previous(
                 .known(path)
                 .is_none_or(|later| folder.may_warn_of(&later))
             && let Ok(later) = new.entry_at(&folder.storage, path)
-            && let Some(earlier) =
-                (folder.of_history_before(&later, MOST_OPENED)).find(|it| it.selects_like(&later))
+            && let Some(earlier) = (folder.of_history_before(&later, MOST_OPENED))
+                .find(|it| it.has_same_selection(&later))
         {
             if folder.is_encrypted(&earlier) && !folder.is_encrypted(&later) {
                 session.warn(&format!(
@@ -144,7 +144,7 @@ pub(in crate::commands) fn compare_with_previous(
                     later.file, earlier.file
                 ));
             }
-            if is_loss(earlier.object_count, later.object_count) {
+            if is_half_or_more_lost(earlier.object_count, later.object_count) {
                 session.warn(&Shrinkage { later, earlier }.to_string());
             }
         }
@@ -159,10 +159,10 @@ pub(in crate::commands) fn next_older(session: &Session, path: &Path) -> Option<
         // Only its name tells what it has held, and perhaps its header where that came from.
         Err(_) => {
             let name = path.file_name()?.to_str()?;
-            let (collection, _) = split_name(name)?;
+            let (collection, _) = split_archive_name(name)?;
             let earlier = folder.before(collection, stamp_of(name, collection)?, usize::MAX);
             let mut earlier =
-                earlier.filter(|it| it.contents == "full" && it.chosen_part().is_empty());
+                earlier.filter(|it| it.contents == "full" && it.selection_by_user().is_empty());
             match Archive::cluster_of_damaged(&folder.storage, name) {
                 Some(cluster) => earlier.find(|it| it.cluster == cluster)?,
                 None => {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use crate::catalog::{Absence, Choice, Chosen, Obstacle};
+use crate::catalog::{Absence, Choice, CollectionChoice, Obstacle};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives, Paths, nothing_selected};
 use crate::commands::inventory::listing::none_at;
 use crate::commands::inventory::loss::Shrinkage;
@@ -17,7 +17,12 @@ use crate::error::{Error, Kind, Result};
 impl<'a> Chooser<'a> {
     pub(super) fn everything(&self, result: &mut ChosenArchives) -> Result<Paths> {
         let choice = self.only_choice()?;
-        let selected = Vec::from_iter(choice.selected(&self.selector).into_iter().map(|it| it.1));
+        let selected = Vec::from_iter(
+            choice
+                .selected_collections(&self.selector)
+                .into_iter()
+                .map(|it| it.1),
+        );
         if selected.is_empty() {
             return Err(match choice.collections.is_empty() {
                 true => self
@@ -30,19 +35,21 @@ impl<'a> Chooser<'a> {
         // The archives of the collections that an error has named with the others of their loss.
         let mut told = BTreeSet::new();
         for chosen in selected {
-            let (name, obstacle) = (chosen.collection, choice.obstacle(chosen));
+            let (name, obstacle) = (chosen.collection, choice.obstacle_to_restore(chosen));
             if let Some((name, path)) = self.decision(chosen, obstacle) {
                 paths.insert(name, path);
-            } else if chosen.archive.is_some_and(|at| told.contains(&at)) && !chosen.is_restored() {
+            } else if chosen.archive.is_some_and(|at| told.contains(&at))
+                && !chosen.is_included_in_restore()
+            {
                 continue;
             } else if let Some(obstacle) = obstacle {
                 if let Obstacle::Deleted(last) = obstacle {
-                    told.extend(choice.lost_with(last));
+                    told.extend(choice.archives_of_collections_deleted_together(last));
                 }
                 result
                     .held
                     .push((name.to_owned(), self.refusal(choice, chosen, obstacle)));
-            } else if let Some(place) = chosen.archive.filter(|_| chosen.is_restored()) {
+            } else if let Some(place) = chosen.archive.filter(|_| chosen.is_included_in_restore()) {
                 if let Some(other) = chosen.needed_by {
                     self.note(&format!("`{name}` is restored although it was deleted or replaced, because `{other}` refers to it"));
                 }
@@ -91,7 +98,7 @@ impl<'a> Chooser<'a> {
     }
 
     fn last_backup(&self, choice: &Choice<'_>) -> Option<String> {
-        let last = choice.last_archive()?;
+        let last = choice.newest_chosen_archive()?;
         Some(minute(self.holdings.entry(last).timestamp))
     }
 
@@ -129,7 +136,7 @@ impl<'a> Chooser<'a> {
     /// The archive of `--use-archive`, with its collection. After a switch of an alias that can be another one.
     fn decision(
         &self,
-        chosen: &Chosen<'_>,
+        chosen: &CollectionChoice<'_>,
         obstacle: Option<Obstacle>,
     ) -> Option<(String, PathBuf)> {
         let offered = match obstacle {
@@ -143,19 +150,24 @@ impl<'a> Chooser<'a> {
         Some((found.entry.collection.clone(), found.path.clone()))
     }
 
-    fn refusal(&self, choice: &Choice<'_>, chosen: &Chosen<'_>, obstacle: Obstacle) -> Error {
+    fn refusal(
+        &self,
+        choice: &Choice<'_>,
+        chosen: &CollectionChoice<'_>,
+        obstacle: Obstacle,
+    ) -> Error {
         let (holdings, name) = (self.holdings, chosen.collection);
         let take = |at: usize| format!("`{SAME_COMMAND}{}`", use_archive(&self.path(at)));
         let without = format!("`{SAME_COMMAND} --exclude {}`", quoted(name));
         let mut otherwise = String::new();
-        if !chosen.is_restored() {
+        if !chosen.is_included_in_restore() {
             otherwise = format!(
                 "; a later backup has not found it, so if it was deleted on purpose, run {without}"
             );
         }
         let error = match obstacle {
             Obstacle::Shrunk { intact, chosen } => {
-                let losses = holdings.losses.before(chosen);
+                let losses = holdings.losses.open_losses_before_archive(chosen);
                 let loss = losses
                     .iter()
                     .find(|it| it.before == intact)
@@ -165,7 +177,7 @@ impl<'a> Chooser<'a> {
                     let entry = holdings.entry(at);
                     format!(
                         "the {} of {}",
-                        counted(holdings.objects(at), "object"),
+                        counted(holdings.restore_point_objects(at), "object"),
                         minute(entry.timestamp)
                     )
                 });
@@ -180,7 +192,10 @@ impl<'a> Chooser<'a> {
                 ))
             }
             Obstacle::Deleted(last) => {
-                let (entry, mut all) = (holdings.entry(last), choice.lost_with(last));
+                let (entry, mut all) = (
+                    holdings.entry(last),
+                    choice.archives_of_collections_deleted_together(last),
+                );
                 all.retain(|at| {
                     let name = holdings.entry(*at).collection.as_str();
                     self.selector.selects(name) && self.replacement([name].into_iter()).is_none()

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::catalog::{self, Absence, Choice, Chosen, current, is_in_future};
+use crate::catalog::{self, Absence, Choice, CollectionChoice, is_in_future, runs_not_superseded};
 use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::none_at;
@@ -112,11 +112,11 @@ pub(crate) fn check_collections(
         .map_err(as_stale)?;
     let (mut all, mut files) = (BTreeMap::new(), BTreeSet::new());
     for choice in &choices {
-        let mut selected = choice.selected(&selector);
-        selected.retain(|it| !(selector.all && choice.is_superseded(it.1)));
+        let mut selected = choice.selected_collections(&selector);
+        selected.retain(|it| !(selector.all && choice.has_name_moved_to_other_collection(it.1)));
         for (name, chosen) in &selected {
             stock.check_readable(holdings, chosen)?;
-            let archives = choice.archives_named(name).into_iter();
+            let archives = choice.archives_by_name_or_alias(name).into_iter();
             files.extend(archives.map(|at| &holdings.entry(at).file));
             if let Some(Absence::Deleted { run, .. }) = chosen.absence {
                 let run = describe(&holdings.runs[run]);
@@ -141,7 +141,7 @@ pub(crate) fn check_collections(
             group.warn_of_sources(session);
         }
     }
-    let mut losses = Vec::from_iter(holdings.losses.all());
+    let mut losses = Vec::from_iter(holdings.losses.losses_that_keep_archives());
     losses.dedup_by_key(|it| it.before);
     for shrinkage in losses.into_iter().map(|it| Shrinkage::of(holdings, it)) {
         if files.contains(&shrinkage.later.file) {
@@ -170,7 +170,7 @@ pub(super) fn judge_collections(
     session: &Session,
     stock: &Stock,
     choice: &Choice<'_>,
-    selected: &[(&str, &Chosen<'_>)],
+    selected: &[(&str, &CollectionChoice<'_>)],
     max_age: Duration,
     now: Timestamp,
 ) -> Result<Vec<CheckedCollection>> {
@@ -178,7 +178,7 @@ pub(super) fn judge_collections(
     let is_recent = |start| is_recent(start, max_age, now);
     let over = runs_that_are_over(session, choice, is_recent);
     let mut damage = BTreeMap::new();
-    for run in current(over.iter().rev().map(|at| &runs[*at]), |_| true) {
+    for run in runs_not_superseded(over.iter().rev().map(|at| &runs[*at]), |_| true) {
         match run.check_attachments(&*stock.storage) {
             Err(error) if error.kind() == Kind::Difference => {
                 drop(damage.insert(&run.id, error.to_string()))
@@ -187,13 +187,16 @@ pub(super) fn judge_collections(
         }
     }
     // The archives of an old run may have been retired.
-    let is_expected = |(name, chosen): &&(&str, &Chosen<'_>)| {
+    let is_expected = |(name, chosen): &&(&str, &CollectionChoice<'_>)| {
         chosen.expected_by.map(|at| &runs[at]).is_none_or(|run| {
-            is_recent(run.started) || run.member(name).is_some_and(|it| it.archive.is_none())
+            is_recent(run.started)
+                || run
+                    .find_collection(name)
+                    .is_some_and(|it| it.archive.is_none())
         })
     };
-    let judge = |(name, chosen): &(&str, &Chosen<'_>)| {
-        let archives = choice.archives_named(name);
+    let judge = |(name, chosen): &(&str, &CollectionChoice<'_>)| {
+        let archives = choice.archives_by_name_or_alias(name);
         let entries = || {
             archives
                 .iter()
@@ -204,7 +207,7 @@ pub(super) fn judge_collections(
         let missed = meant.filter(|run| {
             chosen
                 .newest
-                .is_none_or(|at| holdings.timeline.is_before(at, **run))
+                .is_none_or(|at| holdings.timeline.is_archive_older_than_run(at, **run))
         });
         let last = chosen.newest.map(|at| stock.listing.archives[at].clone());
         let names_server =
@@ -240,7 +243,7 @@ fn runs_that_are_over(
         own.is_some_and(|id| matches!(session.state.is_run_locked(&id), Ok(false)))
     };
     let (mut over, mut later) = (BTreeSet::new(), BTreeSet::new());
-    for (rank, run) in choice.runs().rev() {
+    for (rank, run) in choice.full_backup_runs().rev() {
         let is_last = later.insert(&run.selector);
         if run.end.is_some() || !is_last || !is_recent(run.started) || was_killed_here(&run.id) {
             over.insert(rank);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::catalog::{Entry, Group, Sources, accepted_key, is_in_future};
+use crate::catalog::{ArchivesBySource, Entry, Group, accepted_loss_file_name, is_in_future};
 use crate::commands::inventory::accept_command;
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::protected::Reasons;
@@ -27,11 +27,11 @@ pub(super) struct GroupHistory<'a> {
     dated: Vec<usize>,
     /// Those from the future.
     misdated: Vec<usize>,
-    sources: Sources,
+    sources: ArchivesBySource,
 }
 
 fn is_accepted(listing: &Listing, place: usize) -> bool {
-    let key = accepted_key(&listing.archives[place].entry.file);
+    let key = accepted_loss_file_name(&listing.archives[place].entry.file);
     listing.names.contains_key(&key)
 }
 
@@ -50,7 +50,7 @@ impl<'a> GroupHistory<'a> {
                 let traits = (!is_accepted(listing, at)).then(|| listing.traits(entry(at)));
                 (at, traits.unwrap_or_default())
             });
-            let sources = Sources::of(with_traits);
+            let sources = ArchivesBySource::from_shared_traits(with_traits);
             GroupHistory {
                 listing,
                 storage,
@@ -72,11 +72,13 @@ impl<'a> GroupHistory<'a> {
 
     /// The lists of archives that can replace each other, each with the oldest one first.
     pub fn of_each_source(&self) -> Vec<Vec<usize>> {
-        self.sources.histories(|at| self.by_alias(at))
+        self.sources
+            .interchangeable_archives(|at| self.by_alias(at))
     }
 
     fn is_switched(&self) -> bool {
-        self.sources.is_switched(|at| self.by_alias(at))
+        self.sources
+            .has_alias_moved_between_sources(|at| self.by_alias(at))
     }
 
     /// The collection of an archive that was saved by an alias.
@@ -105,10 +107,15 @@ impl<'a> GroupHistory<'a> {
                 < RETURNS_WITHIN
         };
         let last_good = |end: usize| {
-            let mut own = self.sources.of_archive(end).iter().copied();
+            let mut own = self.sources.archives_with_same_source(end).iter().copied();
             own.rfind(|at| self.is_good(*at) && !is_accepted(self.listing, *at))
         };
-        let ends = self.sources.ends().into_iter().skip(1).take(MOST_AWAITED);
+        let ends = self
+            .sources
+            .newest_archive_of_each_source()
+            .into_iter()
+            .skip(1)
+            .take(MOST_AWAITED);
         ends.filter(may_return).filter_map(last_good).collect()
     }
 
@@ -123,7 +130,7 @@ impl<'a> GroupHistory<'a> {
         let mut held = Reasons::new();
         for at in self
             .sources
-            .proofs()
+            .archives_proving_overlap()
             .into_iter()
             .filter(|_| !self.is_switched())
         {

@@ -8,7 +8,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use jiff::Timestamp;
 
 use crate::archive::{Archive, Outline, short_name};
-use crate::catalog::{self, DrillMark, Entry, Links, Tenants, Verification};
+use crate::catalog::{
+    self, AliasesAndReferences, DrillMark, Entry, TenantsOfArchive, Verification,
+};
 use crate::commands::inventory::archived::{Archived, entry, links};
 use crate::commands::inventory::tenants::tenants;
 use crate::commands::inventory::{Scope, open};
@@ -50,10 +52,10 @@ pub(super) struct Origin {
     pub traits: Vec<String>,
     pub largest_part: Option<String>,
     pub finished: Option<Timestamp>,
-    pub tenants: Arc<Tenants>,
+    pub tenants: Arc<TenantsOfArchive>,
     /// True if it was made together with those of other collections.
     pub is_of_run: bool,
-    pub links: Option<Links>,
+    pub links: Option<AliasesAndReferences>,
     /// The last archive of each collection in a store stays open, because that saves several requests.
     pub opened: Option<Archive>,
 }
@@ -130,10 +132,15 @@ impl Listing {
         let is_deleted: BTreeSet<String> = catalog::leftovers(names.keys().map(String::as_str))
             .into_iter()
             .collect();
-        let stamps = BTreeSet::from_iter(shown.iter().filter_map(|it| catalog::split_name(it.0)));
+        let stamps = BTreeSet::from_iter(
+            shown
+                .iter()
+                .filter_map(|it| catalog::split_archive_name(it.0)),
+        );
         let (last, is_store) = (BTreeMap::from_iter(stamps), !storage.can_rename());
         let stays_open = |name: &str| {
-            is_store && catalog::split_name(name).is_some_and(|it| last.get(it.0) == Some(&it.1))
+            is_store
+                && catalog::split_archive_name(name).is_some_and(|it| last.get(it.0) == Some(&it.1))
         };
         let look =
             |(name, length): (&str, u64)| -> Result<Option<(Archived, Outline, Option<Origin>)>> {
@@ -196,7 +203,7 @@ impl Listing {
             .archives
             .sort_by_cached_key(|Archived { entry, .. }| {
                 let as_full = match catalog::is_differential(&entry.file) {
-                    true => catalog::twin_of(&entry.file),
+                    true => catalog::swap_full_and_diff_in_name(&entry.file),
                     false => entry.file.clone(),
                 };
                 (entry.collection.clone(), entry.timestamp, as_full)
@@ -315,7 +322,9 @@ impl Listing {
 /// True for what a copy leaves of an archive if it stops. A backup that is unfinished has a hidden name or a marker file,
 /// except at an append-only destination.
 fn is_cut_short(storage: &dyn Storage, name: &str, length: u64) -> Result<bool> {
-    if storage.is_append_only() || !Entry::of_name(name).is_some_and(|it| it.has_given_name()) {
+    if storage.is_append_only()
+        || !Entry::from_archive_name(name).is_some_and(|it| it.has_given_name())
+    {
         return Ok(false);
     }
     if !storage.is_folder(name)? {
@@ -410,7 +419,7 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
         session.warn(&format!("the catalogue is not updated: {error}"));
     }
     listing.warn(session);
-    listing.drills = DrillMark::among(&*storage, listing.names.keys().map(String::as_str))?;
+    listing.drills = DrillMark::read_listed(&*storage, listing.names.keys().map(String::as_str))?;
     listing.warn_if_empty(session, &*storage);
     if !scope.collections.is_empty() {
         listing.file_under_aliases(&scope.collections);
@@ -421,7 +430,7 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
 
 /// The drills at a destination, oldest first.
 pub(crate) fn list_drills(session: &Session, from: &Path) -> Result<Vec<DrillMark>> {
-    DrillMark::all(&*open(from, &session.context().policy)?)
+    DrillMark::read_all(&*open(from, &session.context().policy)?)
 }
 
 /// The error for a destination without archives.

@@ -6,7 +6,10 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 
-use crate::catalog::{self, Entry, Holdings, OpenLoss, accepted_key, is_loss, split_name};
+use crate::catalog::{
+    self, Entry, Holdings, OpenLoss, accepted_loss_file_name, is_half_or_more_lost,
+    split_archive_name,
+};
 use crate::commands::inventory::folder_of;
 use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::Listing;
@@ -27,14 +30,17 @@ pub(crate) struct Shrinkage {
 impl Shrinkage {
     pub(in crate::commands) fn of(holdings: &Holdings, loss: OpenLoss) -> Self {
         Shrinkage {
-            later: holdings.entry_of_point(loss.proof),
-            earlier: holdings.entry_of_point(loss.before),
+            later: holdings.entry_with_restore_point_count(loss.proof),
+            earlier: holdings.entry_with_restore_point_count(loss.before),
         }
     }
 
     /// Shown by the archive `taken`, unless the collection has grown again.
     pub(super) fn before(holdings: &Holdings, mut loss: OpenLoss, taken: usize) -> Self {
-        if is_loss(holdings.objects(loss.before), holdings.objects(taken)) {
+        if is_half_or_more_lost(
+            holdings.restore_point_objects(loss.before),
+            holdings.restore_point_objects(taken),
+        ) {
             loss.proof = taken;
         }
         Shrinkage::of(holdings, loss)
@@ -63,7 +69,7 @@ pub(super) fn warn_before(
     holdings: &Holdings,
     taken: usize,
 ) {
-    for loss in holdings.losses.before(taken) {
+    for loss in holdings.losses.open_losses_before_archive(taken) {
         let shrinkage = Shrinkage::before(holdings, loss, taken);
         let flag = use_archive(&storage.path(&shrinkage.earlier.file));
         session.warn(&format!(
@@ -80,11 +86,16 @@ pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
         folders.entry(folder_of(path)).or_default().extend(name);
     }
     for (folder, files) in folders {
-        let collections =
-            BTreeSet::from_iter(files.iter().filter_map(|it| Some(split_name(it)?.0)));
-        let is_related = |name: &str| split_name(name).is_some_and(|it| collections.contains(it.0));
+        let collections = BTreeSet::from_iter(
+            files
+                .iter()
+                .filter_map(|it| Some(split_archive_name(it)?.0)),
+        );
+        let is_related =
+            |name: &str| split_archive_name(name).is_some_and(|it| collections.contains(it.0));
         // A warning is not worth a long wait.
-        let Ok(storage) = storage::open(folder, &session.hurried().context().policy) else {
+        let Ok(storage) = storage::open(folder, &session.with_short_retries().context().policy)
+        else {
             continue;
         };
         let names = BTreeMap::from_iter(storage.list("").unwrap_or_default());
@@ -130,12 +141,20 @@ pub(crate) fn accept_losses(
         now,
     ) = (&stock, Timestamp::now());
     let groups = GroupHistory::all(listing, &**storage, now);
-    let choices = catalog::choose_each(holdings);
+    let choices = catalog::choose_for_each_server(holdings);
     for file in &files {
-        let named = catalog::find(holdings, file)?;
-        let mut places = holdings.losses.substitutes(named);
-        places.extend(holdings.losses_in_read_tenants.substitutes(named));
-        places.extend(choices.iter().flat_map(|it| it.lost_with(named)));
+        let named = catalog::find_archive_index(holdings, file)?;
+        let mut places = holdings.losses.archives_to_accept_together(named);
+        places.extend(
+            holdings
+                .losses_in_read_tenants
+                .archives_to_accept_together(named),
+        );
+        places.extend(
+            choices
+                .iter()
+                .flat_map(|it| it.archives_of_collections_deleted_together(named)),
+        );
         let mut all = choices.iter().flat_map(|it| it.collections.values());
         if all.any(|it| it.newest == Some(named) && it.absence.is_none()) {
             session.warn(&format!("no backup has followed `{file}`; if the next one shows a loss, that counts as accepted, and this archive may be deleted"));
@@ -146,7 +165,10 @@ pub(crate) fn accept_losses(
         others.remove(file);
         // The named one comes last, so that an interrupted command can be repeated.
         for file in others.into_iter().chain([file]) {
-            storage.put(&accepted_key(file), format!("{now}\n").as_bytes())?;
+            storage.put(
+                &accepted_loss_file_name(file),
+                format!("{now}\n").as_bytes(),
+            )?;
         }
     }
     Ok(files)

@@ -39,10 +39,10 @@ impl Overview {
         let is_new = !stock.holdings.servers().contains(&cluster);
         stock.open_links(None, |it| is_new || it.cluster == cluster);
         let names = stock.listing.names.keys().map(String::as_str);
-        let mut drills = DrillMark::among(&*stock.storage, names)?;
+        let mut drills = DrillMark::read_listed(&*stock.storage, names)?;
         drills.retain(|it| ["", cluster].contains(&it.cluster.as_str()));
         let (choice, now) = (catalog::choose(&stock.holdings, cluster), Timestamp::now());
-        let selected = choice.selected(selector);
+        let selected = choice.selected_collections(selector);
         Ok(Some(Overview {
             collections: judge_collections(session, &stock, &choice, &selected, max_age, now)?,
             awaited: stock.awaited_tenants(&session.state)?,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use crate::catalog::{self, Candidate, Group, Holdings, PointRole, Policy, Reason, Removal};
+use crate::catalog::{self, Candidate, Group, Holdings, Policy, Reason, Removal, RestorePointRole};
 use crate::commands::inventory::archived::{Archived, Status};
 use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::{Listing, in_parallel};
@@ -291,10 +291,12 @@ fn keep_restore_points(holdings: &Holdings, listing: &Listing, fates: &mut [Fate
     let mut deleted = BTreeMap::from_iter(deleted.map(|(it, fate)| (&it.entry.file, fate)));
     let all = 0..holdings.archives.len();
     let kept = all.filter(|at| !deleted.contains_key(&holdings.entry(*at).file));
-    for (place, role) in holdings.parts_of_points(&kept.collect()) {
+    for (place, role) in holdings.archives_needed_by_restore_points(&kept.collect()) {
         let why = match role {
-            PointRole::Holder => "newer archives have left out some of its tenants",
-            PointRole::EndsSearch => "it shows that a tenant of an older archive was deleted",
+            RestorePointRole::Holder => "newer archives have left out some of its tenants",
+            RestorePointRole::EndsSearch => {
+                "it shows that a tenant of an older archive was deleted"
+            }
         };
         if let Some(fate) = deleted.get_mut(&holdings.entry(place).file) {
             **fate = Fate::Needed(why.to_owned());
@@ -360,7 +362,7 @@ fn keep_needed(
 /// Applies the policy to the archives at `places`, which can replace each other.
 fn keep_by_policy(listing: &Listing, places: &[usize], policy: &Policy, fates: &mut [Fate]) {
     let is_repeat = |it: &Archived| {
-        let mark = format!(".{}.{}", it.entry.file, catalog::REPEATED);
+        let mark = format!(".{}.{}", it.entry.file, catalog::REPEATED_SUFFIX);
         listing.names.contains_key(&mark)
     };
     let archives = places.iter().map(|at| &listing.archives[*at]);
@@ -578,7 +580,9 @@ fn changed_groups(storage: &dyn Storage, plan: &PrunePlan) -> Result<BTreeSet<Gr
     for kept in plan.verdicts.iter().filter(|it| it.fate != Fate::Deleted) {
         let file = &kept.archived.entry.file;
         // A prune that was refused, and a bucket that was undeleted, leave marks beside whole archives.
-        if !names.contains(file) || deleted.contains(file) && !catalog::is_there(storage, file)? {
+        if !names.contains(file)
+            || deleted.contains(file) && !catalog::archive_exists(storage, file)?
+        {
             changed.insert(kept.archived.entry.group());
         }
     }

@@ -40,7 +40,7 @@ pub(in crate::commands) fn verified_with(
     let is_decrypted = is_decrypted || earlier.is_some_and(|it| it.is_decrypted());
     save(
         archive,
-        &result(archive, is_good, differs).decrypted(is_decrypted),
+        &result(archive, is_good, differs).with_decrypted(is_decrypted),
     )
 }
 
@@ -57,7 +57,7 @@ pub(in crate::commands) fn equals_source(archive: &Archive) -> Result<()> {
     match last(archive)?.filter(|it| it.is_intact) {
         Some(earlier) => save(
             archive,
-            &result(archive, true, false).decrypted(earlier.is_decrypted()),
+            &result(archive, true, false).with_decrypted(earlier.is_decrypted()),
         ),
         None => Ok(()),
     }

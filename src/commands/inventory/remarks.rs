@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use crate::catalog::{Absence, Choice, Chosen, MOST_SECONDS_BACK};
+use crate::catalog::{Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives};
 use crate::commands::inventory::loss::{Shrinkage, warn_before};
 use crate::commands::inventory::points::point_words;
@@ -46,12 +46,12 @@ impl Chooser<'_> {
             let is_typed = self.replacements.iter().any(|it| it.path == path);
             if let Some(intact) = holdings
                 .losses
-                .last_intact(place)
-                .filter(|_| holdings.objects(place) == 0)
+                .last_archive_before_loss(place)
+                .filter(|_| holdings.restore_point_objects(place) == 0)
             {
                 result.emptied.push(Shrinkage {
                     later: entry.clone(),
-                    earlier: holdings.entry_of_point(intact),
+                    earlier: holdings.entry_with_restore_point_count(intact),
                 });
             }
             let mut moved = choice.moved_aliases(place);
@@ -84,13 +84,13 @@ impl Chooser<'_> {
 
     /// Names the archives that are much older than the last backup of their server.
     fn warn_of_old(&self, taken: &BTreeMap<&str, usize>) {
-        let last = self.choices.first().and_then(Choice::last_archive);
+        let last = self.choices.first().and_then(Choice::newest_chosen_archive);
         let old = Vec::from_iter(taken.iter().filter_map(|(name, place)| {
             let behind = self.holdings.timeline.seconds_between(*place, last?);
             let time = self.holdings.entry(*place).timestamp;
             let hours = u64::try_from(Timestamp::now().duration_since(time).as_hours()).ok()?;
             let age = counted((hours + 12) / 24, "day");
-            (behind > MOST_SECONDS_BACK)
+            (behind > MAX_FALLBACK_SECONDS)
                 .then(|| format!("`{name}` of {} ({age} old)", minute(time)))
         }));
         if !old.is_empty() {
@@ -115,12 +115,14 @@ impl Chooser<'_> {
     fn warn_of_mixed(&self, taken: &BTreeMap<&str, usize>) {
         let (holdings, mut mixed) = (self.holdings, BTreeSet::new());
         for (&name, &place) in taken {
-            let run = holdings.timeline.run_of(place);
+            let run = holdings.timeline.run_that_made(place);
             for target in holdings.archives[place]
                 .references()
                 .filter(|it| *it != name)
             {
-                let other = taken.get(target).map(|at| holdings.timeline.run_of(*at));
+                let other = taken
+                    .get(target)
+                    .map(|at| holdings.timeline.run_that_made(*at));
                 if other.is_some_and(|other| run.is_none() || other != run) {
                     mixed.extend([name, target]);
                 }
@@ -138,16 +140,16 @@ impl Chooser<'_> {
     pub(super) fn not_restored(
         &self,
         choice: &Choice<'_>,
-        all: &[&Chosen<'_>],
+        all: &[&CollectionChoice<'_>],
         why: &str,
     ) -> Option<String> {
         let all = Vec::from_iter(all.iter().filter_map(|it| Some((*it, it.archive?))));
         let described = Vec::from_iter(all.iter().map(|(chosen, at)| {
-            let objects = counted(self.holdings.objects(*at), "object");
+            let objects = counted(self.holdings.restore_point_objects(*at), "object");
             format!("`{}` ({objects})", chosen.collection)
         }));
-        let is_latest = |(chosen, at): &(&Chosen<'_>, usize)| {
-            let named = choice.named(chosen.collection);
+        let is_latest = |(chosen, at): &(&CollectionChoice<'_>, usize)| {
+            let named = choice.collection_by_name_or_alias(chosen.collection);
             self.until.is_none() && named.and_then(|it| it.newest) == Some(*at)
         };
         let words: String = if all.iter().all(is_latest) {
@@ -175,7 +177,7 @@ impl Chooser<'_> {
                 .map(|it| format!(" {}", quoted_path(&self.path(it.1))))
                 .collect()
         };
-        let is_loss = |(chosen, at): &(&Chosen<'_>, usize)| {
+        let is_loss = |(chosen, at): &(&CollectionChoice<'_>, usize)| {
             matches!(chosen.absence, Some(Absence::Deleted { is_loss: true, .. }))
                 && !self.holdings.archives[*at].is_accepted
         };

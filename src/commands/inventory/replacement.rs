@@ -6,7 +6,7 @@ use crate::catalog::Entry;
 use crate::commands::inventory::archived::{entry_at, stamp_of};
 use crate::commands::inventory::folder_of;
 use crate::commands::inventory::stock::Stock;
-use crate::commands::live::lookup::absolute;
+use crate::commands::live::lookup::absolute_path;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::storage;
@@ -34,7 +34,7 @@ impl Replacement {
         let mut all = Replacement::all(session, paths)?;
         for it in &mut all {
             let there = stock.storage.path(&it.entry.file);
-            if absolute(&there)? == absolute(&it.path)? {
+            if absolute_path(&there)? == absolute_path(&it.path)? {
                 it.path = there;
             }
         }

@@ -7,7 +7,8 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::archive::Archive;
 use crate::catalog::{
-    self, Absence, Condition, Entry, Holding, Holdings, RunFiles, RunMember, RunRecord, current,
+    self, Absence, CatalogArchive, Condition, Entry, Holdings, RunFiles, RunMember, RunRecord,
+    runs_not_superseded,
 };
 use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::listing::{Listing, in_parallel, list_archives};
@@ -26,7 +27,7 @@ pub(in crate::commands) struct Runs(pub Vec<RunRecord>);
 impl Runs {
     /// Reads the runs of one cluster, or of all. A record that cannot be read causes a warning: archives do not need it.
     pub fn read(session: &Session, storage: &dyn Storage, cluster: Option<&str>) -> Result<Self> {
-        let files = RunFiles::all(storage)?;
+        let files = RunFiles::list_all(storage)?;
         let files: Vec<&RunFiles> = files.iter().collect();
         let ignore = |key: &str| {
             session.warn(&format!(
@@ -35,7 +36,9 @@ impl Runs {
             ));
         };
         let mut all = Vec::new();
-        for (_, read) in in_parallel(storage, &files, |files| files.read(storage, ignore)) {
+        for (_, read) in in_parallel(storage, &files, |files| {
+            files.read_newest_record(storage, ignore)
+        }) {
             match read {
                 Ok(record) => all.extend(record),
                 Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
@@ -45,19 +48,22 @@ impl Runs {
             }
         }
         all.retain(|run| cluster.is_none_or(|cluster| run.cluster == cluster));
-        all.sort_by_key(RunRecord::order);
+        all.sort_by_key(RunRecord::sort_key);
         Ok(Runs(all))
     }
 }
 
 /// Gives archives of which only the names are known the server of the run that has made them.
-pub(super) fn attributed(mut archives: Vec<Holding>, runs: &[RunRecord]) -> Vec<Holding> {
+pub(super) fn attributed(
+    mut archives: Vec<CatalogArchive>,
+    runs: &[RunRecord],
+) -> Vec<CatalogArchive> {
     let mut servers = BTreeMap::new();
     for run in runs.iter().filter(|_| !archives.is_empty()) {
         let saved = run.collections.iter().flat_map(|it| &it.archive);
         servers.extend(saved.map(|it| (&it.file, &run.cluster)));
     }
-    for Holding { entry, .. } in &mut archives {
+    for CatalogArchive { entry, .. } in &mut archives {
         if let Some(server) = servers.get(&entry.file) {
             entry.cluster.clone_from(server);
         }
@@ -72,11 +78,13 @@ pub(in crate::commands) fn check_roles(archive: &Archive) -> Result<()> {
     }
     let storage = &**archive.place().0;
     // An archive can be used alone, by somebody who may read nothing beside it.
-    let all = RunFiles::all(storage).unwrap_or_default();
+    let all = RunFiles::list_all(storage).unwrap_or_default();
     let all: Vec<&RunFiles> = all.iter().filter(|it| it.may_have_attachments()).collect();
-    let runs = in_parallel(storage, &all, |files| files.read(storage, |_| ()));
+    let runs = in_parallel(storage, &all, |files| {
+        files.read_newest_record(storage, |_| ())
+    });
     let mut runs = runs.into_iter().filter_map(|(_, run)| run.ok().flatten());
-    let own = runs.find(|run| run.has(archive.hash()));
+    let own = runs.find(|run| run.has_archive_with_seal(archive.hash()));
     own.map_or(Ok(()), |run| run.check_attachments(storage))
 }
 
@@ -212,18 +220,22 @@ pub(super) fn prune_runs(session: &Session, storage: &dyn Storage) -> Result<()>
         names.remove(deleted.as_str());
     }
     let shown = names.iter().filter(|it| !it.starts_with('.'));
-    let by_name =
-        shown.filter_map(|name| Some(Holding::new(Entry::of_name(name)?, Condition::Unreadable)));
+    let by_name = shown.filter_map(|name| {
+        Some(CatalogArchive::new(
+            Entry::from_archive_name(name)?,
+            Condition::Unreadable,
+        ))
+    });
     let holdings = Holdings::new(attributed(by_name.collect(), &runs), runs, Timestamp::now());
     let (runs, mut witnesses) = (&holdings.runs, BTreeSet::new());
-    for choice in catalog::choose_each(&holdings) {
+    for choice in catalog::choose_for_each_server(&holdings) {
         for chosen in choice.collections.values() {
             if let Some(Absence::Deleted { run, .. }) = chosen.absence {
                 witnesses.insert(&runs[run].id);
             }
         }
     }
-    let current = current(runs.iter().rev().filter(|run| !run.is_partial), |_| true);
+    let current = runs_not_superseded(runs.iter().rev().filter(|run| !run.is_partial), |_| true);
     let is_needed = |run: &RunRecord| {
         if witnesses.contains(&run.id) {
             return true;

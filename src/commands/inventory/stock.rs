@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use crate::archive::encryption::keyring;
 use crate::archive::{Archive, short_name};
 use crate::catalog::{
-    self, AwaitedMark, Choice, Chosen, Condition, Entry, Holding, Holdings, RunRecord,
-    accepted_key, split_name,
+    self, AwaitedTenantsMark, CatalogArchive, Choice, CollectionChoice, Condition, Entry, Holdings,
+    RunRecord, accepted_loss_file_name, split_archive_name,
 };
 use crate::commands::inventory::archived::{Archived, Status, links, stamp_of};
 use crate::commands::inventory::listing::{Listing, in_parallel, no_archive_of, none_at};
@@ -51,7 +51,8 @@ impl Stock {
         let collections = archives.map(|it| short_name(it.header().collection.as_str()));
         let collections = BTreeSet::from_iter(collections);
         let is_related = |name: &str| {
-            files.contains(name) || split_name(name).is_none_or(|it| collections.contains(it.0))
+            files.contains(name)
+                || split_archive_name(name).is_none_or(|it| collections.contains(it.0))
         };
         let Runs(runs) = Runs::read(session, &*storage, None)?;
         let listing = Listing::with(&storage, &[], is_related)?;
@@ -72,8 +73,11 @@ impl Stock {
         let mut archives = Vec::from_iter(listing.archives.iter().map(|it| holding(&listing, it)));
         for holding in &mut archives {
             let file = &holding.entry.file;
-            if listing.names.contains_key(&AwaitedMark::key(file)) {
-                holding.restored = match AwaitedMark::read(&*storage, file) {
+            if listing
+                .names
+                .contains_key(&AwaitedTenantsMark::file_name(file))
+            {
+                holding.restored = match AwaitedTenantsMark::read(&*storage, file) {
                     Err(error) if error.kind() == Kind::Difference => BTreeSet::new(),
                     mark => mark?.restored,
                 };
@@ -94,7 +98,7 @@ impl Stock {
         // References can lead the choice to another archive.
         for _ in 0..2 {
             let then = until.map(|time| self.holdings.as_of(time));
-            let choices = catalog::choose_each(then.as_ref().unwrap_or(&self.holdings));
+            let choices = catalog::choose_for_each_server(then.as_ref().unwrap_or(&self.holdings));
             let mut files = BTreeSet::new();
             for choice in &choices {
                 let chosen = choice.collections.values().filter_map(|it| it.archive);
@@ -103,7 +107,7 @@ impl Stock {
             let holdings = &self.holdings;
             let mut places = Vec::from_iter(0..holdings.archives.len());
             places.retain(|at| {
-                let Holding { entry, links, .. } = &holdings.archives[*at];
+                let CatalogArchive { entry, links, .. } = &holdings.archives[*at];
                 let outline = self.listing.outlines.get(&entry.file);
                 let is_encrypted = outline.is_some_and(|it| it.features.encryption.is_some());
                 links.is_none()
@@ -151,11 +155,11 @@ impl Stock {
     pub(super) fn warning_of_missing(
         &self,
         choice: &Choice<'_>,
-        chosen: &Chosen<'_>,
+        chosen: &CollectionChoice<'_>,
         taken: usize,
     ) -> Option<String> {
         let recorded = choice
-            .missing(chosen)
+            .missing_newer_archive(chosen)
             .filter(|it| !self.listing.names.contains_key(*it));
         let missing =
             recorded.or_else(|| self.reported_after(choice.holdings.entry(chosen.newest?)))?;
@@ -189,7 +193,7 @@ impl Stock {
                 .trim_end_matches(".age")
                 .strip_suffix(".report.json")
         });
-        reported.filter(|it| !names.contains_key(*it) && split_name(it).is_some())
+        reported.filter(|it| !names.contains_key(*it) && split_archive_name(it).is_some())
     }
 
     /// The archives that a restore needs, each with the reason: what it would take, what shows a loss, and what has tenants
@@ -197,9 +201,13 @@ impl Stock {
     pub(super) fn needed(&self, session: &Session) -> Result<BTreeMap<String, String>> {
         let (holdings, mut needed) = (&self.holdings, BTreeMap::new());
         let file = |at: usize| holdings.entry(at).file.clone();
-        for choice in catalog::choose_each(holdings) {
+        for choice in catalog::choose_for_each_server(holdings) {
             let why = "a restore needs it";
-            needed.extend(choice.held().map(|at| (file(at), why.to_owned())));
+            needed.extend(
+                choice
+                    .archives_to_keep()
+                    .map(|at| (file(at), why.to_owned())),
+            );
         }
         let until_accepted = |at: usize, why: &str| {
             let accept = accept_command(&*self.storage, [holdings.entry(at)]);
@@ -207,13 +215,13 @@ impl Stock {
         };
         let why =
             "newer archives lack tenants, and may have lost half of the objects that it has read";
-        let before_losses = holdings.before_possible_losses().into_iter();
+        let before_losses = holdings.archives_before_possible_losses().into_iter();
         needed.extend(before_losses.map(|at| until_accepted(at, why)));
         for awaited in self.awaited_tenants(&session.state)? {
             let why = "a restore has left some of its tenants missing";
             needed.extend([until_accepted(awaited.place, why)]);
         }
-        let losses = holdings.losses.all();
+        let losses = holdings.losses.losses_that_keep_archives();
         for loss in &losses {
             let why = format!("it shows the loss since `{}`", file(loss.before));
             needed.insert(file(loss.proof), why);
@@ -240,7 +248,7 @@ impl Stock {
 
     /// The archive that a user names. Warns if `latest` passes over a newer one.
     pub(super) fn find(&self, session: &Session, wanted: &str) -> Result<&Archived> {
-        let place = catalog::find(&self.holdings, wanted)?;
+        let place = catalog::find_archive_index(&self.holdings, wanted)?;
         let entry = self.holdings.entry(place);
         if wanted.starts_with("latest") && wanted != entry.file {
             let choice = catalog::choose(&self.holdings, &entry.cluster);
@@ -263,12 +271,14 @@ impl Stock {
     pub(super) fn check_newer(
         &self,
         choice: &Choice<'_>,
-        chosen: &Chosen<'_>,
+        chosen: &CollectionChoice<'_>,
         taken: usize,
     ) -> Result<()> {
         let (holdings, mut newer) = (
             choice.holdings,
-            choice.newer(chosen, Some(taken)).into_iter(),
+            choice
+                .newer_archives_passed_over(chosen, Some(taken))
+                .into_iter(),
         );
         let refused = newer.find(|at| holdings.archives[*at].condition == Condition::Refused);
         let Some(error) = refused.and_then(|at| self.error_of(holdings.entry(at))) else {
@@ -289,9 +299,11 @@ impl Stock {
                 names: vec![name.clone()],
                 ..Selector::default()
             };
-            choice.named(name).is_some_and(|it| !it.archives.is_empty())
+            choice
+                .collection_by_name_or_alias(name)
+                .is_some_and(|it| !it.archives.is_empty())
                 || choice
-                    .selected(&selector)
+                    .selected_collections(&selector)
                     .iter()
                     .any(|it| !it.1.archives.is_empty())
         };
@@ -308,9 +320,13 @@ impl Stock {
     }
 
     /// Refuses a collection of which no archive can be opened: it would be left out without an error.
-    pub(super) fn check_readable(&self, holdings: &Holdings, chosen: &Chosen<'_>) -> Result<()> {
+    pub(super) fn check_readable(
+        &self,
+        holdings: &Holdings,
+        chosen: &CollectionChoice<'_>,
+    ) -> Result<()> {
         let mut all = chosen.archives.iter().map(|at| &holdings.archives[*at]);
-        if all.clone().any(Holding::is_opened) {
+        if all.clone().any(CatalogArchive::could_be_opened) {
             return Ok(());
         }
         let Some(error) = all.next_back().and_then(|it| self.error_of(&it.entry)) else {
@@ -328,17 +344,17 @@ impl Stock {
     }
 }
 
-fn holding(listing: &Listing, archived: &Archived) -> Holding {
+fn holding(listing: &Listing, archived: &Archived) -> CatalogArchive {
     let condition = match archived.status() {
         Status::Verified | Status::Complete => Condition::Good,
         Status::Incomplete => Condition::Incomplete,
         Status::Bad => Condition::Damaged,
     };
-    let mut holding = Holding::new(archived.entry.clone(), condition);
+    let mut holding = CatalogArchive::new(archived.entry.clone(), condition);
     holding.is_verified = archived.status() == Status::Verified;
     holding.is_accepted = listing
         .names
-        .contains_key(&accepted_key(&holding.entry.file));
+        .contains_key(&accepted_loss_file_name(&holding.entry.file));
     if let Some(origin) = listing.origins.get(&holding.entry.file) {
         holding.finished = origin.finished.unwrap_or(holding.finished);
         holding.traits.clone_from(&origin.traits);
@@ -350,7 +366,7 @@ fn holding(listing: &Listing, archived: &Archived) -> Holding {
 
 /// The archives that cannot be opened. Each belongs to the collection whose other archives have such names, and to their
 /// server if they have only one.
-fn unreadable(listing: &Listing) -> Vec<Holding> {
+fn unreadable(listing: &Listing) -> Vec<CatalogArchive> {
     let mut known: BTreeMap<String, (&str, &str)> = BTreeMap::new();
     let entries = listing.archives.iter().map(|it| &it.entry);
     for entry in entries.filter(|_| !listing.unreadable.is_empty()) {
@@ -361,13 +377,13 @@ fn unreadable(listing: &Listing) -> Vec<Holding> {
         }
     }
     let holding = |(file, error): &(String, Error)| {
-        let mut entry = Entry::of_name(file)?;
+        let mut entry = Entry::from_archive_name(file)?;
         if let Some((collection, cluster)) = known.get(&entry.collection) {
             (entry.collection, entry.cluster) = ((*collection).to_owned(), (*cluster).to_owned());
         }
         Some(match error.kind() {
-            Kind::Difference => Holding::new(entry, Condition::Unreadable),
-            _ => Holding::new(entry, Condition::Refused),
+            Kind::Difference => CatalogArchive::new(entry, Condition::Unreadable),
+            _ => CatalogArchive::new(entry, Condition::Refused),
         })
     };
     listing.unreadable.iter().filter_map(holding).collect()
@@ -377,20 +393,25 @@ fn unreadable(listing: &Listing) -> Vec<Holding> {
 /// alias do not count if that `is_restored`, too.
 pub(super) fn passed_over(
     choice: &Choice<'_>,
-    chosen: &Chosen<'_>,
+    chosen: &CollectionChoice<'_>,
     taken: usize,
     is_restored: impl Fn(&str) -> bool,
 ) -> Vec<String> {
-    let (holdings, mut all) = (choice.holdings, choice.newer(chosen, Some(taken)));
+    let (holdings, mut all) = (
+        choice.holdings,
+        choice.newer_archives_passed_over(chosen, Some(taken)),
+    );
     all.retain(|at| {
         let collection = &holdings.entry(*at).collection;
         collection == chosen.collection || !is_restored(collection)
     });
     let (whole, parts): (Vec<usize>, Vec<usize>) = all
         .iter()
-        .partition(|at| holdings.archives[**at].is_of_collection());
-    let is_sound =
-        |at: &&usize| holdings.archives[**at].is_usable() && !holdings.timeline.is_misdated(**at);
+        .partition(|at| holdings.archives[**at].is_unfiltered_backup());
+    let is_sound = |at: &&usize| {
+        holdings.archives[**at].is_usable_for_restore()
+            && !holdings.timeline.is_dated_in_future(**at)
+    };
     let named = [whole.iter().find(is_sound).or(whole.first()), parts.first()];
     named
         .into_iter()
@@ -401,15 +422,17 @@ pub(super) fn passed_over(
 
 fn why_passed_over(holdings: &Holdings, taken: usize, place: usize) -> String {
     let (file, newer) = (&holdings.entry(taken).file, &holdings.archives[place]);
-    let why = match (newer.condition, newer.entry.half_filled_by()) {
+    let why = match (newer.condition, newer.entry.job_still_filling_collection()) {
         (Condition::Damaged | Condition::Unreadable, _) => "is damaged".to_owned(),
         (Condition::Refused, _) => "cannot be read".to_owned(),
         (_, Some(job)) => format!("was made while job {job} was still filling the collection"),
         (Condition::Incomplete, _) => "is incomplete".to_owned(),
-        _ if holdings.timeline.is_misdated(place) => {
+        _ if holdings.timeline.is_dated_in_future(place) => {
             "is dated in the future; a clock is wrong".to_owned()
         }
-        _ if !newer.is_of_collection() => format!("holds only a part: {}", newer.entry.selection),
+        _ if !newer.is_unfiltered_backup() => {
+            format!("holds only a part: {}", newer.entry.selection)
+        }
         _ => {
             return format!("`{file}` is used, although `{}` is newer", newer.entry.file);
         }

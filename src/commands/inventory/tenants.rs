@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::archive::{Archive, Contents, SKIPPED, TenantState, Trailer};
-use crate::catalog::{TenantHash, Tenants};
+use crate::catalog::{TenantHash, TenantsOfArchive};
 use crate::weaviate::TenantStatus;
 
 fn was_readable(tenant: &TenantState) -> bool {
@@ -32,7 +32,11 @@ pub(in crate::commands) fn note_of_left_out(
     skipped: &[String],
     states: &[TenantState],
 ) -> Option<String> {
-    let hashes = BTreeSet::from_iter(unread(skipped, states).into_iter().map(TenantHash::of));
+    let hashes = BTreeSet::from_iter(
+        unread(skipped, states)
+            .into_iter()
+            .map(TenantHash::from_name),
+    );
     let words = Vec::from_iter(hashes.iter().map(TenantHash::to_string));
     (!words.is_empty()).then(|| format!("{}{}", Trailer::LEFT_OUT, words.join(" ")))
 }
@@ -48,7 +52,7 @@ pub(in crate::commands) fn shows_names(archive: &Archive) -> bool {
     archive.is_readable() || !archive.is_encrypted()
 }
 
-pub(super) fn tenants(archive: &Archive) -> Tenants {
+pub(super) fn tenants(archive: &Archive) -> TenantsOfArchive {
     let (names, states) = (BTreeSet::from_iter(left_out(archive)), archive.tenants());
     let entries = archive
         .trailer()
@@ -61,11 +65,14 @@ pub(super) fn tenants(archive: &Archive) -> Tenants {
         .filter(|it| !names.contains(it));
     let held = held.map(|name| {
         let count = counts.get(name).copied().unwrap_or(0);
-        (TenantHash::of(name), archive.is_readable().then_some(count))
+        (
+            TenantHash::from_name(name),
+            archive.is_readable().then_some(count),
+        )
     });
-    Tenants {
+    TenantsOfArchive {
         left_out: if shows_names(archive) || names.is_empty() {
-            Some(names.iter().copied().map(TenantHash::of).collect())
+            Some(names.iter().copied().map(TenantHash::from_name).collect())
         } else {
             noted(archive)
         },

@@ -36,11 +36,11 @@ const REPAIR_ROUND: Duration = Duration::from_secs(30);
 const REPAIR_TIME: Duration = Duration::from_secs(75);
 
 /// The hint that tells the user how to get a proof that a read of a replicated collection is complete.
-const LIST_EACH_NODE: &str = "pass the address of each node with --node-url";
+const NODE_URL_HINT: &str = "pass the address of each node with --node-url";
 
 /// What one read of a collection has shown about its replicas: either how certain it is that the read saw every object,
 /// or that a replica is stale.
-enum Finding {
+enum ReadFinding {
     /// The read found no stale replica. The value says how certain it is that the read saw every object, and is `None`
     /// for a collection with one replica.
     Settled(Option<Assurance>),
@@ -85,14 +85,14 @@ impl<'a> ReadCounts<'a> {
 
     /// Prepares for a read of all tenants: forgets what earlier reads have shown about the replicas, and counts the
     /// objects if a count can help to judge the read.
-    pub async fn begin(&mut self) -> Result<()> {
+    pub async fn before_read(&mut self) -> Result<()> {
         let client = self.client;
         let name = self.name;
         client.clear_evidence(name);
         self.before = None;
         let is_of_use = client.counts_majority() || !client.lists_each_node();
         if client.checks_replicas(name) && is_of_use && !client.is_blocked(name) {
-            self.before = Some(self.counts().await?);
+            self.before = Some(self.count_each_tenant().await?);
         }
         Ok(())
     }
@@ -100,19 +100,19 @@ impl<'a> ReadCounts<'a> {
     /// Fails unless the read that has just ended is proven to have seen every object, or needs no proof. The error is
     /// transient, unless writes are blocked: then no replica can be repaired, and applications are waiting.
     pub async fn require_proof(&mut self) -> Result<()> {
-        let error = match self.judge().await? {
-            Finding::Settled(None | Some(Assurance::Proven)) => return Ok(()),
-            Finding::Settled(Some(_)) => {
+        let error = match self.judge_read().await? {
+            ReadFinding::Settled(None | Some(Assurance::Proven)) => return Ok(()),
+            ReadFinding::Settled(Some(_)) => {
                 let message = format!(
                     "it is not proven that every object of `{}` was read",
                     self.name
                 );
-                Error::transient(message).with_hint(LIST_EACH_NODE)
+                Error::transient(message).with_hint(NODE_URL_HINT)
             }
-            Finding::Stale(error) => error,
+            ReadFinding::Stale(error) => error,
         };
         Err(if self.client.is_blocked(self.name) {
-            while_blocked(&error)
+            stale_while_blocked_error(&error)
         } else {
             error
         })
@@ -120,11 +120,11 @@ impl<'a> ReadCounts<'a> {
 
     /// Decides whether the read that has just ended is proven complete, is unproven, or has met a stale replica. It
     /// uses what the pages have shown about the replicas, and the object counts.
-    async fn judge(&mut self) -> Result<Finding> {
+    async fn judge_read(&mut self) -> Result<ReadFinding> {
         let client = self.client;
         let name = self.name;
         if !client.checks_replicas(name) {
-            return Ok(Finding::Settled(
+            return Ok(ReadFinding::Settled(
                 client.replication(name).map(|_| Assurance::OneReplica),
             ));
         }
@@ -132,35 +132,40 @@ impl<'a> ReadCounts<'a> {
         if !evidence.needs_count && !evidence.is_unchecked {
             let differs = |listed, count| evidence.misses_a_node(listed, count);
             if evidence.deleted.is_some()
-                && let Counts::Differ(why) = self.compare_counts(&evidence, differs).await?
+                && let CountComparison::Differ(why) =
+                    self.compare_counts(&evidence, differs).await?
             {
-                return Ok(self.stale(&format!(
+                return Ok(self.stale_replica_finding(&format!(
                     "{why}; do two addresses of nodes lead to the same one?"
                 )));
             }
-            return Ok(Finding::Settled(Some(Assurance::Proven)));
+            return Ok(ReadFinding::Settled(Some(Assurance::Proven)));
         }
         let differs = |listed, count| listed != count;
         let is_still = match self.compare_counts(&evidence, differs).await? {
-            Counts::Differ(why) => return Ok(self.stale(&why)),
-            Counts::Equal => true,
-            Counts::Moved => false,
+            CountComparison::Differ(why) => return Ok(self.stale_replica_finding(&why)),
+            CountComparison::Equal => true,
+            CountComparison::Moved => false,
         };
         let is_proven = is_still && client.counts_majority() && !evidence.is_unchecked;
         Ok(match &evidence.lacking {
-            Some(why) => self.stale(why),
-            None if is_proven => Finding::Settled(Some(Assurance::Proven)),
-            None if evidence.was_stale => self.stale("it had missed writes, and it may lack more"),
-            None => Finding::Settled(Some(Assurance::Unproven)),
+            Some(why) => self.stale_replica_finding(why),
+            None if is_proven => ReadFinding::Settled(Some(Assurance::Proven)),
+            None if evidence.was_stale => {
+                self.stale_replica_finding("it had missed writes, and it may lack more")
+            }
+            None => ReadFinding::Settled(Some(Assurance::Unproven)),
         })
     }
 
     /// Counts the objects of each tenant now. A tenant that is known to be no longer active has `None`.
-    async fn counts(&self) -> Result<Vec<Option<u64>>> {
+    async fn count_each_tenant(&self) -> Result<Vec<Option<u64>>> {
         let policy = self.policy.apart();
         if let Some(presence) = self.presence {
             return policy
-                .run("count objects", || presence.counts(&self.tenants))
+                .run("count objects", || {
+                    presence.object_counts_in_order(&self.tenants)
+                })
                 .await;
         }
         let counts = ServerHandle::new(&policy, self.client).counts_of(self.name, &self.tenants);
@@ -173,15 +178,17 @@ impl<'a> ReadCounts<'a> {
         &mut self,
         evidence: &Evidence,
         differs: impl Fn(u64, u64) -> bool,
-    ) -> Result<Counts> {
-        let after = match self.counts().await {
+    ) -> Result<CountComparison> {
+        let after = match self.count_each_tenant().await {
             // For example, a tenant was deleted or deactivated.
-            Err(error) if error.kind() == self.client.role().refused() => return Ok(Counts::Moved),
+            Err(error) if error.kind() == self.client.role().refused() => {
+                return Ok(CountComparison::Moved);
+            }
             after => after?,
         };
         let is_blocked = self.client.is_blocked(self.name);
         let Some(before) = self.before.as_ref().or(is_blocked.then_some(&after)) else {
-            return Ok(Counts::Moved);
+            return Ok(CountComparison::Moved);
         };
         let listed = |tenant: &Tenant| evidence.listed.get(tenant).copied().unwrap_or(0);
         let counts = self.tenants.iter().zip(before.iter().zip(&after));
@@ -197,9 +204,9 @@ impl<'a> ReadCounts<'a> {
         }
         let Some((tenant, count)) = differing.first() else {
             return Ok(if has_moved {
-                Counts::Moved
+                CountComparison::Moved
             } else {
-                Counts::Equal
+                CountComparison::Equal
             });
         };
         let place = tenant.name().map(|name| format!(" in tenant `{name}`"));
@@ -215,17 +222,17 @@ impl<'a> ReadCounts<'a> {
                 .map(|(tenant, _)| tenant.clone())
                 .collect(),
         );
-        Ok(Counts::Differ(why))
+        Ok(CountComparison::Differ(why))
     }
 
     /// The finding that a replica of the collection is stale, with `why` in its error message.
-    fn stale(&self, why: &str) -> Finding {
+    fn stale_replica_finding(&self, why: &str) -> ReadFinding {
         let message = format!(
             "a replica of `{}` at {} is stale: {why}",
             self.name,
             self.client.address()
         );
-        Finding::Stale(Error::transient(message).with_hint(LIST_EACH_NODE))
+        ReadFinding::Stale(Error::transient(message).with_hint(NODE_URL_HINT))
     }
 }
 
@@ -265,14 +272,14 @@ impl<'a> ReplicaCheck<'a> {
     }
 
     /// Makes the check count only the tenants that are active at the time of each count, according to `presence`.
-    pub fn following(mut self, presence: &'a Presence) -> Self {
+    pub fn with_tenant_presence(mut self, presence: &'a Presence) -> Self {
         self.counts.presence = Some(presence);
         self
     }
 
     /// Prepares the check for one read, by taking the server's time and the object counts where they are needed. Call
     /// this before each read of all tenants.
-    pub async fn begin(&mut self) -> Result<()> {
+    pub async fn before_read(&mut self) -> Result<()> {
         let ReadCounts {
             policy,
             client,
@@ -284,16 +291,16 @@ impl<'a> ReplicaCheck<'a> {
                 .server_time()
                 .await?;
         }
-        self.counts.begin().await
+        self.counts.before_read().await
     }
 
     /// Judges the read that has just ended. Returns `Break` with how certain it is that the read saw every object, or
     /// `Continue` if the caller must read again, after any wait for a stale replica.
-    pub async fn end(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
+    pub async fn judge_read_or_repeat(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
         let client = self.counts.client;
         let name = self.counts.name;
-        match self.counts.judge().await? {
-            Finding::Settled(mut assurance) => {
+        match self.counts.judge_read().await? {
+            ReadFinding::Settled(mut assurance) => {
                 let evidence = client.evidence(name);
                 let is_counted = evidence.needs_count && !client.is_blocked(name);
                 if assurance == Some(Assurance::Proven)
@@ -309,15 +316,21 @@ impl<'a> ReplicaCheck<'a> {
                 let may_lack = assurance == Some(Assurance::Unproven)
                     && evidence.was_ever_stale
                     && !client.is_blocked(name);
-                if may_lack && self.wait_for_rest(REPAIR_TIME, client.age()).await? {
+                if may_lack
+                    && self
+                        .wait_for_remaining_repair_time(REPAIR_TIME, client.age())
+                        .await?
+                {
                     return client.reconnect().map(ControlFlow::Continue);
                 }
                 Ok(ControlFlow::Break(assurance))
             }
-            Finding::Stale(error) if client.is_blocked(name) => Err(while_blocked(&error)),
-            Finding::Stale(error) => {
+            ReadFinding::Stale(error) if client.is_blocked(name) => {
+                Err(stale_while_blocked_error(&error))
+            }
+            ReadFinding::Stale(error) => {
                 if !std::mem::replace(&mut self.has_warned, true) {
-                    lookup::warn_waiting(self.session, &error);
+                    lookup::warn_of_retry_wait(self.session, &error);
                 }
                 self.tries.pause(error).await?;
                 client.reconnect().map(ControlFlow::Continue)
@@ -334,14 +347,18 @@ impl<'a> ReplicaCheck<'a> {
         if !client.checks_replicas(name) || client.lists_each_node() {
             return Ok(());
         }
-        self.wait_for_rest(REPAIR_ROUND, client.age_of_command())
+        self.wait_for_remaining_repair_time(REPAIR_ROUND, client.age_of_command())
             .await?;
         client.reconnect()
     }
 
     /// Waits for the part of `time` that has not `passed` yet, if the server repairs the replicas of the collection in
     /// the background. The retry policy limits `time`. Returns true if there was a wait.
-    async fn wait_for_rest(&self, time: Duration, passed: Duration) -> Result<bool> {
+    async fn wait_for_remaining_repair_time(
+        &self,
+        time: Duration,
+        passed: Duration,
+    ) -> Result<bool> {
         let client = self.counts.client;
         let name = self.counts.name;
         let time = time.min(self.counts.policy.patience.unwrap_or(Duration::MAX));
@@ -361,7 +378,7 @@ impl<'a> ReplicaCheck<'a> {
 }
 
 /// How the object counts before and after a read compare with each other and with the objects that the read has listed.
-enum Counts {
+enum CountComparison {
     /// The object counts were the same before and after the read, and agree with the objects that were listed.
     Equal,
     /// The object counts have changed during the read or are not available, so they prove nothing.
@@ -373,30 +390,34 @@ enum Counts {
 
 /// The final error for a stale replica that was found while writes to the collection are blocked, when the replica
 /// cannot be repaired.
-fn while_blocked(stale: &Error) -> Error {
+fn stale_while_blocked_error(stale: &Error) -> Error {
     Error::new(
         Kind::Exhausted,
         format!("{stale}; it cannot be repaired while writes are blocked"),
     )
-    .with_hint(LIST_EACH_NODE)
+    .with_hint(NODE_URL_HINT)
 }
 
 /// Fails if no read of the replicated collection can be proven to see every object. `what` names the operation that
 /// needs the proof, for the error message.
-pub(crate) async fn check_provable(
+pub(crate) async fn check_complete_read_is_provable(
     session: &Session,
     client: &Client,
     name: &CollectionName,
     what: &str,
 ) -> Result<()> {
-    let Some(why) = session.at(client).obstacle_to_proof(name).await? else {
+    let Some(why) = session
+        .server_handle(client)
+        .obstacle_to_proof(name)
+        .await?
+    else {
         return Ok(());
     };
     let message =
         format!("{what} needs a proof that all replicas of `{name}` were read, and {why}");
     let hint = match client.replicas().consistency {
         Consistency::One => "leave --consistency one out",
-        _ => LIST_EACH_NODE,
+        _ => NODE_URL_HINT,
     };
     Err(Error::new(Kind::Incompatible, message)
         .with_kept("nothing was changed")
@@ -405,7 +426,7 @@ pub(crate) async fn check_provable(
 
 /// Warns that a read of a replicated collection is not proven to have seen every object, and tells the user how to get
 /// a proof.
-pub(crate) fn warn_of_unproven(session: &Session, client: &Client, name: &CollectionName) {
+pub(crate) fn warn_of_unproven_read(session: &Session, client: &Client, name: &CollectionName) {
     let other = if client.counts_majority() {
         ", or read while nothing is inserted or deleted"
     } else {
@@ -413,13 +434,13 @@ pub(crate) fn warn_of_unproven(session: &Session, client: &Client, name: &Collec
     };
     session.warn(&format!(
         "it is not proven that every object of `{name}` was read: the replica that answered \
-         may lack some; for a proof, {LIST_EACH_NODE}{other}"
+         may lack some; for a proof, {NODE_URL_HINT}{other}"
     ));
 }
 
 /// Stores and reads, in a job's state, how certain it is that the read of one replicated source collection saw every
 /// object.
-pub(crate) struct Record<'a> {
+pub(crate) struct AssuranceRecord<'a> {
     pub session: &'a Session,
     pub client: &'a Client,
     pub name: &'a CollectionName,
@@ -427,7 +448,7 @@ pub(crate) struct Record<'a> {
     pub member: Member,
 }
 
-impl Record<'_> {
+impl AssuranceRecord<'_> {
     /// The recorded assurance of the read of the source; `None` if none was recorded, as for a collection with one
     /// replica.
     pub fn get(&self) -> Result<Option<Assurance>> {
@@ -441,7 +462,7 @@ impl Record<'_> {
             return Ok(());
         };
         if assurance == Assurance::Unproven {
-            warn_of_unproven(self.session, self.client, self.name);
+            warn_of_unproven_read(self.session, self.client, self.name);
         }
         let note = ASSURANCE.of_member(self.member);
         self.folder
@@ -463,7 +484,7 @@ impl Record<'_> {
 
     /// The sentence for the job's summary which says that the read of the replicas is not proven complete; `None` if
     /// the read is proven or needs no proof.
-    pub fn sentence(&self) -> Result<Option<String>> {
+    pub fn summary_if_unproven(&self) -> Result<Option<String>> {
         Ok(self
             .get()?
             .filter(|it| *it != Assurance::Proven)
@@ -473,7 +494,7 @@ impl Record<'_> {
 
 /// Lists the ids of `source` again and again until no replica is seen to be stale. The listing also makes the server
 /// repair the replicas. Does nothing if replicas are not compared, or if every read has the ids of all replicas anyway.
-pub(crate) async fn list_until_settled(
+pub(crate) async fn list_ids_until_no_replica_is_stale(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -489,9 +510,9 @@ pub(crate) async fn list_until_settled(
     let waiting = session.context().policy.apart();
     let mut check = ReplicaCheck::new(session, &waiting, client, name, tenants);
     loop {
-        check.begin().await?;
+        check.before_read().await?;
         reconcile::count(&policy, source, 0).await?;
-        if check.end().await?.is_break() {
+        if check.judge_read_or_repeat().await?.is_break() {
             return Ok(());
         }
     }

@@ -18,7 +18,7 @@ use crate::retry::Policy;
 use crate::weaviate::{Client, CollectionSource, ReadPlan, TenantStatus, Wanted};
 
 /// The words that describe a read of objects in messages about retries.
-const READ: &str = "read objects";
+const READ_OBJECTS: &str = "read objects";
 
 /// The parts of each object that a read asks the server for.
 #[derive(Clone, Copy)]
@@ -31,12 +31,12 @@ pub(crate) enum Fields {
     Keys,
     /// The read asks only for the id and the times of each object, and always uses REST. This is for a check that must
     /// not depend on gRPC.
-    ListedKeys,
+    KeysOverRest,
 }
 
 impl Fields {
     /// The fields for a read of whole objects, with or without their vectors.
-    pub fn of_objects(with_vectors: bool) -> Self {
+    pub fn whole_objects(with_vectors: bool) -> Self {
         if with_vectors {
             Fields::All
         } else {
@@ -90,7 +90,7 @@ impl Handle {
 
     /// A handle of the same collection with another schema, for use after the schema has changed. Both handles share
     /// the rate limit.
-    pub fn with(&self, definition: &Definition) -> Self {
+    pub fn with_definition(&self, definition: &Definition) -> Self {
         let definition = Arc::new(definition.clone());
         Handle {
             definition,
@@ -100,12 +100,12 @@ impl Handle {
 
     /// Chooses the fastest protocol and request that return `fields` of this collection's objects exactly. REST is
     /// exact for every schema.
-    pub fn plan(&self, fields: Fields) -> ReadPlan {
+    pub fn choose_read_plan(&self, fields: Fields) -> ReadPlan {
         let wanted = match fields {
             Fields::All => Wanted::Everything,
             Fields::Keys => Wanted::Keys,
             Fields::Properties => return ReadPlan::PropertiesOverRest,
-            Fields::ListedKeys => return ReadPlan::KeysOverRest,
+            Fields::KeysOverRest => return ReadPlan::KeysOverRest,
         };
         ReadPlan::choose(&self.client, &self.definition, wanted).unwrap_or(ReadPlan::Rest)
     }
@@ -119,8 +119,13 @@ impl Handle {
     ) -> CollectionSource {
         let client = self.client.clone();
         let name = self.name.clone();
-        CollectionSource::new(client, name, Vec::from_iter(tenants), self.plan(fields))
-            .defined_by(&self.definition)
+        CollectionSource::new(
+            client,
+            name,
+            Vec::from_iter(tenants),
+            self.choose_read_plan(fields),
+        )
+        .defined_by(&self.definition)
     }
 
     /// Reads the objects in `ranges` of a source of this collection page by page, with retries and within the rate
@@ -131,20 +136,24 @@ impl Handle {
         ranges: Vec<Bounds>,
         most: Budget,
     ) -> Pages<R> {
-        Pages::of(&self.policy, READ, source, ranges, most).at(self.rate.clone())
+        Pages::of(&self.policy, READ_OBJECTS, source, ranges, most).at(self.rate.clone())
     }
 
     /// Reads the objects with the given keys, which must be sorted, and returns those that exist as one page.
-    pub async fn these(&self, source: &CollectionSource, keys: &[Key]) -> Result<Page> {
+    pub async fn read_by_keys(&self, source: &CollectionSource, keys: &[Key]) -> Result<Page> {
         let permit = self.rate.before_read(keys.len(), &self.policy.stop).await?;
-        let page = self.policy.run(READ, || source.these(keys)).await?;
+        let page = self.policy.run(READ_OBJECTS, || source.these(keys)).await?;
         permit.pay(&page, &self.policy.stop).await?;
         Ok(page)
     }
 
     /// Reads objects by their keys like [`Handle::read_by_keys`], but lists an object that makes its request fail as
     /// unreadable in the page. Such objects are found by halving the failed requests.
-    pub async fn readable(&self, source: &CollectionSource, keys: &[Key]) -> Result<Page> {
+    pub async fn read_by_keys_listing_unreadable(
+        &self,
+        source: &CollectionSource,
+        keys: &[Key],
+    ) -> Result<Page> {
         let mut unreadable = Vec::new();
         let mut parts = vec![keys];
         while let Some(part) = parts.pop() {
@@ -157,7 +166,7 @@ impl Handle {
                 read => Ok(read),
             };
             let permit = self.rate.before_read(part.len(), &self.policy.stop).await?;
-            match (self.policy.run(READ, read).await?, part) {
+            match (self.policy.run(READ_OBJECTS, read).await?, part) {
                 (Ok(page), _) if part.len() == keys.len() => {
                     permit.pay(&page, &self.policy.stop).await?;
                     return Ok(page);
@@ -172,7 +181,7 @@ impl Handle {
         }
         let mut others = keys.to_vec();
         others.retain(|key| unreadable.iter().all(|it| it.key != *key));
-        let mut page = self.these(source, &others).await?;
+        let mut page = self.read_by_keys(source, &others).await?;
         page.unreadable.extend(unreadable);
         Ok(page)
     }

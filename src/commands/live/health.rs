@@ -16,28 +16,34 @@ use crate::weaviate::{Client, Connection, Role, Transport, is_about_mode};
 
 /// The time limit of all checks of `health` together. A server that does not answer at all is reported by the first
 /// check, the request for its version.
-const LIMIT: Duration = Duration::from_secs(5);
+const TOTAL_TIME_LIMIT: Duration = Duration::from_secs(5);
 /// The least time that the remaining checks of `health` get, even if the request for the version has used up the time
 /// limit.
-const LEAST: Duration = Duration::from_millis(500);
+const MIN_TIME_FOR_CHECKS: Duration = Duration::from_millis(500);
 
 /// Checks a server's version, readiness, gRPC, nodes and read-only shards, and returns the results for display. Fails
 /// if the server is not ready, or if a check that every job needs gets no answer.
 pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> {
     let began = Instant::now();
     let client = Client::new(connection, Role::Source)?;
-    let version = lookup::version(session, &client).await?;
+    let version = lookup::connect_and_check_version(session, &client).await?;
     let left = match session.policy.wait_for_server {
-        Some(_) => LIMIT,
-        None => LIMIT.saturating_sub(began.elapsed()).max(LEAST),
+        Some(_) => TOTAL_TIME_LIMIT,
+        None => TOTAL_TIME_LIMIT
+            .saturating_sub(began.elapsed())
+            .max(MIN_TIME_FOR_CHECKS),
     };
     let (is_ready, grpc, nodes, shards) = tokio::join!(
-        in_time(left, "the readiness check", async {
+        run_check_with_timeout(left, "the readiness check", async {
             Ok(client.is_ready().await)
         }),
-        in_time(left, "gRPC", client.reach_grpc(None)),
-        in_time(left, "the list of nodes", client.node_states()),
-        in_time(left, "the list of shards", read_only::shards(&client)),
+        run_check_with_timeout(left, "gRPC", client.reach_grpc(None)),
+        run_check_with_timeout(left, "the list of nodes", client.node_states()),
+        run_check_with_timeout(
+            left,
+            "the list of shards",
+            read_only::list_read_only_shards(&client)
+        ),
     );
     let is_ready = is_ready?;
     let nodes = nodes?;
@@ -85,7 +91,7 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
 }
 
 /// Runs one health check, and fails with an error that mentions `name` if the check takes longer than `limit`.
-async fn in_time<T>(
+async fn run_check_with_timeout<T>(
     limit: Duration,
     name: &str,
     check: impl Future<Output = Result<T>>,

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::commands::live::identity::replicas;
-use crate::commands::live::tenants::presence::with_status;
+use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::commands::session::Session;
 use crate::error::{Error, IoContext, Kind, Reaction, Result};
 use crate::event::Plan;
@@ -22,7 +22,7 @@ use crate::weaviate::{
 
 /// The time that is added to the limit of the first contact with a server, so that a request which starts just before
 /// the limit can finish.
-const LAST_TRY: Duration = Duration::from_millis(500);
+const TIME_FOR_LAST_TRY: Duration = Duration::from_millis(500);
 
 /// A collection that was looked up on a server with a supported version: its schema, and the version of that server.
 #[derive(Clone)]
@@ -37,17 +37,20 @@ pub(crate) struct LiveCollection {
 
 /// Makes the first contact with a server and returns its Weaviate version. Refuses versions that are too old, and warns
 /// about untested ones.
-pub(crate) async fn version(session: &Session, client: &Client) -> Result<String> {
-    let meta = contact(session, client).await?;
+pub(crate) async fn connect_and_check_version(
+    session: &Session,
+    client: &Client,
+) -> Result<String> {
+    let meta = make_first_contact(session, client).await?;
     check_version(session, client, &meta)?;
     Ok(meta.version)
 }
 
 /// Makes the first contact with a server and returns its metadata, such as the version. With `--wait-for-server`, waits
 /// until the server is ready.
-async fn contact(session: &Session, client: &Client) -> Result<Meta> {
+async fn make_first_contact(session: &Session, client: &Client) -> Result<Meta> {
     let is_awaited = session.policy.wait_for_server.is_some();
-    let policy = session.first_contact();
+    let policy = session.first_contact_policy();
     let meeting = policy.run("reach the server", async || {
         let meta = client.meta().await?;
         if is_awaited {
@@ -55,29 +58,31 @@ async fn contact(session: &Session, client: &Client) -> Result<Meta> {
         }
         Ok(meta)
     });
-    let met = in_time(session, client, meeting).await;
+    let met = with_first_contact_timeout(session, client, meeting).await;
     session.policy.progress.begin();
     client.repeat_limited_requests(session.context().policy);
-    met.map_err(|error| match (error.kind(), session.look()) {
-        (Kind::Exhausted, Some(_)) => error.with_hint(
-            "start the server or check --url; --wait-for-server 5m waits until it is up",
-        ),
-        _ => error,
-    })
+    met.map_err(
+        |error| match (error.kind(), session.first_contact_time_limit()) {
+            (Kind::Exhausted, Some(_)) => error.with_hint(
+                "start the server or check --url; --wait-for-server 5m waits until it is up",
+            ),
+            _ => error,
+        },
+    )
 }
 
 /// Runs `contact`, a first request to a server, under the short time limit of commands that change nothing: for them, a
 /// server that does not answer counts as down. Other commands have no such limit.
-async fn in_time<T>(
+async fn with_first_contact_timeout<T>(
     session: &Session,
     client: &Client,
     contact: impl Future<Output = Result<T>>,
 ) -> Result<T> {
-    let Some(look) = session.look() else {
+    let Some(look) = session.first_contact_time_limit() else {
         return contact.await;
     };
     // The last try may start just before the time is up.
-    let most = look + LAST_TRY;
+    let most = look + TIME_FOR_LAST_TRY;
     match tokio::time::timeout(most, contact).await {
         Ok(brought) => brought,
         Err(_) => Err(Error::new(
@@ -93,46 +98,46 @@ async fn in_time<T>(
 
 /// Checks and returns the server's version like [`connect_and_check_version`], and also connects to gRPC, for commands
 /// that move objects. If gRPC fails, warns and uses REST, unless `--transport` demands gRPC.
-pub(crate) async fn version_and_grpc(session: &Session, client: &Client) -> Result<String> {
-    let (version, ()) = version_and_grpc_beside(session, client, async { Ok(()) }).await?;
+pub(crate) async fn connect_rest_and_grpc(session: &Session, client: &Client) -> Result<String> {
+    let (version, ()) = connect_rest_and_grpc_while(session, client, async { Ok(()) }).await?;
     Ok(version)
 }
 
 /// Checks the server's version, then connects to gRPC while `work` runs over REST. Returns the version and the result
 /// of `work`.
-pub(crate) async fn version_and_grpc_beside<T>(
+pub(crate) async fn connect_rest_and_grpc_while<T>(
     session: &Session,
     client: &Client,
     work: impl Future<Output = Result<T>>,
 ) -> Result<(String, T)> {
-    let meta = contact(session, client).await?;
+    let meta = make_first_contact(session, client).await?;
     check_version(session, client, &meta)?;
-    let ((), done) = tokio::try_join!(reach_grpc(session, client, &meta), work)?;
+    let ((), done) = tokio::try_join!(connect_grpc_or_use_rest(session, client, &meta), work)?;
     Ok((meta.version, done))
 }
 
 /// Connects the client to the server's gRPC port. If that fails or the server is too old, the client uses REST, unless
 /// `--transport` demands gRPC.
-async fn reach_grpc(session: &Session, client: &Client, meta: &Meta) -> Result<()> {
-    let policy = session.first_contact();
+async fn connect_grpc_or_use_rest(session: &Session, client: &Client, meta: &Meta) -> Result<()> {
+    let policy = session.first_contact_policy();
     if !Capability::CurrentApi.is_in(meta.version_numbers()) {
-        return without_grpc(client, meta);
+        return use_rest_for_old_server(client, meta);
     }
     let limit = meta.grpc_max_message_size;
     // gRPC is retried only if the user demands it; otherwise REST is good enough.
     let reached = match client.transport() {
         Transport::Grpc => {
             let reach = policy.run("reach gRPC", || client.reach_grpc(limit));
-            in_time(session, client, reach).await
+            with_first_contact_timeout(session, client, reach).await
         }
-        _ => in_time(session, client, client.reach_grpc(limit)).await,
+        _ => with_first_contact_timeout(session, client, client.reach_grpc(limit)).await,
     };
     reached.or_else(|error| fall_back_to_rest(session, client, error))
 }
 
 /// Makes the client use only REST, for an old server whose gRPC messages differ from the current ones. Fails if
 /// `--transport` demands gRPC.
-fn without_grpc(client: &Client, meta: &Meta) -> Result<()> {
+fn use_rest_for_old_server(client: &Client, meta: &Meta) -> Result<()> {
     client.avoid_grpc();
     match client.transport() {
         Transport::Grpc => {
@@ -148,7 +153,7 @@ fn without_grpc(client: &Client, meta: &Meta) -> Result<()> {
 
 /// Fails if the server's version is so old that elysiactl only reads from it. Callers check this before they change
 /// anything.
-pub(crate) fn check_writable(client: &Client, version: &str) -> Result<()> {
+pub(crate) fn check_version_allows_writes(client: &Client, version: &str) -> Result<()> {
     if version_numbers(version).is_none_or(|version| Capability::CurrentApi.is_in(version)) {
         return Ok(());
     }
@@ -165,18 +170,19 @@ pub(crate) fn check_writable(client: &Client, version: &str) -> Result<()> {
 
 /// Checks that gRPC leads to the same server as REST, by reading from `tenant`, which must be active, over both. If the
 /// check fails, warns and uses REST, unless `--transport` demands gRPC.
-pub(crate) async fn confirm_grpc(
+pub(crate) async fn check_grpc_is_same_server(
     session: &Session,
     client: &Client,
     name: &CollectionName,
     tenant: &Tenant,
 ) -> Result<()> {
-    confirm_grpc_among(session, client, name, std::slice::from_ref(tenant)).await
+    check_grpc_is_same_server_among_tenants(session, client, name, std::slice::from_ref(tenant))
+        .await
 }
 
 /// Checks that gRPC leads to the same server as REST, by reading over both from the first of `tenants` that is still
 /// active. If the check fails, warns and uses REST, unless `--transport` demands gRPC.
-pub(crate) async fn confirm_grpc_among(
+pub(crate) async fn check_grpc_is_same_server_among_tenants(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -193,7 +199,7 @@ pub(crate) async fn confirm_grpc_among(
             break;
         };
         let names = Vec::from_iter(tenant.name().map(str::to_owned));
-        let active = with_status(client, name, &names, TenantStatus::Hot).await;
+        let active = tenants_with_status(client, name, &names, TenantStatus::Hot).await;
         if !active.is_ok_and(|active| active != names) {
             return fall_back_to_rest(session, client, error);
         }
@@ -215,7 +221,7 @@ pub(crate) fn warn_of_slow_counts(session: &Session, client: &Client) {
 
 /// The name of the protocol over which objects will be written, "gRPC" or "REST", as far as it is known before the
 /// first write.
-pub(crate) fn protocol(client: &Client) -> &'static str {
+pub(crate) fn write_protocol_name(client: &Client) -> &'static str {
     match client.reaches_grpc() {
         true => "gRPC",
         false => "REST",
@@ -249,7 +255,7 @@ fn check_version(session: &Session, client: &Client, meta: &Meta) -> Result<()> 
         Some(version)
             if !Capability::CurrentApi.is_in(version) && client.role() == Role::Target =>
         {
-            check_writable(client, &meta.version)
+            check_version_allows_writes(client, &meta.version)
         }
         Some(version) if version > NEWEST_TESTED => {
             session.warn(&format!(
@@ -275,34 +281,34 @@ fn check_version(session: &Session, client: &Client, meta: &Meta) -> Result<()> 
 
 /// Connects to a server over REST and gRPC, and finds a collection that must exist. This is for commands that move
 /// objects.
-pub(crate) async fn find_to_move(
+pub(crate) async fn find_collection_and_connect_grpc(
     session: &Session,
     client: &Client,
     name: &CollectionName,
 ) -> Result<LiveCollection> {
-    let version = version_and_grpc(session, client).await?;
-    look_for(session, client, name, version).await
+    let version = connect_rest_and_grpc(session, client).await?;
+    require_collection(session, client, name, version).await
 }
 
 /// Connects to a server over REST, checks its version, and finds a collection that must exist.
-pub(crate) async fn find(
+pub(crate) async fn connect_and_find_collection(
     session: &Session,
     client: &Client,
     name: &CollectionName,
 ) -> Result<LiveCollection> {
-    let version = version(session, client).await?;
-    look_for(session, client, name, version).await
+    let version = connect_and_check_version(session, client).await?;
+    require_collection(session, client, name, version).await
 }
 
 /// Reads the schema of a collection that must exist, on a server whose `version` is already checked. The schema of an
 /// old server is translated to the current form. If `name` is an alias, the error names the real collection.
-pub(crate) async fn look_for(
+pub(crate) async fn require_collection(
     session: &Session,
     client: &Client,
     name: &CollectionName,
     version: String,
 ) -> Result<LiveCollection> {
-    match session.at(client).collection(name).await? {
+    match session.server_handle(client).collection(name).await? {
         Collection::Found(definition) => Ok(LiveCollection {
             definition: if Capability::CurrentApi.is_in(version_numbers(&version)) {
                 definition
@@ -317,14 +323,22 @@ pub(crate) async fn look_for(
             format!("`{name}` is an alias of collection `{real}`"),
         )
         .with_hint(format!("use the name of the collection: `{real}`"))),
-        Collection::Missing => Err(missing(session, client, name).await),
+        Collection::Missing => Err(missing_collection_error(session, client, name).await),
     }
 }
 
 /// The error for a collection that does not exist. For a source, the hint suggests the most similar name on the server.
-async fn missing(session: &Session, client: &Client, name: &CollectionName) -> Error {
+async fn missing_collection_error(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+) -> Error {
     // If the list cannot be read, the error has no suggestion.
-    let there = session.at(client).collections().await.unwrap_or_default();
+    let there = session
+        .server_handle(client)
+        .collections()
+        .await
+        .unwrap_or_default();
     // A command that changes or deletes must not be led to another collection.
     let offered = there.iter().filter(|_| client.role() == Role::Source);
     let names: Vec<CollectionName> = offered.flat_map(Definition::name).collect();
@@ -343,7 +357,7 @@ pub fn hint_for(name: &str, names: &[CollectionName]) -> String {
 
 /// Waits until all shards of the collection are available, and returns their names, which identify the collection. The
 /// user is warned if that takes more than one retry.
-pub(crate) async fn incarnation(
+pub(crate) async fn wait_for_shard_names(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -359,7 +373,7 @@ pub(crate) async fn incarnation(
         };
         match look.await {
             Ok(seen) => {
-                replicas::tell(session, client);
+                replicas::warn_of_missing_or_slow_replicas(session, client);
                 return Ok(seen);
             }
             Err(error) => {
@@ -367,12 +381,12 @@ pub(crate) async fn incarnation(
                     && client.role() == Role::Source
                     && matches!(client.collection(name).await, Ok(Collection::Missing))
                 {
-                    return Err(missing(session, client, name).await);
+                    return Err(missing_collection_error(session, client, name).await);
                 }
                 // A single failure, such as a lost connection, is not worth a warning.
                 failures += 1;
                 if failures == 2 && error.is_transient() {
-                    warn_waiting(session, &error);
+                    warn_of_retry_wait(session, &error);
                 }
                 tries.pause(error).await?;
             }
@@ -381,7 +395,7 @@ pub(crate) async fn incarnation(
 }
 
 /// Warns that the job waits for the cause of `error` to pass, and says for how long `--retry-for` lets it wait.
-pub(crate) fn warn_waiting(session: &Session, error: &Error) {
+pub(crate) fn warn_of_retry_wait(session: &Session, error: &Error) {
     let most = session.policy.patience.map(|patience| {
         let seconds = Duration::from_secs(patience.as_secs().max(1));
         format!(", at most {}", humantime::format_duration(seconds))
@@ -391,7 +405,7 @@ pub(crate) fn warn_waiting(session: &Session, error: &Error) {
 }
 
 /// The tenants among `names` that match at least one of the `--tenant` patterns. Fails if a pattern matches no tenant.
-pub(crate) fn matching<'a>(
+pub(crate) fn matching_tenants<'a>(
     patterns: &[String],
     names: impl Iterator<Item = &'a str> + Clone,
     collection: &str,
@@ -441,13 +455,13 @@ pub(crate) fn describe_definition(plan: &mut Plan, definition: &Definition) {
 
 /// Adds to a plan the other collections that refer to the collection `name`, with the warning that their references
 /// will point to objects that no longer exist.
-pub(crate) async fn describe_referring(
+pub(crate) async fn describe_referring_collections(
     session: &Session,
     client: &Client,
     name: &CollectionName,
     plan: &mut Plan,
 ) -> Result<()> {
-    let listed = session.at(client).collections();
+    let listed = session.server_handle(client).collections();
     let referring = match listed.await {
         Ok(collections) => referring(name, &collections)?,
         Err(error) if error.kind() == Kind::Unauthorised => {
@@ -471,31 +485,31 @@ pub(crate) async fn describe_referring(
 
 /// Resolves the symbolic links in the part of `path` that exists, so that a destination has the same name before and
 /// after it is created.
-fn real(path: &Path) -> PathBuf {
+fn resolve_existing_links(path: &Path) -> PathBuf {
     match (path.canonicalize(), path.parent(), path.file_name()) {
         (Ok(real), ..) => real,
-        (Err(_), Some(parent), Some(name)) => real(parent).join(name),
+        (Err(_), Some(parent), Some(name)) => resolve_existing_links(parent).join(name),
         _ => path.to_owned(),
     }
 }
 
 /// The absolute form of `path`, with symbolic links resolved, which does not depend on the folder in which a later
 /// command is started. The URL of an object store is returned unchanged.
-pub(crate) fn absolute(path: &Path) -> Result<String> {
+pub(crate) fn absolute_path(path: &Path) -> Result<String> {
     if storage::is_remote(path) {
         return Ok(path.display().to_string());
     }
     let absolute =
         std::path::absolute(path).doing(|| format!("cannot use `{}`", path.display()))?;
-    Ok(real(&absolute).display().to_string())
+    Ok(resolve_existing_links(&absolute).display().to_string())
 }
 
 /// Sorts items by the absolute form of the path that `path` returns for each. Fails if a path cannot be made absolute.
 pub(crate) fn sort_by_path<T>(all: &mut [T], path: fn(&T) -> &PathBuf) -> Result<()> {
     for one in &*all {
-        absolute(path(one))?;
+        absolute_path(path(one))?;
     }
-    all.sort_by_cached_key(|one| absolute(path(one)).unwrap_or_default());
+    all.sort_by_cached_key(|one| absolute_path(path(one)).unwrap_or_default());
     Ok(())
 }
 
@@ -510,5 +524,5 @@ pub(crate) async fn check_sees_all_tenants(
     if !chosen.is_empty() {
         return Ok(());
     }
-    session.at(client).check_sees_tenants(name).await
+    session.server_handle(client).check_sees_tenants(name).await
 }

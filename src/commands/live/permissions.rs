@@ -26,7 +26,7 @@ pub(crate) enum Step {
 
 impl Step {
     /// The names of the Weaviate permissions (RBAC actions) that an API key needs for this step.
-    fn actions(self) -> &'static [&'static str] {
+    fn required_permissions(self) -> &'static [&'static str] {
         match self {
             Step::CreateCollection => &["create_collections"],
             Step::DeleteCollection => &["delete_collections"],
@@ -46,18 +46,24 @@ impl Step {
 
 /// Fails if the API key lacks a permission for one of the `steps` on the collection `name`; a dry run only warns.
 /// `None` in the list stands for a step that the job does not take.
-pub(crate) async fn check(
+pub(crate) async fn check_key_allows_steps(
     session: &Session,
     client: &Client,
     name: &str,
     steps: &[Option<Step>],
 ) -> Result<()> {
     let steps = steps.iter().flatten();
-    let actions: Vec<_> = steps.flat_map(|step| step.actions()).copied().collect();
+    let actions: Vec<_> = steps
+        .flat_map(|step| step.required_permissions())
+        .copied()
+        .collect();
     if actions.is_empty() {
         return Ok(());
     }
-    let lacking = session.at(client).lacking_actions(name, &actions).await?;
+    let lacking = session
+        .server_handle(client)
+        .lacking_actions(name, &actions)
+        .await?;
     if lacking.is_empty() {
         return Ok(());
     }
@@ -74,7 +80,7 @@ pub(crate) async fn check(
 
 /// Warns if the server's list of collections may be incomplete, because the API key may read only some collections.
 pub(crate) async fn warn_of_hidden_collections(session: &Session, client: &Client) -> Result<()> {
-    if session.at(client).may_hide_collections().await? {
+    if session.server_handle(client).may_hide_collections().await? {
         session.warn(&format!(
             "the key may read only some collections of {}; any others are left out",
             client.address()

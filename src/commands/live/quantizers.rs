@@ -17,10 +17,10 @@ use crate::weaviate::{Quantizers, Role};
 
 /// Whether the vector compression of each tenant is trained. The key is a hash of the tenant's name, because the folder
 /// of an encrypted backup must name no tenant.
-type Record = BTreeMap<String, bool>;
+type TrainedByTenant = BTreeMap<String, bool>;
 
 /// The record of the tenants of one source collection in which the vector compression is trained.
-const TRAINED_QUANTIZERS: JobRecord<FilePerCollection, Record> = JobRecord {
+const TRAINED_QUANTIZERS: JobRecord<FilePerCollection, TrainedByTenant> = JobRecord {
     file: FilePerCollection::Topic("quantizers"),
     encoding: Encoding::SORTED_JSON,
     on_restart: OnRestart::Dropped,
@@ -29,7 +29,7 @@ const TRAINED_QUANTIZERS: JobRecord<FilePerCollection, Record> = JobRecord {
 
 /// Advice on how to train the vector compression of a collection by hand. It ends a message that says that the
 /// compression is not trained.
-pub(crate) fn how_to_train(name: &CollectionName) -> String {
+pub(crate) fn advice_on_training(name: &CollectionName) -> String {
     format!(
         "once it has typical data, send its unchanged schema with `PUT /v1/schema/{name}`, which \
          trains every active tenant for good"
@@ -38,7 +38,7 @@ pub(crate) fn how_to_train(name: &CollectionName) -> String {
 
 /// Asks the server whether the vector compression (PQ or SQ) of each of `tenants` is trained; `None` where the server
 /// does not say. The result is empty if the collection has no such compression.
-pub(crate) async fn look(
+pub(crate) async fn fetch_training_states(
     live: &Handle,
     tenants: &BTreeSet<Tenant>,
 ) -> Result<BTreeMap<Tenant, Option<bool>>> {
@@ -67,15 +67,21 @@ pub(crate) async fn look(
 
 /// Asks the server whether the vector compression of each active tenant among `tenants` is trained, and records that in
 /// the job's folder. An answer that was recorded earlier is kept.
-pub(crate) async fn record(live: &Handle, folder: &JobFolder, tenants: &[Tenant]) -> Result<()> {
-    let states = look(live, &tenants.iter().cloned().collect()).await?;
+pub(crate) async fn record_training_states(
+    live: &Handle,
+    folder: &JobFolder,
+    tenants: &[Tenant],
+) -> Result<()> {
+    let states = fetch_training_states(live, &tenants.iter().cloned().collect()).await?;
     if states.is_empty() {
         return Ok(());
     }
     let file = TRAINED_QUANTIZERS.in_folder(folder, live.name.as_str());
     file.update(|before| {
-        let known = states.iter().filter_map(|it| Some((key(it.0), (*it.1)?)));
-        let mut all = Record::from_iter(known);
+        let known = states
+            .iter()
+            .filter_map(|it| Some((hashed_tenant_key(it.0), (*it.1)?)));
+        let mut all = TrainedByTenant::from_iter(known);
         all.extend(before.clone().unwrap_or_default());
         Ok(Some(all).filter(|all| before.as_ref() != Some(all)))
     })
@@ -83,42 +89,47 @@ pub(crate) async fn record(live: &Handle, folder: &JobFolder, tenants: &[Tenant]
 
 /// Records whether the vector compression is trained in tenants that the job has just activated. Does nothing unless
 /// the job already keeps such a record for this collection.
-pub(crate) async fn add_activated(
+pub(crate) async fn record_activated_tenants(
     live: &Handle,
     folder: &JobFolder,
     tenants: &[Tenant],
 ) -> Result<()> {
-    let Some(known) = read(folder, &live.name)? else {
+    let Some(known) = read_record(folder, &live.name)? else {
         return Ok(());
     };
     // The target of a copy may have the name of its source.
     let is_copy = folder.state()?.spec.identity.kind == JobKind::Copy;
-    let is_known = |tenant: &Tenant| known.contains_key(&key(tenant));
+    let is_known = |tenant: &Tenant| known.contains_key(&hashed_tenant_key(tenant));
     if is_copy && live.client.role() == Role::Target || tenants.iter().all(is_known) {
         return Ok(());
     }
-    record(live, folder, tenants).await
+    record_training_states(live, folder, tenants).await
 }
 
 /// Whether the vector compression of each of `tenants` is trained, according to the job's record; `None` where that is
 /// not recorded. A job of an earlier release has recorded nothing.
-pub(crate) fn recorded(
+pub(crate) fn recorded_training_states(
     folder: &JobFolder,
     name: &CollectionName,
     tenants: &[Tenant],
 ) -> Result<BTreeMap<Tenant, Option<bool>>> {
-    let known = read(folder, name)?.unwrap_or_default();
-    let state = |tenant: &Tenant| (tenant.clone(), known.get(&key(tenant)).copied());
+    let known = read_record(folder, name)?.unwrap_or_default();
+    let state = |tenant: &Tenant| {
+        (
+            tenant.clone(),
+            known.get(&hashed_tenant_key(tenant)).copied(),
+        )
+    };
     Ok(tenants.iter().map(state).collect())
 }
 
 /// Reads the job's record of the tenants in which a collection's vector compression is trained; `None` if there is no
 /// record.
-fn read(folder: &JobFolder, name: &CollectionName) -> Result<Option<Record>> {
+fn read_record(folder: &JobFolder, name: &CollectionName) -> Result<Option<TrainedByTenant>> {
     TRAINED_QUANTIZERS.in_folder(folder, name.as_str()).read()
 }
 
 /// The short hash that stands for a tenant's name in the record of trained quantizers.
-fn key(tenant: &Tenant) -> String {
+fn hashed_tenant_key(tenant: &Tenant) -> String {
     tenants_hash([tenant.as_str()]).chars().take(16).collect()
 }

@@ -12,21 +12,24 @@ use crate::model::Definition;
 use crate::weaviate::{Client, ShardStatus};
 
 /// The number of collections whose shard states are requested at the same time.
-const AT_ONCE: usize = 8;
+const CONCURRENT_COLLECTIONS: usize = 8;
 
 /// The names of the shards that have a read-only replica, grouped by the name of their collection.
 pub(crate) type ReadOnlyShards = BTreeMap<String, BTreeSet<String>>;
 
 /// Lists the shards with a read-only replica in all collections of a server. That takes one request, or one for each
 /// collection if the API key may not read the details of the nodes.
-pub(crate) async fn shards(client: &Client) -> Result<ReadOnlyShards> {
+pub(crate) async fn list_read_only_shards(client: &Client) -> Result<ReadOnlyShards> {
     let found = match client.read_only_on_nodes().await? {
         Some(found) => found,
         None => {
             let all = client.collections().await?;
-            let looks = Vec::from_iter(all.iter().map(|it| of_collection(client, it)));
+            let looks = Vec::from_iter(
+                all.iter()
+                    .map(|it| read_only_shards_of_collection(client, it)),
+            );
             stream::iter(looks)
-                .buffer_unordered(AT_ONCE)
+                .buffer_unordered(CONCURRENT_COLLECTIONS)
                 .try_concat()
                 .await?
         }
@@ -40,7 +43,10 @@ pub(crate) async fn shards(client: &Client) -> Result<ReadOnlyShards> {
 
 /// Lists the shards of one collection that have a read-only replica, as pairs of collection name and shard name. A
 /// collection that the server has not loaded has none.
-async fn of_collection(client: &Client, definition: &Definition) -> Result<Vec<(String, String)>> {
+async fn read_only_shards_of_collection(
+    client: &Client,
+    definition: &Definition,
+) -> Result<Vec<(String, String)>> {
     let name = definition.name()?;
     let mut shards = match client.shard_states(&name).await {
         Err(error) if error.unloaded().is_some() => Vec::new(),

@@ -28,7 +28,7 @@ impl<'a> ServerHandle<'a> {
 
 impl Session {
     /// Returns a handle that sends requests through `client` and retries them by the policy of this session.
-    pub(crate) fn at<'a>(&self, client: &'a Client) -> ServerHandle<'a> {
+    pub(crate) fn server_handle<'a>(&self, client: &'a Client) -> ServerHandle<'a> {
         let policy = self.context().policy;
         ServerHandle { client, policy }
     }

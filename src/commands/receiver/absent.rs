@@ -11,32 +11,37 @@ use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::Fields;
 use crate::commands::receiver::Target;
-use crate::commands::receiver::findability::Absent;
+use crate::commands::receiver::findability::AbsentObjects;
 use crate::error::Result;
 use crate::model::{Definition, Key, ObjectId, Tenant};
 
 /// The most keys of missing objects that are held in memory before they are written to the job's list on disk.
-const IN_MEMORY: usize = 2_000;
+const MAX_KEYS_IN_MEMORY: usize = 2_000;
 
 impl Target<'_> {
     /// Lists the target collection, and records for the job's report which of the `written` objects it lacks. `made` is
     /// the schema of the collection.
-    pub async fn find_absent(&self, made: &Definition, written: &Versions) -> Result<()> {
-        let absent = self.absent_keys()?;
-        if self.absent()?.count == 0 {
+    pub async fn record_missing_objects(
+        &self,
+        made: &Definition,
+        written: &Versions,
+    ) -> Result<()> {
+        let absent = self.open_absent_keys()?;
+        if self.absent_objects()?.count == 0 {
             absent.clear()?;
         }
-        for window in self.windows().await? {
+        for window in self.tenant_windows().await? {
             let list = async {
                 for tenant in &window {
-                    self.find_absent_in(made, tenant, written, &absent).await?;
+                    self.record_missing_objects_of_tenant(made, tenant, written, &absent)
+                        .await?;
                 }
                 Ok(())
             };
-            self.with_active(&window, Box::pin(list)).await?;
+            self.with_tenants_active(&window, Box::pin(list)).await?;
         }
-        let mut result = self.findability()?;
-        let mut found = Absent::default();
+        let mut result = self.read_findability()?;
+        let mut found = AbsentObjects::default();
         let mut keys = absent.between(None, None);
         while let Some((key, _)) = keys.next().await? {
             found.add(&[key]);
@@ -49,8 +54,8 @@ impl Target<'_> {
 
     /// Adds the keys of the objects that were recorded as missing from the target to `keys`. A comparison with the
     /// source leaves these objects out, because the job reports them already.
-    pub async fn add_absent_to(&self, keys: &mut BTreeSet<Key>) -> Result<()> {
-        let absent = self.absent_keys()?;
+    pub async fn add_missing_object_keys_to(&self, keys: &mut BTreeSet<Key>) -> Result<()> {
+        let absent = self.open_absent_keys()?;
         let mut recorded = absent.between(None, None);
         while let Some((key, _)) = recorded.next().await? {
             keys.insert(key);
@@ -60,7 +65,7 @@ impl Target<'_> {
 
     /// Lists the objects of one tenant of the target, and adds each of its `written` keys that the listing lacks to
     /// `absent`.
-    async fn find_absent_in(
+    async fn record_missing_objects_of_tenant(
         &self,
         made: &Definition,
         tenant: &Tenant,
@@ -68,7 +73,7 @@ impl Target<'_> {
         absent: &Versions,
     ) -> Result<()> {
         let ends = [ObjectId::NIL, ObjectId::MAX].map(|id| Key::of(id).in_tenant(tenant));
-        let live = self.handle(made);
+        let live = self.collection_handle(made);
         let source = live.source(Fields::Keys, [tenant.clone()]);
         let mut wanted = written.around(&ends);
         let mut listed = Keys::of(&live.policy.apart(), &source);
@@ -89,7 +94,7 @@ impl Target<'_> {
             if last.as_ref().and_then(Option::as_ref) != Some(&key) {
                 missing.push(key);
             }
-            if missing.len() == IN_MEMORY {
+            if missing.len() == MAX_KEYS_IN_MEMORY {
                 absent.set(&std::mem::take(&mut missing), Version::Uncertain)?;
             }
         }

@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 
 use crate::commands::live::identity::Marks;
 use crate::commands::receiver::Target;
-use crate::commands::receiver::created::Created;
-use crate::commands::receiver::switch::Switch;
-use crate::commands::session::notes::{CATCH_UP, is_sync};
+use crate::commands::receiver::created::CreatedCollection;
+use crate::commands::receiver::switch::AliasSwitch;
+use crate::commands::session::notes::{CATCH_UP, is_sync_job};
 use crate::commands::session::shares::SHARE;
-use crate::commands::session::{Session, is_forbidden, is_refusal};
+use crate::commands::session::{Session, is_forbidden, is_permanent_refusal};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Pass, Phase};
 use crate::journal::{Flag, JobFolder, Note, State};
@@ -23,7 +23,7 @@ use crate::weaviate::Client;
 
 /// The key in the job's state for the aliases that the job expects to lead to a target: those that led to its name
 /// before the job, and those that the job has pointed there. The names are separated by spaces.
-pub(super) const EXPECTED: Note<String> = Note::named("expected aliases");
+pub(super) const EXPECTED_ALIASES: Note<String> = Note::named("expected aliases");
 
 /// A flag in the job's state that says that a copy has begun to give its targets the aliases of their sources. Earlier
 /// releases recorded only this flag, and not the names of the aliases.
@@ -31,7 +31,7 @@ const COPIES_ALIASES: Flag = Flag::named("copies aliases");
 
 /// What a command is about to do with an unfinished job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Action {
+pub(super) enum JobAction {
     Resume,
     Restart,
     RemoveTarget,
@@ -40,9 +40,9 @@ pub(super) enum Action {
 /// The facts about an alias that leads to a target, and about the unfinished job that writes that target. These facts
 /// decide whether the job may be resumed or restarted, or its target deleted.
 #[derive(Clone, Copy, Debug)]
-struct Situation {
+struct AliasSituation {
     /// True if the alias is the one that `--switch-alias` names.
-    is_switch: bool,
+    is_switch_alias: bool,
     /// True if somebody other than the job has pointed the alias at the target since the job began.
     is_foreign: bool,
     /// True if the job has created the target collection and has not yet handed it over to the user.
@@ -50,19 +50,19 @@ struct Situation {
     is_merge: bool,
     is_sync: bool,
     /// True if the job makes the target equal to its source, as a copy with `--catch-up` or `--sync` does.
-    follows: bool,
+    mirrors_source: bool,
     /// True if the user has passed `--moved`, and so vouches that the target is still the job's collection.
     is_vouched_for: bool,
 }
 
-impl Situation {
+impl AliasSituation {
     /// True if the action must be refused, because it could lose what applications have written through the alias.
-    fn forbids(self, action: Action) -> bool {
+    fn forbids_action(self, action: JobAction) -> bool {
         let is_own = self.is_created && !self.is_merge;
-        match (action, self.is_switch) {
-            (Action::Resume, true) => self.is_foreign && (is_own || self.follows),
-            (Action::Resume, false) => {
-                self.is_foreign && is_own && !(self.follows && self.is_vouched_for)
+        match (action, self.is_switch_alias) {
+            (JobAction::Resume, true) => self.is_foreign && (is_own || self.mirrors_source),
+            (JobAction::Resume, false) => {
+                self.is_foreign && is_own && !(self.mirrors_source && self.is_vouched_for)
             }
             (_, true) => self.is_created || self.is_merge,
             (_, false) => self.is_foreign && self.is_created && !self.is_sync,
@@ -73,8 +73,8 @@ impl Situation {
 impl Target<'_> {
     /// Adds an alias to those that the job expects to lead to the target. The job calls this before it points the alias
     /// there, so that a resume does not take the alias for the work of somebody else.
-    pub(super) fn claim_alias(&self, alias: &str) -> Result<()> {
-        let note = EXPECTED.of_member(self.member);
+    pub(super) fn record_expected_alias(&self, alias: &str) -> Result<()> {
+        let note = EXPECTED_ALIASES.of_member(self.member);
         let all = note.of(&self.folder.state()?)?.unwrap_or_default() + " " + alias;
         self.folder
             .update_state(|state| note.set(state, &all))
@@ -89,18 +89,18 @@ pub(in crate::commands) async fn visible_aliases(
     client: &Client,
 ) -> Result<BTreeMap<String, String>> {
     match policy.run("list aliases", || client.all_aliases()).await {
-        Err(error) if is_forbidden(&error) || is_refusal(&error) => Ok(BTreeMap::new()),
+        Err(error) if is_forbidden(&error) || is_permanent_refusal(&error) => Ok(BTreeMap::new()),
         listed => listed,
     }
 }
 
 /// Refuses to resume or restart a job, or to remove its targets, if that would undo or delete what applications may
 /// have written through an alias.
-pub(super) async fn check_unused(
+pub(super) async fn refuse_if_used_through_alias(
     session: &Session,
     client: &Client,
     (folder, state): (&JobFolder, &State),
-    action: Action,
+    action: JobAction,
 ) -> Result<()> {
     let job = &state.spec.identity;
     let owed = folder.obligations()?;
@@ -108,13 +108,13 @@ pub(super) async fn check_unused(
         return Ok(());
     }
     let aliases = visible_aliases(&session.context().policy, client).await?;
-    let follows = CATCH_UP.is_in(state) || is_sync(state);
+    let follows = CATCH_UP.is_in(state) || is_sync_job(state);
     let mut refusal = None;
     for (member, name) in (0..).zip(job.targets()) {
-        let switch = Switch::of(state, member)?;
+        let switch = AliasSwitch::from_job_state(state, member)?;
         let name = CollectionName::parse(name)?;
-        if let Some(it) = switch.as_ref().filter(|_| action == Action::Resume) {
-            it.is_done(
+        if let Some(it) = switch.as_ref().filter(|_| action == JobAction::Resume) {
+            it.check_leads_to_target(
                 &state.job,
                 name.as_str(),
                 aliases.get(it.alias.as_str()).map(String::as_str),
@@ -122,30 +122,31 @@ pub(super) async fn check_unused(
         }
         for (alias, _) in aliases.iter().filter(|it| it.1 == name.as_str()) {
             let switch = switch.as_ref().filter(|it| it.alias.as_str() == alias);
-            let is_foreign = match EXPECTED.of_member(member).of(state)? {
+            let is_foreign = match EXPECTED_ALIASES.of_member(member).of(state)? {
                 Some(all) => all.split(' ').all(|it| it != alias),
                 // The job is from an earlier release, and has not recorded its aliases.
                 None if switch.is_some() => {
-                    action == Action::Resume && has_passes_left(folder, &name)?
+                    action == JobAction::Resume && has_passes_left(folder, &name)?
                 }
                 None => follows && !COPIES_ALIASES.is_in(state),
             };
-            if switch.is_some() && !is_foreign && action == Action::Resume {
+            if switch.is_some() && !is_foreign && action == JobAction::Resume {
                 // Once the job has switched an alias, it expects the writes of applications and keeps them.
                 return Ok(());
             }
-            let situation = Situation {
-                is_switch: switch.is_some(),
+            let situation = AliasSituation {
+                is_switch_alias: switch.is_some(),
                 is_foreign,
-                is_created: Created::claim(&owed, &name).is_some(),
+                is_created: CreatedCollection::creation_obligation(&owed, &name).is_some(),
                 is_merge: job.merge,
-                is_sync: is_sync(state),
-                follows,
+                is_sync: is_sync_job(state),
+                mirrors_source: follows,
                 is_vouched_for: session.is_moved,
             };
-            if situation.forbids(action) {
+            if situation.forbids_action(action) {
                 refusal = Some(
-                    alias_in_use(alias, &name).with_hint(way_on(state, action, switch, is_foreign)),
+                    alias_in_use_error(alias, &name)
+                        .with_hint(hint_for_alias_in_use(state, action, switch, is_foreign)),
                 );
             }
         }
@@ -173,13 +174,18 @@ fn has_passes_left(folder: &JobFolder, name: &CollectionName) -> Result<bool> {
 
 /// Builds the hint for an action that was refused because an alias leads to the target. The hint names the harm that
 /// the action would do, and the commands with which the user can go on.
-fn way_on(state: &State, action: Action, switch: Option<&Switch>, is_foreign: bool) -> String {
+fn hint_for_alias_in_use(
+    state: &State,
+    action: JobAction,
+    switch: Option<&AliasSwitch>,
+    is_foreign: bool,
+) -> String {
     let job = &state.job;
     let noun = state.spec.identity.noun();
     let harm = match action {
-        Action::Resume => "a resume may undo their writes",
-        Action::Restart => "a restart would delete it",
-        Action::RemoveTarget => "--remove-target would delete it",
+        JobAction::Resume => "a resume may undo their writes",
+        JobAction::Restart => "a restart would delete it",
+        JobAction::RemoveTarget => "--remove-target would delete it",
     };
     if !is_foreign {
         return format!(
@@ -197,7 +203,7 @@ fn way_on(state: &State, action: Action, switch: Option<&Switch>, is_foreign: bo
 
 /// Builds the error for a job that would overwrite or delete a target collection which applications already reach
 /// through an alias.
-pub(in crate::commands) fn alias_in_use(alias: &str, target: &CollectionName) -> Error {
+pub(in crate::commands) fn alias_in_use_error(alias: &str, target: &CollectionName) -> Error {
     Error::new(
         Kind::Mismatch,
         format!(
@@ -231,18 +237,22 @@ mod tests {
             ("created switch foreign follows vouched", true, true),
             ("created foreign sync follows", true, false),
         ] {
-            let situation = Situation {
-                is_switch: words.contains("switch"),
+            let situation = AliasSituation {
+                is_switch_alias: words.contains("switch"),
                 is_foreign: words.contains("foreign"),
                 is_created: words.contains("created"),
                 is_merge: words.contains("merge"),
                 is_sync: words.contains("sync"),
-                follows: words.contains("follows"),
+                mirrors_source: words.contains("follows"),
                 is_vouched_for: words.contains("vouched"),
             };
-            let actions = [Action::Resume, Action::Restart, Action::RemoveTarget];
+            let actions = [
+                JobAction::Resume,
+                JobAction::Restart,
+                JobAction::RemoveTarget,
+            ];
             assert_eq!(
-                actions.map(|it| situation.forbids(it)),
+                actions.map(|it| situation.forbids_action(it)),
                 [resume, delete, delete],
                 "{words}"
             );

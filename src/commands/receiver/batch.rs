@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::commands::live::tenants::inactive::divide;
+use crate::commands::live::tenants::inactive::divide_into_windows;
 use crate::commands::receiver::Target;
 use crate::error::Result;
 use crate::job::{Bounds, Lane};
@@ -17,7 +17,7 @@ use crate::retry::Policy;
 use crate::weaviate::{CollectionSink, Effect, ReferenceSink};
 
 /// The objects of a batch that were not written completely to the target, each with the reason.
-pub(in crate::commands) struct Unwritten {
+pub(in crate::commands) struct IncompleteObjects {
     /// The objects that were refused, and so were not written at all.
     pub refused: Vec<Reject>,
     /// The objects that were written, but without some of their references.
@@ -28,17 +28,17 @@ impl Target<'_> {
     /// Writes a page of objects and then their references to every replica of the target, with retries. Returns the
     /// objects that were refused or lack references. Until objects and references are written, the job records the
     /// objects as doubts, which may be missing from the indexes.
-    pub async fn write(
+    pub async fn write_objects_and_references(
         &self,
         policy: &Policy,
         (objects, references): (&CollectionSink, Option<&ReferenceSink>),
         page: &Page,
-    ) -> Result<Unwritten> {
-        let batch = batch_of(objects, page)?;
+    ) -> Result<IncompleteObjects> {
+        let batch = batch_from_page(objects, page)?;
         let mender = &self.indexing.mender;
-        self.note_written(&page.keys)?;
+        self.record_upcoming_writes(&page.keys)?;
         batch.doubt(mender.intend(&page.keys)?);
-        let refused = apply(policy, objects, batch).await?;
+        let refused = write_batch_with_retries(policy, objects, batch).await?;
         let rejected: BTreeSet<&Key> = refused.iter().map(|it| &it.key).collect();
         let mut unlinked = Vec::new();
         if let Some(sink) = references {
@@ -48,38 +48,43 @@ impl Target<'_> {
                 objects,
                 ..page.clone()
             };
-            let is_inactive = |tenant: &Tenant| self.referred.iter().any(|it| it.has(tenant));
-            for window in divide(page.keys.iter().map(|it| &it.tenant), is_inactive) {
-                let _in_use = self.activate(&self.referred, &window).await?;
+            let is_inactive =
+                |tenant: &Tenant| self.referred.iter().any(|it| it.manages_tenant(tenant));
+            for window in divide_into_windows(page.keys.iter().map(|it| &it.tenant), is_inactive) {
+                let _in_use = self.activate_tenants_in(&self.referred, &window).await?;
                 let part = stored.only(|key| window.binary_search(&key.tenant).is_ok());
-                unlinked.extend(apply_page(policy, sink, &part).await?);
+                unlinked.extend(write_page_with_retries(policy, sink, &part).await?);
             }
         }
         mender.finish(&page.keys)?;
         let mut stored = page.keys.clone();
         stored.retain(|key| !rejected.contains(key));
-        self.spread(stored, Effect::Written).await?;
-        Ok(Unwritten { refused, unlinked })
+        self.replicate_objects(stored, Effect::Written).await?;
+        Ok(IncompleteObjects { refused, unlinked })
     }
 }
 
 /// Writes one page of objects to a sink as a single batch, with retries. Returns the rejected objects.
-pub(in crate::commands) async fn apply_page<K: Sink>(
+pub(in crate::commands) async fn write_page_with_retries<K: Sink>(
     policy: &Policy,
     sink: &K,
     page: &Page,
 ) -> Result<Vec<Reject>> {
-    apply(policy, sink, batch_of(sink, page)?).await
+    write_batch_with_retries(policy, sink, batch_from_page(sink, page)?).await
 }
 
-fn batch_of<K: Sink>(sink: &K, page: &Page) -> Result<K::Batch> {
+fn batch_from_page<K: Sink>(sink: &K, page: &Page) -> Result<K::Batch> {
     let mut batch = sink.begin(&Lane::alone(Bounds::ALL_KEYS));
     sink.append(&mut batch, page)?;
     Ok(batch)
 }
 
 /// Writes a prepared batch to a sink, and retries as the retry policy allows. Returns the rejected objects.
-async fn apply<K: Sink>(policy: &Policy, sink: &K, mut batch: K::Batch) -> Result<Vec<Reject>> {
+async fn write_batch_with_retries<K: Sink>(
+    policy: &Policy,
+    sink: &K,
+    mut batch: K::Batch,
+) -> Result<Vec<Reject>> {
     let mut tries = policy.tries("store a batch");
     let applied = loop {
         match Box::pin(sink.apply(&mut batch)).await {

@@ -10,7 +10,7 @@ use crate::weaviate::Client;
 
 /// The text of a `curl` command with which the user can PUT `body` to `/v1/{path}` on the server, for use in a hint or
 /// a note. `body` is not escaped for the shell, so it must hold only names, which contain no quotes.
-pub(in crate::commands) fn put_by_hand(client: &Client, path: &str, body: &Value) -> String {
+pub(in crate::commands) fn curl_put_command(client: &Client, path: &str, body: &Value) -> String {
     let url = quoted(&format!("{}/v1/{path}", client.address()));
     format!(
         "`curl -X PUT {url} -H \"Content-Type: application/json\" -d '{body}'`, \

@@ -6,7 +6,7 @@
 
 use serde_json::json;
 
-use crate::commands::receiver::{Additions, TargetPlan, incompatible};
+use crate::commands::receiver::{MissingProperties, TargetPlan, incompatible_error};
 use crate::commands::session::Session;
 use crate::error::{AdvisedOption, Result};
 use crate::model::{DataType, Definition, PropertyType};
@@ -14,20 +14,26 @@ use crate::weaviate::{Fitted, Loss, reserved_suffix, without_default_vectorizer}
 
 /// Adapts a schema to a server of the given Weaviate version, and lists the features that the server lacks. A schema
 /// that names no vectorizer gets an explicit setting, so that the server does not apply its default vectorizer.
-pub(in crate::commands) fn to_server(wanted: &Definition, version: &str) -> Result<Fitted> {
+pub(in crate::commands) fn adapt_schema_to_server_version(
+    wanted: &Definition,
+    version: &str,
+) -> Result<Fitted> {
     Fitted::to(&without_default_vectorizer(wanted)?, version.into())
 }
 
 /// The settings of a schema that the target server does not support, joined with semicolons for a message.
-pub(in crate::commands) fn lacking(fitted: &Fitted) -> String {
+pub(in crate::commands) fn describe_unsupported_settings(fitted: &Fitted) -> String {
     let lacks: Vec<&str> = fitted.lacks.iter().map(|(_, what)| what.as_str()).collect();
     lacks.join("; ")
 }
 
 /// A warning that names the properties of type `blobHash`, which stay empty in the target: the server keeps only hashes
 /// of their values, and would hash these again if a client wrote them back. `None` if the schema has no such property.
-pub(in crate::commands) fn lost_blobs(definition: &Definition) -> Result<Option<String>> {
-    let hashes = definition.properties()?.into_iter().filter(has_blob_hash);
+pub(in crate::commands) fn blob_hash_warning(definition: &Definition) -> Result<Option<String>> {
+    let hashes = definition
+        .properties()?
+        .into_iter()
+        .filter(has_blob_hash_type);
     let names: Vec<String> = hashes.map(|it| format!("`{}`", it.name)).collect();
     Ok((!names.is_empty()).then(|| {
         format!(
@@ -38,20 +44,20 @@ pub(in crate::commands) fn lost_blobs(definition: &Definition) -> Result<Option<
 }
 
 /// True if the property, or one nested in it, has the type `blobHash`.
-fn has_blob_hash(property: &PropertyType) -> bool {
-    property.data_type == DataType::BlobHash || property.nested.iter().any(has_blob_hash)
+fn has_blob_hash_type(property: &PropertyType) -> bool {
+    property.data_type == DataType::BlobHash || property.nested.iter().any(has_blob_hash_type)
 }
 
 impl TargetPlan {
     /// Refuses the job if it would create a property whose name ends in a suffix that this Weaviate version reserves.
     /// `is_new` is true if the job creates the collection; otherwise only the properties that a merge adds are checked.
-    pub(super) fn check_names(&self, is_new: bool) -> Result<()> {
+    pub(super) fn check_reserved_property_names(&self, is_new: bool) -> Result<()> {
         let definition = &self.fitted.definition;
         let mut names = Vec::from_iter(definition.properties()?.into_iter().map(|it| it.name));
         names.retain(|name| reserved_suffix(name, self.version.as_str().into()).is_some());
         if !is_new && !names.is_empty() {
-            let found = self.merged_into().unwrap_or(definition);
-            let additions = Additions::of(definition, found)?;
+            let found = self.schema_to_merge_into().unwrap_or(definition);
+            let additions = MissingProperties::between_schemas(definition, found)?;
             names.retain(|name| additions.names().contains(&name.as_str()));
         }
         if names.is_empty() {
@@ -61,7 +67,7 @@ impl TargetPlan {
         for name in &names {
             patch["properties"][name]["name"] = format!("{name}_value").into();
         }
-        Err(incompatible(
+        Err(incompatible_error(
             format!(
                 "{} runs Weaviate {}, which reserves the endings of these names and cannot \
                  create such properties in `{}`: `{}`",
@@ -81,7 +87,7 @@ impl TargetPlan {
 
     /// Refuses the job if the target's schema has settings that the server's version does not support. With
     /// `--force-schema` the settings are dropped with a warning instead, unless that would lose data.
-    pub(super) fn check_lacks(&self, session: &Session) -> Result<()> {
+    pub(super) fn check_unsupported_settings(&self, session: &Session) -> Result<()> {
         let fitted = &self.fitted;
         let rules = self.rules;
         let lacks = &fitted.lacks;
@@ -103,13 +109,13 @@ impl TargetPlan {
                  or pass --force-schema to drop it",
             ),
         };
-        Err(incompatible(
+        Err(incompatible_error(
             format!(
                 "{} runs Weaviate {}, which does not support settings of {}: {}",
                 self.client.address(),
                 self.version,
                 rules.words.origin,
-                lacking(fitted)
+                describe_unsupported_settings(fitted)
             ),
             format!("{} {hint}", rules.words.verb),
         )

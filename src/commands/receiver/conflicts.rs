@@ -28,11 +28,11 @@ use crate::journal::JobFolder;
 use crate::model::{CollectionName, Key, Tenant};
 use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Reject, Sink};
 use crate::weaviate::CollectionSink;
-use decision::{Decisions, Resolver};
+use decision::{BatchDecisions, ConflictResolver};
 
 /// The label and the text of the line in a merge's plan about concurrent writes: what other programs change is kept,
 /// except during the request that writes the same object.
-pub(in crate::commands) const OTHER_WRITERS: (&str, &str) = (
+pub(in crate::commands) const OTHER_WRITERS_PLAN_LINE: (&str, &str) = (
     "other writers",
     "what they change during the job is kept, except during the one request that writes the same \
      object",
@@ -40,13 +40,19 @@ pub(in crate::commands) const OTHER_WRITERS: (&str, &str) = (
 
 /// The path of the job's file that lists the objects which a merge has seen in its target. After a power failure, or on
 /// another machine, the file may lack some of them.
-pub(in crate::commands) fn seen_path(folder: &JobFolder, member: Member) -> Result<PathBuf> {
+pub(in crate::commands) fn seen_objects_path(
+    folder: &JobFolder,
+    member: Member,
+) -> Result<PathBuf> {
     Ok(folder.versions_path(member)?.with_extension("seen"))
 }
 
 /// The path of the job's file with the update times that the comparison of `--replace` has read from the target. The
 /// file is missing on another machine, and in jobs of earlier releases.
-pub(in crate::commands) fn compared_path(folder: &JobFolder, member: Member) -> Result<PathBuf> {
+pub(in crate::commands) fn compared_versions_path(
+    folder: &JobFolder,
+    member: Member,
+) -> Result<PathBuf> {
     Ok(folder.versions_path(member)?.with_extension("compared"))
 }
 
@@ -54,56 +60,62 @@ pub(in crate::commands) fn compared_path(folder: &JobFolder, member: Member) -> 
 /// there. Without a resolver, which a new collection does not need, it writes every object.
 pub(in crate::commands) struct ConflictSink {
     sink: CollectionSink,
-    resolver: Option<Arc<Resolver>>,
+    resolver: Option<Arc<ConflictResolver>>,
     /// If set, the file to which the keys of the accepted objects are added.
     stored: Option<Versions>,
-    on_left: Option<Box<OnLeft>>,
+    on_unwritten: Option<Box<OnUnwritten>>,
 }
 
 /// A callback that gets the keys of a batch's existing objects which were not written.
-type OnLeft = dyn Fn(&[Key]) -> Result<()> + Send + Sync;
+type OnUnwritten = dyn Fn(&[Key]) -> Result<()> + Send + Sync;
 
 impl ConflictSink {
-    pub(super) fn new(sink: CollectionSink, resolver: Option<Arc<Resolver>>) -> Self {
+    pub(super) fn new(sink: CollectionSink, resolver: Option<Arc<ConflictResolver>>) -> Self {
         ConflictSink {
             sink,
             resolver,
             stored: None,
-            on_left: None,
+            on_unwritten: None,
         }
     }
 
     /// Makes the sink add the keys of all objects that were not rejected to the file `stored`.
-    pub fn listing_in(self, stored: Versions) -> Self {
+    pub fn recording_accepted_keys_in(self, stored: Versions) -> Self {
         let stored = Some(stored);
         ConflictSink { stored, ..self }
     }
 
     /// Makes the sink call `on_unwritten` with the keys of each batch's existing objects that were not written. The
     /// call comes before the batch is committed.
-    pub fn telling(self, on_left: impl Fn(&[Key]) -> Result<()> + Send + Sync + 'static) -> Self {
-        let on_left: Option<Box<OnLeft>> = Some(Box::new(on_left));
-        ConflictSink { on_left, ..self }
+    pub fn reporting_unwritten_to(
+        self,
+        on_left: impl Fn(&[Key]) -> Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        let on_left: Option<Box<OnUnwritten>> = Some(Box::new(on_left));
+        ConflictSink {
+            on_unwritten: on_left,
+            ..self
+        }
     }
 
     /// Builds the batch that is sent to the server: the new objects, and the existing ones that the first lookup has
     /// decided to overwrite. The other objects are counted in `batch.unsent`.
-    fn to_send(
+    fn build_batch_to_send(
         &self,
         batch: &mut ConflictBatch,
-        decisions: Arc<Decisions>,
+        decisions: Arc<BatchDecisions>,
     ) -> Result<<CollectionSink as Sink>::Batch> {
-        let decided = decisions.decided().into_iter();
+        let decided = decisions.current_decisions().into_iter();
         let unsent = decided
             .filter(|it| it.1 != Decision::Overwrite)
             .map(|it| it.0);
         let unsent = Arc::new(HashSet::from_iter(unsent));
         let mut sent = self.sink.begin(&batch.lane);
         for key in batch.keys.iter().filter(|key| unsent.contains(*key)) {
-            count(&mut batch.unsent, &key.tenant, 1);
+            add_to_tenant_tally(&mut batch.unsent, &key.tenant, 1);
         }
         for page in batch.pages.drain(..) {
-            let objects = Arc::new(Masked(page.objects, Without(unsent.clone())));
+            let objects = Arc::new(Masked(page.objects, WithoutKeys(unsent.clone())));
             self.sink.append(&mut sent, &Page { objects, ..page })?;
         }
         sent.doubt(decisions.doubted.iter().cloned());
@@ -121,7 +133,7 @@ pub(in crate::commands) struct ConflictBatch {
     pages: Vec<Page>,
     /// The objects to send to the server. In a merge, this is `None` until the conflicts are decided.
     batch: Option<<CollectionSink as Sink>::Batch>,
-    decisions: Option<Arc<Decisions>>,
+    decisions: Option<Arc<BatchDecisions>>,
     /// For each tenant, the number of objects that were left out of `batch`. A key that a page holds twice counts
     /// twice.
     unsent: Vec<TenantTally>,
@@ -129,13 +141,13 @@ pub(in crate::commands) struct ConflictBatch {
 
 /// Adds the final decision about one object to the result of its batch, which has so far counted the object as
 /// accepted. Updates the receipt's counts, and the lists of rejected and unwritten objects.
-fn add_decision(applied: &mut Applied, key: Key, decision: Decision) {
+fn add_decision_to_receipt(applied: &mut Applied, key: Key, decision: Decision) {
     let receipt = &mut applied.receipt;
     match decision {
-        Decision::Leave | Decision::Adopt => receipt.conflicts.equal += 1,
-        Decision::Complete | Decision::Overwrite => receipt.conflicts.overwritten += 1,
+        Decision::AlreadyEqual | Decision::Adopt => receipt.conflicts.equal += 1,
+        Decision::AddReferences | Decision::Overwrite => receipt.conflicts.overwritten += 1,
         Decision::Keep => receipt.conflicts.kept += 1,
-        Decision::Later => {}
+        Decision::DeferToSecondPass => {}
         Decision::Reject(reason) => {
             receipt.accepted = receipt.accepted.saturating_sub(1);
             receipt.rejected += 1;
@@ -143,14 +155,14 @@ fn add_decision(applied: &mut Applied, key: Key, decision: Decision) {
             return applied.rejects.push(Reject { key, reason });
         }
     }
-    if decision == Decision::Leave || decision.is_for_others() {
+    if decision == Decision::AlreadyEqual || decision.leaves_object_untouched() {
         applied.left.push(key);
     }
 }
 
 /// Builds the error with which `--on-conflict fail` stops a job because `count` existing objects differ from the
 /// source. `first` is one of these objects, if one is known.
-pub(in crate::commands) fn refuse_conflicts(
+pub(in crate::commands) fn conflict_error(
     name: &CollectionName,
     words: Wording,
     count: u64,
@@ -167,7 +179,7 @@ pub(in crate::commands) fn refuse_conflicts(
 
 /// A sentence that says what the conflict policy does with existing objects, for a plan that has not compared source
 /// and target.
-pub(in crate::commands) fn conflicts_by(policy: ConflictPolicy) -> &'static str {
+pub(in crate::commands) fn describe_conflict_policy(policy: ConflictPolicy) -> &'static str {
     match policy {
         ConflictPolicy::Overwrite => "existing objects with the same id are overwritten",
         ConflictPolicy::Skip => "existing objects are kept",
@@ -178,7 +190,9 @@ pub(in crate::commands) fn conflicts_by(policy: ConflictPolicy) -> &'static str 
 
 /// The words that follow the number of differing objects in a plan, and say what the conflict policy does with them,
 /// such as " (kept)".
-pub(in crate::commands) fn fate_of_conflicts(policy: ConflictPolicy) -> &'static str {
+pub(in crate::commands) fn policy_suffix_for_conflict_count(
+    policy: ConflictPolicy,
+) -> &'static str {
     match policy {
         ConflictPolicy::Overwrite => " (overwritten)",
         ConflictPolicy::Skip => " (kept)",
@@ -199,7 +213,7 @@ pub(in crate::commands) struct FoundConflicts {
 
 impl FoundConflicts {
     /// Sums the counts of one target collection from the receipts in the job's journal.
-    pub fn of(job: &Job, member: Member) -> Self {
+    pub fn from_receipts(job: &Job, member: Member) -> Self {
         let is_its = |receipt: &&Receipt| {
             let lane = job.lane(receipt.lane);
             lane.is_some_and(|lane| lane.member == member)
@@ -226,7 +240,7 @@ impl FoundConflicts {
 
     /// A sentence for the report with the numbers of equal, overwritten, kept and added objects; `None` if the job has
     /// found no existing object.
-    pub fn sentence(&self) -> Option<String> {
+    pub fn summary_sentence(&self) -> Option<String> {
         let existing = self.equal + self.overwritten + self.kept;
         (existing > 0).then(|| {
             format!(
@@ -272,8 +286,8 @@ impl Sink for ConflictSink {
     async fn apply(&self, batch: &mut ConflictBatch) -> Result<Applied> {
         if let (Some(resolver), None) = (&self.resolver, &batch.batch) {
             let is_repeated = batch.lane.intent.is_some();
-            let decisions = resolver.resolve(&batch.pages, is_repeated).await?;
-            batch.batch = Some(self.to_send(batch, Arc::new(decisions))?);
+            let decisions = resolver.decide_batch(&batch.pages, is_repeated).await?;
+            batch.batch = Some(self.build_batch_to_send(batch, Arc::new(decisions))?);
         }
         let Some(sent) = &mut batch.batch else {
             return Err(Error::new(Kind::Failed, "a batch was not prepared"));
@@ -281,17 +295,21 @@ impl Sink for ConflictSink {
         let mut applied = self.sink.apply(sent).await?;
         for tally in &batch.unsent {
             if self.sink.is_counting_tenants() {
-                count(&mut applied.receipt.tenants, &tally.tenant, tally.count);
+                add_to_tenant_tally(&mut applied.receipt.tenants, &tally.tenant, tally.count);
             }
             applied.receipt.count += tally.count as u32;
             applied.receipt.accepted += tally.count as u32;
         }
         if let Some(decisions) = &batch.decisions {
             for (key, decision) in decisions.finish()? {
-                add_decision(&mut applied, key, decision);
+                add_decision_to_receipt(&mut applied, key, decision);
             }
         }
-        if let Some(on_left) = self.on_left.as_ref().filter(|_| !applied.left.is_empty()) {
+        if let Some(on_left) = self
+            .on_unwritten
+            .as_ref()
+            .filter(|_| !applied.left.is_empty())
+        {
             on_left(&applied.left)?;
         }
         if let Some(stored) = &self.stored {
@@ -312,7 +330,7 @@ impl Sink for ConflictSink {
 }
 
 /// Adds `objects` to the count of a tenant, and starts a tally for the tenant if there is none.
-fn count(tallies: &mut Vec<TenantTally>, tenant: &Tenant, objects: u64) {
+fn add_to_tenant_tally(tallies: &mut Vec<TenantTally>, tenant: &Tenant, objects: u64) {
     match tallies.iter_mut().find(|tally| tally.tenant == *tenant) {
         Some(tally) => tally.count += objects,
         None => tallies.push(TenantTally {
@@ -325,9 +343,9 @@ fn count(tallies: &mut Vec<TenantTally>, tenant: &Tenant, objects: u64) {
 }
 
 /// A mask that hides the objects with the given keys from a page, so that they are not written.
-struct Without(Arc<HashSet<Key>>);
+struct WithoutKeys(Arc<HashSet<Key>>);
 
-impl Mask for Without {
+impl Mask for WithoutKeys {
     fn shows(&self, _: usize, key: &Key) -> bool {
         !self.0.contains(key)
     }

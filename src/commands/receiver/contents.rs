@@ -43,7 +43,7 @@ pub(in crate::commands) type Contents = HashMap<Key, Content>;
 
 /// The result of comparing an object that exists in the target with the object that the job would write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::commands) enum Match {
+pub(in crate::commands) enum ContentMatch {
     Equal,
     /// The existing object is equal, except that it lacks some reference properties or the centroid vectors that are
     /// computed from them. Objects are in this state between the objects pass and the references pass.
@@ -54,21 +54,21 @@ pub(in crate::commands) enum Match {
 impl Content {
     /// Compares this object, which the job would write, with the one that exists in the target. Creation and update
     /// times are ignored, and so are computed vectors that only the existing object has.
-    pub fn compare(&self, existing: &Content) -> Match {
+    pub fn compare_with_existing(&self, existing: &Content) -> ContentMatch {
         let has_others = self
             .others
             .iter()
             .all(|(name, it)| existing.others.get(name) == Some(it));
-        if !self.includes(existing) || !has_others {
-            return Match::Different;
+        if !self.equals_except_missing_references(existing) || !has_others {
+            return ContentMatch::Different;
         }
         let has_vectors = self.computed.is_subset(&existing.computed);
         if has_vectors && existing.references.len() == self.references.len() {
-            Match::Equal
+            ContentMatch::Equal
         } else if has_vectors || existing.computed.is_subset(&self.computed) {
-            Match::LacksReferences
+            ContentMatch::LacksReferences
         } else {
-            Match::Different
+            ContentMatch::Different
         }
     }
 
@@ -78,7 +78,7 @@ impl Content {
 
     /// True if writing this object would erase a value that the `existing` object has in a property that only the
     /// target's schema declares.
-    pub fn erases(&self, existing: &Content) -> bool {
+    pub fn would_erase_values_of(&self, existing: &Content) -> bool {
         existing
             .others
             .keys()
@@ -87,50 +87,50 @@ impl Content {
 
     /// True if the object holds data that the job does not write: a value of a property that only the target's schema
     /// has, or a vector that is left out of the comparison.
-    pub fn has_unwritten_values(&self) -> bool {
+    pub fn has_values_the_job_does_not_write(&self) -> bool {
         self.has_hidden_vectors || !self.others.is_empty()
     }
 
     /// The object's lists of references as JSON, by the name of their property.
-    pub fn lists(&self) -> &BTreeMap<String, String> {
+    pub fn reference_lists(&self) -> &BTreeMap<String, String> {
         &self.lists
     }
 
     /// True if the `existing` object has the same properties and vectors as this one, and each of its lists of
     /// references is equal to this object's list. The existing object may lack whole lists, and computed vectors are
     /// ignored.
-    pub fn includes(&self, existing: &Content) -> bool {
+    pub fn equals_except_missing_references(&self, existing: &Content) -> bool {
         self.hash == existing.hash && existing.references.is_subset(&self.references)
     }
 
     /// A 63-bit hash of the object's content without its references and computed vectors. It is never `i64::MIN` or
     /// `i64::MAX`.
     pub fn fingerprint(&self) -> i64 {
-        short(&self.hash)
+        truncate_hash(&self.hash)
     }
 
     /// A 63-bit hash of `time` and of the object's content, with its references but without computed vectors. It is
     /// never `i64::MIN` or `i64::MAX`.
-    pub fn checksum(&self, time: i64) -> i64 {
+    pub fn checksum_with_time(&self, time: i64) -> i64 {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&time.to_le_bytes()).update(&self.hash);
         for list in &self.references {
             hasher.update(list);
         }
-        short(hasher.finalize().as_bytes())
+        truncate_hash(hasher.finalize().as_bytes())
     }
 
     /// The references of this object that its `copy` lacks, as beacons (Weaviate's URLs of referenced objects). `None`
     /// if the copy differs in anything else.
-    pub fn lacking_beacons(&self, copy: &Content) -> Option<Vec<String>> {
+    pub fn references_missing_in_copy(&self, copy: &Content) -> Option<Vec<String>> {
         if self.hash != copy.hash || !self.computed.is_subset(&copy.computed) {
             return None;
         }
         // Only the ids are compared, because the referenced collections may have other names in the copy.
         let id = |beacon: &str| Beacon::parse(beacon).map(|it| it.id.to_owned());
         let mut lacking = Vec::new();
-        let mut copied = copy.beacons()?.into_iter().peekable();
-        for (property, beacon) in self.beacons()? {
+        let mut copied = copy.reference_beacons()?.into_iter().peekable();
+        for (property, beacon) in self.reference_beacons()? {
             if copied
                 .next_if(|it| it.0 == property && id(&it.1) == id(&beacon))
                 .is_none()
@@ -143,7 +143,7 @@ impl Content {
 
     /// All references of the object in order, each as the name of its property and its beacon. `None` if a list of
     /// references is malformed.
-    fn beacons(&self) -> Option<Vec<(&str, String)>> {
+    fn reference_beacons(&self) -> Option<Vec<(&str, String)>> {
         let mut all = Vec::new();
         for (property, json) in &self.lists {
             for reference in serde_json::from_str::<Vec<Value>>(json).ok()? {
@@ -154,34 +154,34 @@ impl Content {
     }
 
     /// True if both objects are equal, ignoring their times and the vectors that the server computes.
-    pub fn equals_without_computed(&self, other: &Content) -> bool {
+    pub fn equals_ignoring_computed_vectors(&self, other: &Content) -> bool {
         self.hash == other.hash && self.references == other.references
     }
 
     /// True if `other`, the object in the target, already equals this object of the source, so that it needs no write.
     pub fn equals(&self, other: &Content) -> bool {
-        self.compare(other) == Match::Equal
+        self.compare_with_existing(other) == ContentMatch::Equal
     }
 
     /// True if both objects are equal, ignoring their times, their references and the vectors that the server computes.
-    pub fn equals_without_references(&self, other: &Content) -> bool {
+    pub fn equals_ignoring_references(&self, other: &Content) -> bool {
         self.hash == other.hash
     }
 }
 
 /// Shortens a hash to a signed number of 63 bits, so that it is never `i64::MIN` or `i64::MAX`.
-fn short(hash: &[u8; 32]) -> i64 {
+fn truncate_hash(hash: &[u8; 32]) -> i64 {
     i64::from_le_bytes(hash.first_chunk().copied().unwrap_or_default()) >> 1
 }
 
 /// True if the JSON `value` holds something other than null at this `path` of nested property names. In a list, one
 /// such element is enough.
-fn has_value(value: &Value, mut path: std::str::Split<'_, char>) -> bool {
+fn has_value_at_path(value: &Value, mut path: std::str::Split<'_, char>) -> bool {
     match value.as_array() {
-        Some(all) => all.iter().any(|it| has_value(it, path.clone())),
+        Some(all) => all.iter().any(|it| has_value_at_path(it, path.clone())),
         None => path
             .next()
-            .map_or(!value.is_null(), |it| has_value(&value[it], path)),
+            .map_or(!value.is_null(), |it| has_value_at_path(&value[it], path)),
     }
 }
 
@@ -206,7 +206,7 @@ pub(in crate::commands) struct ContentHasher {
 
 impl ContentHasher {
     /// Creates a hasher that covers all vectors and all properties of an object, except the `hidden` properties.
-    pub fn without(shape: Arc<Shape>, hidden: BTreeSet<String>) -> Self {
+    pub fn ignoring_properties(shape: Arc<Shape>, hidden: BTreeSet<String>) -> Self {
         ContentHasher {
             shape,
             hidden,
@@ -219,20 +219,20 @@ impl ContentHasher {
 
     /// Creates a hasher that covers whole objects of a collection with this schema, and hashes each list of references
     /// separately.
-    pub fn with_lists(definition: &Definition) -> Result<Self> {
+    pub fn with_separate_reference_lists(definition: &Definition) -> Result<Self> {
         Ok(ContentHasher {
             references: definition.reference_names()?,
-            ..ContentHasher::without(Shape::of(definition)?, BTreeSet::new())
+            ..ContentHasher::ignoring_properties(Shape::of(definition)?, BTreeSet::new())
         })
     }
 
     /// Hashes each of the `objects`, and returns the contents by key. If a key occurs more than once, its last object
     /// counts.
-    pub fn of(&self, objects: &dyn Walk) -> Result<HashMap<Key, Content>> {
-        let mut hasher = Hasher {
+    pub fn hash_objects(&self, objects: &dyn Walk) -> Result<HashMap<Key, Content>> {
+        let mut hasher = HashingVisitor {
             digester: Digester::new(self.shape.clone()),
             list_digester: Digester::new(self.shape.clone()),
-            of: self,
+            settings: self,
             object: None,
             contents: HashMap::new(),
         };
@@ -242,20 +242,20 @@ impl ContentHasher {
 }
 
 /// The visitor that walks over a page of objects for a [`ContentHasher`], and collects the [`Content`] of each.
-struct Hasher<'a> {
+struct HashingVisitor<'a> {
     /// Hashes the ordinary properties and vectors of the current object.
     digester: Digester,
     /// Hashes one list of references, or one computed vector, at a time.
     list_digester: Digester,
-    of: &'a ContentHasher,
+    settings: &'a ContentHasher,
     /// The object that is being visited, with the hashes collected so far.
     object: Option<(Key, Content)>,
     contents: HashMap<Key, Content>,
 }
 
-impl Hasher<'_> {
+impl HashingVisitor<'_> {
     /// Adds the list of references in property `name` to the content of the current object. A null counts as no list.
-    fn add_references(&mut self, name: &str, json: &str) -> Result<()> {
+    fn hash_reference_list(&mut self, name: &str, json: &str) -> Result<()> {
         let is_absent = json.trim_ascii() == "null";
         if let Some((key, content)) = self.object.as_mut().filter(|_| !is_absent) {
             self.list_digester.object(key, content.times)?;
@@ -268,7 +268,7 @@ impl Hasher<'_> {
     }
 }
 
-impl Visit for Hasher<'_> {
+impl Visit for HashingVisitor<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         let content = Content {
             times,
@@ -279,36 +279,40 @@ impl Visit for Hasher<'_> {
     }
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        if self.of.references.contains(name) {
-            return self.add_references(name, json);
+        if self.settings.references.contains(name) {
+            return self.hash_reference_list(name, json);
         }
-        for path in &self.of.others {
+        for path in &self.settings.others {
             let mut names = path.split('.');
             if names.next() == Some(name)
                 && let Some((_, content)) = &mut self.object
                 && let Ok(value) = serde_json::from_str(json)
-                && has_value(&value, names)
+                && has_value_at_path(&value, names)
             {
                 let hash = blake3::hash(value.to_string().as_bytes());
                 content.others.insert(path.clone(), hash.into());
             }
         }
-        match self.of.hidden.contains(name) || self.of.others.contains(name) {
+        match self.settings.hidden.contains(name) || self.settings.others.contains(name) {
             true => Ok(()),
             false => self.digester.property(name, json),
         }
     }
 
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
-        if self.of.hidden_vectors.contains(name.unwrap_or_default()) {
+        if self
+            .settings
+            .hidden_vectors
+            .contains(name.unwrap_or_default())
+        {
             if let Some((_, content)) = &mut self.object {
                 content.has_hidden_vectors = true;
             }
             return Ok(());
         }
-        let stored = self.of.shape.vector_name(name);
-        let is_computed =
-            self.of.computed.contains(stored) || self.of.shape.centroids.vectors.contains(stored);
+        let stored = self.settings.shape.vector_name(name);
+        let is_computed = self.settings.computed.contains(stored)
+            || self.settings.shape.centroids.vectors.contains(stored);
         let Some((key, content)) = self.object.as_mut().filter(|_| is_computed) else {
             return self.digester.vector(name, vector);
         };

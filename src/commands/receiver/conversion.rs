@@ -11,11 +11,13 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::commands::receiver::definition::Reshape;
-use crate::commands::receiver::patch::ByName;
-use crate::commands::receiver::patch_check::without_name;
-use crate::commands::receiver::unnamed_vector::{DEFAULT, has_unnamed, heir};
+use crate::commands::receiver::patch::PropertyPatches;
+use crate::commands::receiver::patch_check::property_settings_without_name;
+use crate::commands::receiver::unnamed_vector::{
+    DEFAULT_VECTOR_NAME, has_unnamed_vector, successor_of_unnamed_vector,
+};
 use crate::commands::receiver::vectors::vector_names;
-use crate::commands::receiver::{Caution, incompatible};
+use crate::commands::receiver::{Caution, incompatible_error};
 use crate::error::Result;
 use crate::format::{Conversion, PropertyChange, PropertyChanges};
 use crate::model::{DataType, Definition, PropertyType, closest, stored_name};
@@ -23,7 +25,7 @@ use crate::model::{DataType, Definition, PropertyType, closest, stored_name};
 impl Reshape {
     /// Derives the conversion that makes objects of the `source` schema fit the `target` schema, by renaming, retyping
     /// and dropping properties and vectors. `None` if the objects can be written unchanged.
-    pub(in crate::commands) fn conversion(
+    pub(in crate::commands) fn derive_object_conversion(
         &self,
         source: &Definition,
         target: &Definition,
@@ -33,8 +35,12 @@ impl Reshape {
             return Ok(None);
         }
         let conversion = Conversion {
-            properties: changes(&source.properties()?, &target.properties()?, self.by_name()),
-            vectors: self.vector_changes(source, target)?,
+            properties: derive_property_changes(
+                &source.properties()?,
+                &target.properties()?,
+                self.property_patches(),
+            ),
+            vectors: self.renamed_and_dropped_vectors(source, target)?,
             coerce_dates,
         };
         let is_needed = !conversion.properties.is_empty() || !conversion.vectors.is_empty();
@@ -43,7 +49,7 @@ impl Reshape {
 
     /// The vectors of the `source` schema that are renamed or dropped in `target`: each old name with its new name, or
     /// with `None` if the vector is dropped. The empty name stands for the unnamed vector.
-    fn vector_changes(
+    fn renamed_and_dropped_vectors(
         &self,
         source: &Definition,
         target: &Definition,
@@ -58,12 +64,14 @@ impl Reshape {
             let asks_for_unnamed =
                 patch["vectorizer"].is_string() || patch["vectorIndexType"].is_string();
             let change = match name.as_str() {
-                "" if heir(&old, &new).is_some() => heir(&old, &new),
+                "" if successor_of_unnamed_vector(&old, &new).is_some() => {
+                    successor_of_unnamed_vector(&old, &new)
+                }
                 "" if names.len() > 1 && removes(patch, "vectorIndexType") => None,
                 "" => continue,
-                DEFAULT
+                DEFAULT_VECTOR_NAME
                     if names.len() == 1
-                        && has_unnamed(&new)
+                        && has_unnamed_vector(&new)
                         && (asks_for_unnamed || !removes(&patch["vectorConfig"], name)) =>
                 {
                     Some("")
@@ -80,7 +88,7 @@ impl Reshape {
 
     /// The lines of the plan that say which properties and vectors of `source` the conversion changes or drops, and
     /// that warn of names in the patch that look misspelt.
-    pub(in crate::commands) fn describe(
+    pub(in crate::commands) fn describe_conversion(
         &self,
         source: &Definition,
         conversion: Option<&Conversion>,
@@ -89,15 +97,15 @@ impl Reshape {
         let mut dropped = Vec::new();
         let mut all = Vec::new();
         if let Some(conversion) = conversion {
-            describe(&conversion.properties, "", &mut converted, &mut dropped);
+            describe_property_changes(&conversion.properties, "", &mut converted, &mut dropped);
             for (old, new) in &conversion.vectors {
                 match new {
                     Some(new) => converted.push(format!(
                         "{} becomes {}",
-                        vector_words(old),
-                        vector_words(new)
+                        describe_vector(old),
+                        describe_vector(new)
                     )),
-                    None => dropped.push(vector_words(old)),
+                    None => dropped.push(describe_vector(old)),
                 }
             }
         }
@@ -112,7 +120,7 @@ impl Reshape {
             let text = format!("{} {verb} left out", dropped.join(", "));
             all.push(Caution::new(Caution::DROPPED, text));
         }
-        all.extend(self.misspelt_properties(source)?);
+        all.extend(self.misspelt_property_warning(source)?);
         let known = source.vectors()?.named;
         let named = self
             .patch
@@ -134,11 +142,13 @@ impl Reshape {
     /// A warning if the patch adds a property whose name is similar to one that the source has, and leaves that one
     /// unchanged. The user probably meant to change its type, but an unknown name with a `dataType` is a valid
     /// addition, so it cannot be refused.
-    fn misspelt_properties(&self, source: &Definition) -> Result<Option<Caution>> {
+    fn misspelt_property_warning(&self, source: &Definition) -> Result<Option<Caution>> {
         let known = source.properties()?;
-        let patch = self.by_name();
-        let is_unchanged = |name: &&str| patch.names().all(|it| stored_name(it) != *name);
-        let new = patch.names().filter(|name| find(&known, name).is_none());
+        let patch = self.property_patches();
+        let is_unchanged = |name: &&str| patch.property_names().all(|it| stored_name(it) != *name);
+        let new = patch
+            .property_names()
+            .filter(|name| find_property(&known, name).is_none());
         let sentences = Vec::from_iter(new.filter_map(|name| {
             let meant = closest(
                 name,
@@ -156,7 +166,7 @@ impl Reshape {
 
     /// Refuses a schema change that turns a reference property of `source` into a property with values in `target`, or
     /// the other way round.
-    pub(in crate::commands) fn check_references(
+    pub(in crate::commands) fn check_references_stay_references(
         &self,
         source: &Definition,
         target: &Definition,
@@ -164,9 +174,9 @@ impl Reshape {
         let there = target.properties()?;
         for old in source.properties()? {
             let new = self
-                .by_name()
-                .new_name(&old.name)
-                .and_then(|name| find(&there, &name));
+                .property_patches()
+                .name_after_patch(&old.name)
+                .and_then(|name| find_property(&there, &name));
             if let Some(new) = new.filter(|new| new.is_reference() != old.is_reference()) {
                 let name = &old.name;
                 let from = old.type_name();
@@ -182,7 +192,7 @@ impl Reshape {
                     "property `{name}` cannot change from {from} to {to}: \
                      a reference is not a value"
                 );
-                return Err(incompatible(message, hint));
+                return Err(incompatible_error(message, hint));
             }
         }
         Ok(())
@@ -191,7 +201,7 @@ impl Reshape {
     /// The hint for a schema patch that gives `properties` as a list and thereby leaves out properties that objects
     /// have. The hint shows the equivalent patch with changes by name. `omitted` holds the paths of the properties that
     /// are left out. `None` if the patch has no such list.
-    pub(in crate::commands) fn hint_for_list(
+    pub(in crate::commands) fn hint_to_patch_properties_by_name(
         &self,
         source: &Definition,
         omitted: &[String],
@@ -205,7 +215,7 @@ impl Reshape {
         let mut by_name = serde_json::Map::new();
         for property in list.as_array().into_iter().flatten() {
             let name = property["name"].as_str()?;
-            let mut settings = without_name(property);
+            let mut settings = property_settings_without_name(property);
             if let Some(old) = known.iter().find(|it| it["name"] == name) {
                 settings
                     .as_object_mut()?
@@ -256,7 +266,7 @@ impl Reshape {
 }
 
 /// Names a vector in a message: "the unnamed vector" for the empty name, and otherwise "vector" with the name.
-fn vector_words(name: &str) -> String {
+fn describe_vector(name: &str) -> String {
     match name {
         "" => "the unnamed vector".to_owned(),
         name => format!("vector `{name}`"),
@@ -264,24 +274,32 @@ fn vector_words(name: &str) -> String {
 }
 
 /// Finds the property with this name in a list. The case of the first letter does not matter.
-fn find<'a>(all: &'a [PropertyType], name: &str) -> Option<&'a PropertyType> {
+fn find_property<'a>(all: &'a [PropertyType], name: &str) -> Option<&'a PropertyType> {
     all.iter()
         .find(|it| stored_name(&it.name) == stored_name(name))
 }
 
 /// Works out which of the `source` properties are dropped, renamed or given another type on the way to `target`,
 /// including nested properties.
-fn changes(source: &[PropertyType], target: &[PropertyType], patch: ByName<'_>) -> PropertyChanges {
+fn derive_property_changes(
+    source: &[PropertyType],
+    target: &[PropertyType],
+    patch: PropertyPatches<'_>,
+) -> PropertyChanges {
     let mut all = PropertyChanges::new();
     for old in source {
-        let Some(name) = patch.new_name(&old.name) else {
+        let Some(name) = patch.name_after_patch(&old.name) else {
             all.insert(old.name.clone(), PropertyChange::Dropped);
             continue;
         };
         let mut new_type = None;
         let mut members = PropertyChanges::new();
-        if let Some(new) = find(target, &name) {
-            members = changes(&old.nested, &new.nested, patch.nested(&old.name));
+        if let Some(new) = find_property(target, &name) {
+            members = derive_property_changes(
+                &old.nested,
+                &new.nested,
+                patch.for_nested_properties_of(&old.name),
+            );
             let is_same = (&old.data_type, old.is_list) == (&new.data_type, new.is_list);
             new_type = (!is_same && !new.is_reference()).then(|| new.clone());
         }
@@ -302,16 +320,23 @@ fn changes(source: &[PropertyType], target: &[PropertyType], patch: ByName<'_>) 
 
 /// The paths of the properties of `source` that `target` lacks, although the schema patch neither drops nor renames
 /// them explicitly.
-pub(in crate::commands) fn omitted(
+pub(in crate::commands) fn implicitly_dropped_properties(
     source: &[PropertyType],
     target: &[PropertyType],
-    patch: ByName<'_>,
+    patch: PropertyPatches<'_>,
 ) -> Vec<String> {
     let mut all = Vec::new();
     for old in source {
-        match patch.new_name(&old.name).map(|name| find(target, &name)) {
+        match patch
+            .name_after_patch(&old.name)
+            .map(|name| find_property(target, &name))
+        {
             Some(Some(new)) if new.data_type == DataType::Object => {
-                let inner = omitted(&old.nested, &new.nested, patch.nested(&old.name));
+                let inner = implicitly_dropped_properties(
+                    &old.nested,
+                    &new.nested,
+                    patch.for_nested_properties_of(&old.name),
+                );
                 all.extend(inner.iter().map(|path| format!("{}.{path}", new.name)));
             }
             Some(None) => all.push(old.name.clone()),
@@ -323,7 +348,7 @@ pub(in crate::commands) fn omitted(
 
 /// Adds a phrase for each property change to `converted` (renamed or retyped) or to `dropped`. `within` is the path of
 /// the parent property with a trailing dot, or empty at the top level.
-fn describe(
+fn describe_property_changes(
     changes: &PropertyChanges,
     within: &str,
     converted: &mut Vec<String>,
@@ -346,7 +371,7 @@ fn describe(
                 let what = Vec::from_iter(new_name.into_iter().chain(new_type));
                 converted
                     .extend((!what.is_empty()).then(|| format!("`{path}` {}", what.join(" and "))));
-                describe(members, &format!("{path}."), converted, dropped);
+                describe_property_changes(members, &format!("{path}."), converted, dropped);
             }
         }
     }

@@ -9,9 +9,10 @@ use std::sync::Arc;
 
 use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::{
-    Doubt, Marks, Same, ask, ask_activating, holds_only_intended, refused,
+    IdentityDoubt, Marks, Same, cannot_continue_error, holds_only_unfinished_batches,
+    identify_activating_tenants, identify_collection,
 };
-use crate::commands::live::obligations::definition::active;
+use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -23,7 +24,7 @@ use crate::weaviate::{Client, Collection, TenantStatus};
 const MAY_HOLD_OTHERS: &str = "it may hold objects that do not belong to the job";
 
 /// A collection that a job has created or was about to create, according to the obligations in the job's folder.
-pub(in crate::commands) struct Created {
+pub(in crate::commands) struct CreatedCollection {
     pub name: CollectionName,
     /// What the job has recorded in order to recognise the collection.
     pub marks: Marks,
@@ -36,18 +37,21 @@ pub(in crate::commands) enum Ownership {
     /// The collection, which has this schema, is proven to be the job's, or the user vouches for it with `--moved`.
     Ours(Definition),
     /// The collection is empty, and nothing identifies it yet. The job can use it, but nobody can prove who created it.
-    Bare,
+    EmptyAndUnproven,
     /// Nothing identifies the collection yet, and it holds only objects of the batches that the job was writing. A
     /// restart may delete the collection, because it writes these objects again.
-    FirstBatches(Definition),
+    OnlyFirstBatches(Definition),
     /// The collection cannot be identified as the job's; the text says why.
     NotIdentified(String),
 }
 
-impl Created {
+impl CreatedCollection {
     /// Finds among a job's obligations the record that the job has created the collection `name`, or was about to.
     /// `None` if there is no such record.
-    pub fn claim<'o>(owed: &'o [Obligation], name: &CollectionName) -> Option<&'o Obligation> {
+    pub fn creation_obligation<'o>(
+        owed: &'o [Obligation],
+        name: &CollectionName,
+    ) -> Option<&'o Obligation> {
         let is_it = |owed: &&Obligation| {
             let is_created = matches!(owed, Obligation::CreatedCollection { .. });
             is_created
@@ -60,8 +64,8 @@ impl Created {
     }
 
     /// Lists the collections that a job has created or was about to create, each once.
-    pub fn all(folder: &JobFolder, state: &State) -> Result<Vec<Created>> {
-        let mut all: Vec<Created> = Vec::new();
+    pub fn all_of_job(folder: &JobFolder, state: &State) -> Result<Vec<CreatedCollection>> {
+        let mut all: Vec<CreatedCollection> = Vec::new();
         for owed in folder.obligations()? {
             let Obligation::CreatedCollection { name, .. } = owed else {
                 continue;
@@ -69,42 +73,44 @@ impl Created {
             let name = CollectionName::parse(&name)?;
             if all.iter().all(|known| known.name != name) {
                 let marks = Marks::read(folder, state, &name)?;
-                all.push(Created { name, marks });
+                all.push(CreatedCollection { name, marks });
             }
         }
         Ok(all)
     }
 
     /// Asks the server whether the collection with this name still exists and is the one that the job created.
-    pub async fn find(
+    pub async fn check_ownership(
         &self,
         session: &Session,
         client: &Arc<Client>,
         folder: &JobFolder,
     ) -> Result<Ownership> {
         let policy = session.context().policy;
-        let Collection::Found(found) = session.at(client).collection(&self.name).await? else {
+        let Collection::Found(found) = session.server_handle(client).collection(&self.name).await?
+        else {
             return Ok(Ownership::Missing);
         };
-        match identify_own(session, client, &self.name, &self.marks, folder).await? {
+        match identify_target(session, client, &self.name, &self.marks, folder).await? {
             Same::Yes(_) => return Ok(Ownership::Ours(found)),
             Same::No(why) => return Ok(Ownership::NotIdentified(why)),
             // The job wrote objects that could be checked; if they are missing, this is probably another collection.
-            Same::Unknown(doubt @ (Doubt::NotFound(..) | Doubt::Inactive(_))) => {
+            Same::Unknown(doubt @ (IdentityDoubt::NotFound(..) | IdentityDoubt::Inactive(_))) => {
                 return Ok(Ownership::NotIdentified(doubt.to_string()));
             }
             Same::Unknown(_) => {}
         };
         // Nothing identifies the collection yet, so the job has committed no object. Objects in it may be anybody's,
         // whatever the user vouches for.
-        let is_empty = || is_empty(client, &self.name, &found);
+        let is_empty = || is_collection_empty(client, &self.name, &found);
         match policy.run("count objects", is_empty).await? {
             true if session.is_moved => Ok(Ownership::Ours(found)),
-            true => Ok(Ownership::Bare),
+            true => Ok(Ownership::EmptyAndUnproven),
             false
-                if Box::pin(self.holds_first_batches(session, client, folder, &found)).await? =>
+                if Box::pin(self.holds_only_first_batches(session, client, folder, &found))
+                    .await? =>
             {
-                Ok(Ownership::FirstBatches(found))
+                Ok(Ownership::OnlyFirstBatches(found))
             }
             false => Ok(Ownership::NotIdentified(MAY_HOLD_OTHERS.into())),
         }
@@ -112,7 +118,7 @@ impl Created {
 
     /// True if the collection holds only objects of the batches that the job was writing when it stopped. False also if
     /// inactive tenants or a damaged journal prevent the check.
-    async fn holds_first_batches(
+    async fn holds_only_first_batches(
         &self,
         session: &Session,
         client: &Arc<Client>,
@@ -131,7 +137,7 @@ impl Created {
         if !live.policy.run("list tenants", is_readable).await? {
             return Ok(false);
         }
-        match holds_only_intended(&live, folder, member).await {
+        match holds_only_unfinished_batches(&live, folder, member).await {
             Err(error) if error.kind() == Kind::JournalDamaged => Ok(false),
             found => found,
         }
@@ -139,21 +145,21 @@ impl Created {
 
     /// Builds the error for a collection that cannot be identified as the one that the job created, for the reason
     /// `why`.
-    pub fn not_identified(&self, state: &State, why: &str) -> Error {
-        refused(
+    pub fn not_identified_error(&self, state: &State, why: &str) -> Error {
+        cannot_continue_error(
             state,
             &format!(
                 "collection `{}` cannot be identified as the one that the job created: {why}",
                 self.name
             ),
         )
-        .with_hint(cancel_hint(state))
+        .with_hint(hint_for_replaced_collection(state))
     }
 }
 
 /// Asks whether the collection `name` is still the job's target. If the job has recorded its final counts, it may
 /// itself have deactivated the tenants of all witnesses; the check may then activate tenants, except in a dry run.
-pub(super) async fn identify_own(
+pub(super) async fn identify_target(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -162,14 +168,17 @@ pub(super) async fn identify_own(
 ) -> Result<Same> {
     let policy = session.context().policy;
     if marks.left.is_some() && !session.is_dry_run {
-        return Box::pin(ask_activating(&policy, client, name, marks, folder)).await;
+        return Box::pin(identify_activating_tenants(
+            &policy, client, name, marks, folder,
+        ))
+        .await;
     }
-    ask(&policy, client, name, marks).await
+    identify_collection(&policy, client, name, marks).await
 }
 
 /// Builds the hint for a job whose created collection may have been replaced by another one: cancel the job, then use
 /// another name or delete the collection by hand.
-pub(super) fn cancel_hint(state: &State) -> String {
+pub(super) fn hint_for_replaced_collection(state: &State) -> String {
     let job = &state.job;
     let server = state.address.as_deref().unwrap_or("the target");
     format!(
@@ -183,35 +192,35 @@ pub(super) fn cancel_hint(state: &State) -> String {
 ///
 /// A restart instead keeps an empty collection that cannot be proven to be the job's. Returns true if such a collection
 /// was kept.
-pub(super) async fn remove_all(
+pub(super) async fn delete_created_collections(
     session: &Session,
     client: &Arc<Client>,
-    all: &[Created],
+    all: &[CreatedCollection],
     (folder, state): (&JobFolder, &State),
     is_restart: bool,
 ) -> Result<bool> {
     let mut found = Vec::new();
     let mut has_bare = false;
     for created in all {
-        match created.find(session, client, folder).await? {
+        match created.check_ownership(session, client, folder).await? {
             Ownership::Missing => {}
             Ownership::Ours(_) => found.push(&created.name),
-            Ownership::FirstBatches(_) if is_restart => found.push(&created.name),
-            Ownership::FirstBatches(_) => {
-                return Err(created.not_identified(state, MAY_HOLD_OTHERS));
+            Ownership::OnlyFirstBatches(_) if is_restart => found.push(&created.name),
+            Ownership::OnlyFirstBatches(_) => {
+                return Err(created.not_identified_error(state, MAY_HOLD_OTHERS));
             }
-            Ownership::Bare if is_restart => has_bare = true,
-            Ownership::Bare => {
+            Ownership::EmptyAndUnproven if is_restart => has_bare = true,
+            Ownership::EmptyAndUnproven => {
                 let why = "the job has not written to it yet";
-                return Err(created.not_identified(state, why));
+                return Err(created.not_identified_error(state, why));
             }
-            Ownership::NotIdentified(why) => return Err(created.not_identified(state, &why)),
+            Ownership::NotIdentified(why) => return Err(created.not_identified_error(state, &why)),
         }
     }
     for name in found {
         let note = format!("collection `{name}`, which the job created, is deleted");
         session.reporter.event(&Event::Note(&note));
-        session.at(client).delete(name).await?;
+        session.server_handle(client).delete(name).await?;
     }
     Ok(has_bare)
 }
@@ -233,10 +242,14 @@ pub(in crate::commands) async fn has_only_active_tenants(
 }
 
 /// True if the collection has no objects, and no inactive tenants that may hold some.
-async fn is_empty(client: &Client, name: &CollectionName, found: &Definition) -> Result<bool> {
+async fn is_collection_empty(
+    client: &Client,
+    name: &CollectionName,
+    found: &Definition,
+) -> Result<bool> {
     let mut tenants = vec![Tenant::NONE];
     if found.has_tenants()? {
-        tenants = active(&client.tenants(name).await?);
+        tenants = active_tenants_among(&client.tenants(name).await?);
     }
     Ok(has_only_active_tenants(client, name, found).await?
         && client.count_in(name, &tenants).await? == 0)

@@ -9,9 +9,13 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::commands::receiver::Caution;
-use crate::commands::receiver::index_type::{is_compressed, kept_settings};
-use crate::commands::receiver::modules::without_modules;
-use crate::commands::receiver::patch::{self, ByName, merge, refusal};
+use crate::commands::receiver::index_type::{
+    enables_compression, settings_kept_for_new_index_type,
+};
+use crate::commands::receiver::modules::patch_removing_vectorizers;
+use crate::commands::receiver::patch::{
+    self, PropertyPatches, apply_merge_patch, invalid_schema_error,
+};
 use crate::commands::receiver::{patch_check, unnamed_vector, vectorizer};
 use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Result};
@@ -37,7 +41,7 @@ pub struct Reshape {
 /// The schema that the target collection should have after the user's changes, with a description of these changes for
 /// the plan.
 #[derive(Clone)]
-pub(in crate::commands) struct Wanted {
+pub(in crate::commands) struct WantedSchema {
     /// The schema with the user's changes and with the name of the target collection.
     pub definition: Definition,
     /// One phrase for each setting that differs from the source's schema; empty if the user asked for no change.
@@ -57,12 +61,12 @@ impl Reshape {
     }
 
     /// The part of the schema patch that drops, renames, changes or adds properties by their names.
-    pub(in crate::commands) fn by_name(&self) -> ByName<'_> {
-        ByName::of(self.patch.as_ref())
+    pub(in crate::commands) fn property_patches(&self) -> PropertyPatches<'_> {
+        PropertyPatches::from_schema_patch(self.patch.as_ref())
     }
 
     /// True if the schema patch turns multi-tenancy off.
-    pub(in crate::commands) fn removes_tenants(&self) -> bool {
+    pub(in crate::commands) fn disables_multi_tenancy(&self) -> bool {
         let settings = self
             .patch
             .as_ref()
@@ -71,45 +75,50 @@ impl Reshape {
     }
 
     /// The `source` schema with the properties renamed as the patch says, and with no other change.
-    pub(in crate::commands) fn renamed(&self, source: &Definition) -> Result<Definition> {
+    pub(in crate::commands) fn schema_with_new_property_names(
+        &self,
+        source: &Definition,
+    ) -> Result<Definition> {
         let mut value = source.value()?;
-        self.by_name().rename_in(&mut value);
+        self.property_patches()
+            .rename_properties_in_schema(&mut value);
         Definition::parse(value.to_string())
     }
 
     /// The `target` schema with the patch's renames undone, so that its properties have their names from `source`.
     /// Filters need these names, because they are applied before the objects are converted.
-    pub(in crate::commands) fn with_old_names(
+    pub(in crate::commands) fn schema_with_old_property_names(
         &self,
         source: &Definition,
         target: &Definition,
     ) -> Result<Definition> {
         let back = |old: PropertyType| {
             Some((
-                self.by_name().new_name(&old.name)?,
+                self.property_patches().name_after_patch(&old.name)?,
                 json!({"name": old.name}),
             ))
         };
         let names = Value::from_iter(source.properties()?.into_iter().filter_map(back));
         let mut value = target.value()?;
-        ByName::of(Some(&json!({"properties": names}))).rename_in(&mut value);
+        PropertyPatches::from_schema_patch(Some(&json!({"properties": names})))
+            .rename_properties_in_schema(&mut value);
         Definition::parse(value.to_string())
     }
 
     /// The names that the reference properties of `source` have after the schema patch, without those that it drops.
-    pub(in crate::commands) fn reference_names(
+    pub(in crate::commands) fn patched_reference_property_names(
         &self,
         source: &Definition,
     ) -> Result<BTreeSet<String>> {
         let names = source.reference_names()?.into_iter();
         Ok(names
-            .filter_map(|name| self.by_name().new_name(&name))
+            .filter_map(|name| self.property_patches().name_after_patch(&name))
             .collect())
     }
 
     /// Reduces the `changed` schema to the properties that `--property` selects and those that the patch adds by name.
     /// Without such a selection, the schema is returned as it is.
-    pub(in crate::commands) fn narrow(
+    pub(in crate::commands) fn keep_selected_properties(
         &self,
         subset: &Subset,
         source: &Definition,
@@ -118,29 +127,31 @@ impl Reshape {
         if subset.properties.is_empty() {
             return Ok(changed);
         }
-        let by_name = self.by_name();
+        let by_name = self.property_patches();
         let known = self.schema.as_ref().unwrap_or(source).properties()?;
         let added = by_name
-            .names()
+            .property_names()
             .filter(|name| known.iter().all(|it| it.name != **name));
         let names = subset.properties.iter().chain(added);
         with_properties(
             &changed,
-            &names.filter_map(|name| by_name.new_name(name)).collect(),
+            &names
+                .filter_map(|name| by_name.name_after_patch(name))
+                .collect(),
         )
     }
 
     /// Derives the target's schema: applies the user's changes to the `source` schema and gives it the collection name
     /// `name`. `renames` has the new names of all collections of the job. Refuses a patch that renames the collection.
-    pub(in crate::commands) fn apply(
+    pub(in crate::commands) fn derive_target_schema(
         &self,
         source: &Definition,
         name: &CollectionName,
         renames: &Renames,
-    ) -> Result<Wanted> {
+    ) -> Result<WantedSchema> {
         let source = with_name(source, name)?;
         if self.is_empty() {
-            return Ok(Wanted {
+            return Ok(WantedSchema {
                 definition: source,
                 changes: Vec::new(),
                 cautions: Vec::new(),
@@ -159,15 +170,15 @@ impl Reshape {
         {
             reshape.patch = Some(with_names(&saved, renames)?.value()?);
         }
-        let definition = reshape.change(base)?;
+        let definition = reshape.apply_requested_changes(base)?;
         if definition.name()? != *name {
-            return Err(refusal(
+            return Err(invalid_schema_error(
                 "the patch changes the name of the collection",
                 "remove `class` from the patch, and name the new collection in the command",
             ));
         }
-        let changes = differences(&source, &definition)?;
-        Ok(Wanted {
+        let changes = describe_schema_differences(&source, &definition)?;
+        Ok(WantedSchema {
             definition,
             changes,
             cautions: Vec::new(),
@@ -178,40 +189,47 @@ impl Reshape {
     /// has changed, and refuses a result that the server would refuse.
     ///
     /// This is a step of its own, because the identity of a restore job holds the schema as it was before this step.
-    pub(in crate::commands) fn complete(
+    pub(in crate::commands) fn apply_implied_changes(
         &self,
         source: &Definition,
-        wanted: &mut Wanted,
+        wanted: &mut WantedSchema,
     ) -> Result<()> {
         if self.patch.is_none() && self.schema.is_none() {
             return Ok(());
         }
-        self.convert_indexes(source, wanted)?;
+        self.adapt_settings_to_new_index_types(source, wanted)?;
         let mut value = wanted.definition.value()?;
-        let base = self.renamed(self.schema.as_ref().unwrap_or(source))?;
+        let base = self.schema_with_new_property_names(self.schema.as_ref().unwrap_or(source))?;
         let mut old = base.value()?;
         if self.without_vectorizers {
             remove_vectorizers(&base, &mut old)?;
         }
-        unnamed_vector::move_settings(&old, &mut value)?;
+        unnamed_vector::move_settings_to_named_vector(&old, &mut value)?;
         let mut completed = wanted.definition.clone();
         if value != completed.value()? {
             completed = Definition::parse(value.to_string())?;
         }
-        let completed = vectorizer::inherit(&self.renamed(source)?, &completed)?;
+        let completed = vectorizer::inherit_vectorizer_settings(
+            &self.schema_with_new_property_names(source)?,
+            &completed,
+        )?;
         if let Some(patch) = &self.patch {
-            patch_check::check(&old, patch, &completed)?;
+            patch_check::check_patched_schema(&old, patch, &completed)?;
         }
         wanted
             .changes
-            .extend(differences(&wanted.definition, &completed)?);
+            .extend(describe_schema_differences(&wanted.definition, &completed)?);
         wanted.definition = completed;
         Ok(())
     }
 
     /// For each vector index whose type the patch changes, removes the settings that only the old type has from the
     /// `wanted` schema. Adds a caution if the index thereby loses its compression.
-    fn convert_indexes(&self, source: &Definition, wanted: &mut Wanted) -> Result<()> {
+    fn adapt_settings_to_new_index_types(
+        &self,
+        source: &Definition,
+        wanted: &mut WantedSchema,
+    ) -> Result<()> {
         let Some(patch) = &self.patch else {
             return Ok(());
         };
@@ -220,17 +238,18 @@ impl Reshape {
         let named = named.map(|(name, _)| vec!["vectorConfig", name.as_str()]);
         for mut path in named.chain([Vec::new()]) {
             let [old, patch] = [&old, patch].map(|it| path.iter().fold(it, |it, name| &it[*name]));
-            let Some(mut settings) = kept_settings(old, patch) else {
+            let Some(mut settings) = settings_kept_for_new_index_type(old, patch) else {
                 continue;
             };
             if let Some(asked) = patch.get("vectorIndexConfig") {
-                merge(&mut settings, asked);
+                apply_merge_patch(&mut settings, asked);
             }
             path.push("vectorIndexConfig");
             let place = path.join(".");
             // HFresh always compresses.
-            let stays_compressed = is_compressed(&settings) || patch["vectorIndexType"] == "hfresh";
-            if is_compressed(&old["vectorIndexConfig"]) && !stays_compressed {
+            let stays_compressed =
+                enables_compression(&settings) || patch["vectorIndexType"] == "hfresh";
+            if enables_compression(&old["vectorIndexConfig"]) && !stays_compressed {
                 let text = format!(
                     "the new type of index does not get the compression of the old one; \
                      to choose one, set it in `{place}` of the patch"
@@ -248,7 +267,10 @@ impl Reshape {
 
     /// Applies the user's changes to the schema `base`, in this order: the removal of vectorizers, the patch, the
     /// replication factor and the number of shards.
-    pub(in crate::commands) fn change(&self, base: Definition) -> Result<Definition> {
+    pub(in crate::commands) fn apply_requested_changes(
+        &self,
+        base: Definition,
+    ) -> Result<Definition> {
         let changes_nothing = Reshape {
             schema: None,
             ..self.clone()
@@ -261,23 +283,23 @@ impl Reshape {
             remove_vectorizers(&base, &mut value)?;
         }
         if let Some(patch) = &self.patch {
-            patch::apply(&mut value, patch)?;
+            patch::apply_schema_patch(&mut value, patch)?;
         }
-        if self.removes_tenants() && base.has_tenants()? {
-            remove_settings_of_tenants(&mut value);
+        if self.disables_multi_tenancy() && base.has_tenants()? {
+            remove_multi_tenancy_settings(&mut value);
         }
         if let Some(factor) = self.replication_factor {
             set_member(&mut value, &["replicationConfig", "factor"], factor.into())?;
         }
         if let Some(shards) = self.shards {
-            set_shards(&mut value, shards)?;
+            set_shard_count(&mut value, shards)?;
         }
         Definition::parse(value.to_string())
     }
 }
 
 /// One phrase of the form "PATH from OLD to NEW" for each setting in which the two schemas differ.
-fn differences(old: &Definition, new: &Definition) -> Result<Vec<String>> {
+fn describe_schema_differences(old: &Definition, new: &Definition) -> Result<Vec<String>> {
     let all = definitions_match(old, new)?.into_iter();
     Ok(all
         .map(|it| format!("{} from {} to {}", it.path, it.one, it.two))
@@ -287,7 +309,7 @@ fn differences(old: &Definition, new: &Definition) -> Result<Vec<String>> {
 /// Removes what is left of multi-tenancy from a schema in which the patch has turned it off. A collection with tenants
 /// has zeros and empty texts as its sharding settings, and the server refuses automatic tenant creation and activation
 /// in a collection without tenants.
-fn remove_settings_of_tenants(class: &mut Value) {
+fn remove_multi_tenancy_settings(class: &mut Value) {
     if let Some(sharding) = class
         .get_mut("shardingConfig")
         .and_then(Value::as_object_mut)
@@ -296,14 +318,17 @@ fn remove_settings_of_tenants(class: &mut Value) {
     }
     for flag in ["autoTenantCreation", "autoTenantActivation"] {
         if class["multiTenancyConfig"][flag] == true {
-            merge(class, &json!({"multiTenancyConfig": {flag: false}}));
+            apply_merge_patch(class, &json!({"multiTenancyConfig": {flag: false}}));
         }
     }
 }
 
 /// Removes the vectorizer modules of `definition` from its JSON `value`, and all module settings of its properties.
 fn remove_vectorizers(definition: &Definition, value: &mut Value) -> Result<()> {
-    merge(value, &without_modules(&definition.vectorizers()?));
+    apply_merge_patch(
+        value,
+        &patch_removing_vectorizers(&definition.vectorizers()?),
+    );
     let properties = value.get_mut("properties").and_then(Value::as_array_mut);
     for property in properties.into_iter().flatten() {
         if let Some(members) = property.as_object_mut() {
@@ -315,7 +340,7 @@ fn remove_vectorizers(definition: &Definition, value: &mut Value) -> Result<()> 
 
 /// Sets the number of shards in a schema, and removes the other sharding numbers, which the server derives from it.
 /// Refuses a collection with tenants.
-fn set_shards(class: &mut Value, shards: u32) -> Result<()> {
+fn set_shard_count(class: &mut Value, shards: u32) -> Result<()> {
     if class["multiTenancyConfig"]["enabled"] == Value::Bool(true) {
         return Err(Error::new(
             Kind::Usage,
@@ -367,7 +392,7 @@ mod tests {
             ),
         ] {
             let mut changed = target.clone();
-            merge(&mut changed, &patch);
+            apply_merge_patch(&mut changed, &patch);
             assert_eq!(changed, result, "{target} with {patch}");
         }
     }
@@ -379,13 +404,16 @@ mod tests {
             ..Reshape::default()
         };
         let base = |text: &str| Definition::parse(text.to_owned()).unwrap();
-        let made = reshape.change(base(
+        let made = reshape.apply_requested_changes(base(
             r#"{"class":"A","shardingConfig":{"actualCount":1,"desiredCount":1,"key":"_id"}}"#,
         ));
         let sharding = &made.unwrap().value().unwrap()["shardingConfig"];
         assert_eq!(*sharding, json!({"desiredCount": 3, "key": "_id"}));
         let tenants = base(r#"{"class":"A","multiTenancyConfig":{"enabled":true}}"#);
-        assert_eq!(reshape.change(tenants).unwrap_err().kind(), Kind::Usage);
+        assert_eq!(
+            reshape.apply_requested_changes(tenants).unwrap_err().kind(),
+            Kind::Usage
+        );
     }
 
     #[test]
@@ -422,7 +450,7 @@ mod tests {
                 ..Reshape::default()
             };
             let base = Definition::parse(text.to_owned()).unwrap();
-            let error = reshape.change(base).unwrap_err();
+            let error = reshape.apply_requested_changes(base).unwrap_err();
             assert_eq!(error.kind(), Kind::Incompatible, "{text}");
             assert!(error.message().contains(name), "{error}");
         }

@@ -6,7 +6,7 @@
 
 use jiff::Timestamp;
 
-use crate::commands::receiver::{Caution, Rules};
+use crate::commands::receiver::{Caution, TargetRules};
 use crate::count::counted;
 use crate::error::Result;
 use crate::model::{Definition, Filter, Times};
@@ -16,7 +16,7 @@ use crate::pipe::Selection;
 pub(in crate::commands) struct Expiry<'a> {
     definition: &'a Definition,
     /// The filter expression that matches expired objects, in the syntax of `--where`.
-    test: String,
+    expired_filter: String,
     /// The schema's `deleteOn`: the date property, or the creation or update time, from which an object's lifetime
     /// counts.
     field: String,
@@ -27,7 +27,7 @@ pub(in crate::commands) struct Expiry<'a> {
 impl<'a> Expiry<'a> {
     /// Evaluates the time-to-live rule of the schema at `time`, in Unix milliseconds by the server's clock. `None` if
     /// the collection has no time to live.
-    pub fn at(time: i64, definition: &'a Definition) -> Result<Option<Self>> {
+    pub fn evaluated_at(time: i64, definition: &'a Definition) -> Result<Option<Self>> {
         if !definition.has_ttl()? {
             return Ok(None);
         }
@@ -40,7 +40,7 @@ impl<'a> Expiry<'a> {
         let rule = settings["deleteOn"].as_str().zip(limit);
         Ok(rule.map(|(field, limit)| Expiry {
             definition,
-            test: format!("{field} <= \"{limit}\""),
+            expired_filter: format!("{field} <= \"{limit}\""),
             field: field.to_owned(),
             limit: limit.as_millisecond(),
         }))
@@ -48,7 +48,7 @@ impl<'a> Expiry<'a> {
 
     /// The time at which the lifetime of an object with these creation and update `times` started; `None` if lifetimes
     /// count from a date property instead.
-    pub fn start(&self, times: Times) -> Option<i64> {
+    pub fn lifetime_start(&self, times: Times) -> Option<i64> {
         match self.field.as_str() {
             "_creationTimeUnix" => Some(times.created),
             "_lastUpdateTimeUnix" => Some(times.updated),
@@ -57,23 +57,27 @@ impl<'a> Expiry<'a> {
     }
 
     /// Narrows the selection to the objects whose time to live has expired.
-    pub fn expired(&self, selection: Selection) -> Result<Selection> {
-        self.narrow(selection, &self.test)
+    pub fn select_expired(&self, selection: Selection) -> Result<Selection> {
+        self.add_filter(selection, &self.expired_filter)
     }
 
     /// Narrows the selection to the objects whose time to live had not expired at `time`. The server lists expired
     /// objects until it deletes them, and writing them to a target would give them new lifetimes.
-    pub fn alive(selection: Selection, definition: &'a Definition, time: i64) -> Result<Selection> {
-        match Expiry::at(time, definition)? {
-            Some(it) => it.narrow(selection, &format!("not {}", it.test)),
+    pub fn select_unexpired(
+        selection: Selection,
+        definition: &'a Definition,
+        time: i64,
+    ) -> Result<Selection> {
+        match Expiry::evaluated_at(time, definition)? {
+            Some(it) => it.add_filter(selection, &format!("not {}", it.expired_filter)),
             None => Ok(selection),
         }
     }
 
     /// The note that the time to live of every written object starts again. `None` unless the `target` schema counts
     /// lifetimes from the creation or update time, which a write resets.
-    pub fn restart(target: &Definition) -> Result<Option<&'static str>> {
-        let restarts = target.has_ttl()? && !Expiry::is_by_property(target)?;
+    pub fn lifetime_restart_note(target: &Definition) -> Result<Option<&'static str>> {
+        let restarts = target.has_ttl()? && !Expiry::counts_from_date_property(target)?;
         Ok(restarts.then_some(
             "the time to live starts again for every written object, because it gets new times",
         ))
@@ -81,7 +85,7 @@ impl<'a> Expiry<'a> {
 
     /// True if the collection has a time to live that counts from a date property. Unlike the creation and update
     /// times, such a property is not reset when the object is written.
-    pub fn is_by_property(definition: &Definition) -> Result<bool> {
+    pub fn counts_from_date_property(definition: &Definition) -> Result<bool> {
         let value = definition.value()?;
         let name = value["objectTtlConfig"]["deleteOn"].as_str();
         Ok(definition.has_ttl()? && name.is_some_and(|name| !name.starts_with('_')))
@@ -89,29 +93,29 @@ impl<'a> Expiry<'a> {
 
     /// Narrows the selection to the objects that are already expired when they are written to `target` at `time`.
     /// `None` if there can be no such objects, because the target has no time to live that counts from a date property.
-    pub fn on_arrival(
+    pub fn select_expired_when_written(
         selection: Selection,
         target: &'a Definition,
         time: i64,
     ) -> Result<Option<Selection>> {
-        if !Expiry::is_by_property(target)? {
+        if !Expiry::counts_from_date_property(target)? {
             return Ok(None);
         }
         // The filter fails for a rule that names no date property. The server refuses such a rule itself, and says why.
-        Ok(Expiry::at(time, target)?.and_then(|it| it.expired(selection).ok()))
+        Ok(Expiry::evaluated_at(time, target)?.and_then(|it| it.select_expired(selection).ok()))
     }
 
     /// Adds the filter expression `test` to the selection.
-    fn narrow(&self, mut selection: Selection, test: &str) -> Result<Selection> {
+    fn add_filter(&self, mut selection: Selection, test: &str) -> Result<Selection> {
         selection.filters.push(Filter::new(test, self.definition)?);
         Ok(selection)
     }
 }
 
-impl Rules {
+impl TargetRules {
     /// The warning that the target's time to live will delete `count` of the written objects, with a way to keep them.
     /// `None` if `count` is 0.
-    pub fn expired(&self, count: u64) -> Option<Caution> {
+    pub fn expired_objects_warning(&self, count: u64) -> Option<Caution> {
         let remedy = if self.merge {
             "switch off the time to live of the collection and pass --force-schema"
         } else {

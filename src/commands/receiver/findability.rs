@@ -5,7 +5,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::live::indexes::{Gaps, MISSING, Miss, UNREACHED, blame_duplicates, keys_of};
+use crate::commands::live::indexes::{
+    CheckGaps, MISSING_FROM_INDEX, Miss, UNREACHED_BY_SEARCH, duplicate_vectors_message,
+    keys_of_misses,
+};
 use crate::commands::receiver::Target;
 use crate::commands::receiver::expiry::Expiry;
 use crate::count::{counted, grouped};
@@ -18,7 +21,7 @@ use crate::model::Key;
 /// the check has found something to report.
 const FINDABILITY: Note<String> = Note::named("searches");
 /// The maximum number of unfindable or missing objects that the report names as examples.
-const NAMED: usize = 3;
+const MAX_NAMED_OBJECTS: usize = 3;
 
 /// What a job has found when it searched its target for the written objects: how many were missed, repaired or lost,
 /// and what could not be checked.
@@ -30,7 +33,7 @@ pub(super) struct Findability {
     pub mended: u64,
     /// The number of objects that the server had acknowledged but did not have, and that the job has written again.
     pub lost: u64,
-    pub absent: Absent,
+    pub absent: AbsentObjects,
     /// The number of objects that a graph index does not lead to, however often they are inserted. That is the limited
     /// recall of such an index, and does not lower the verdict.
     pub cut_off: u64,
@@ -44,7 +47,7 @@ pub(super) struct Findability {
     /// `--no-wait-for-index`. `Some(0)` if their number is unknown, and `None` if no queue was left.
     pub queued: Option<u64>,
     /// What the search check could not cover, and the searches that were refused or have failed.
-    pub gaps: Gaps,
+    pub gaps: CheckGaps,
 }
 
 /// The number of objects that are stored in the target but that some search does not find, with a few examples.
@@ -58,8 +61,10 @@ impl Unfindable {
     /// Counts the objects that searches have missed, and keeps the first few as examples, each with the index that
     /// missed it.
     pub fn add(&mut self, misses: &[Miss]) {
-        self.count += keys_of(misses).len() as u64;
-        let named = misses.iter().take(NAMED.saturating_sub(self.first.len()));
+        self.count += keys_of_misses(misses).len() as u64;
+        let named = misses
+            .iter()
+            .take(MAX_NAMED_OBJECTS.saturating_sub(self.first.len()));
         self.first
             .extend(named.map(|it| format!("{} by {}", it.key, it.index)));
     }
@@ -68,27 +73,29 @@ impl Unfindable {
 /// The number of objects that are missing from the target although the job has written or found them, and that the job
 /// has not written again, with a few examples.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(in crate::commands) struct Absent {
+pub(in crate::commands) struct AbsentObjects {
     pub count: u64,
     pub first: Vec<String>,
 }
 
-impl Absent {
+impl AbsentObjects {
     pub(super) fn add(&mut self, keys: &[Key]) {
         self.count += keys.len() as u64;
-        let named = keys.iter().take(NAMED.saturating_sub(self.first.len()));
+        let named = keys
+            .iter()
+            .take(MAX_NAMED_OBJECTS.saturating_sub(self.first.len()));
         self.first.extend(named.map(Key::to_string));
     }
 }
 
 impl Target<'_> {
     /// The objects that the search check has found missing from the target, and that the job has not written again.
-    pub fn absent(&self) -> Result<Absent> {
-        Ok(self.findability()?.absent)
+    pub fn absent_objects(&self) -> Result<AbsentObjects> {
+        Ok(self.read_findability()?.absent)
     }
 
     /// Reads the result of the target's search check from the job's state. The result is empty if nothing is recorded.
-    pub(super) fn findability(&self) -> Result<Findability> {
+    pub(super) fn read_findability(&self) -> Result<Findability> {
         let text = FINDABILITY
             .of_member(self.member)
             .of(&self.folder.state()?)?;
@@ -103,7 +110,7 @@ impl Target<'_> {
 
     /// Saves the result of the target's search check in the job's state, if it has changed.
     pub(super) fn record_findability(&self, found: &Findability) -> Result<()> {
-        if *found != self.findability()? {
+        if *found != self.read_findability()? {
             let note = FINDABILITY.of_member(self.member);
             let text = serde_json::json!(found).to_string();
             self.folder.update_state(|state| note.set(state, &text))?;
@@ -114,16 +121,16 @@ impl Target<'_> {
     /// False if, by the recorded search check, applications would miss objects of the target in their searches, or
     /// vectors still wait to be indexed.
     pub fn is_searchable(&self) -> Result<bool> {
-        let is_queued = self.findability()?.queued.is_some();
-        Ok(!is_queued && self.judge_searches(&mut Vec::new())? == Verdict::Complete)
+        let is_queued = self.read_findability()?.queued.is_some();
+        Ok(!is_queued && self.search_verdict_with_notes(&mut Vec::new())? == Verdict::Complete)
     }
 
     /// The report's remarks on expected effects that do not lower the verdict: that the lifetimes of expiring objects
     /// start again, and that `--skip-references` has left references out.
-    pub fn remarks(&self) -> Result<Vec<String>> {
+    pub fn remarks_for_report(&self) -> Result<Vec<String>> {
         let references = "cross-references were left out because of --skip-references";
         let references = self.rules.skip_references.then_some(references);
-        let all = Expiry::restart(&self.definition)?
+        let all = Expiry::lifetime_restart_note(&self.definition)?
             .into_iter()
             .chain(references);
         Ok(all.map(str::to_owned).collect())
@@ -131,8 +138,8 @@ impl Target<'_> {
 
     /// Returns the target's verdict as far as the search check decides it: different if stored objects cannot be found,
     /// and incomplete if searches fail. Adds a sentence for each finding to `notes`.
-    pub fn judge_searches(&self, notes: &mut Vec<String>) -> Result<Verdict> {
-        let found = self.findability()?;
+    pub fn search_verdict_with_notes(&self, notes: &mut Vec<String>) -> Result<Verdict> {
+        let found = self.read_findability()?;
         let mut verdict = Verdict::Complete;
         let check = format!(
             "`elysiactl col check {} --url {}`",
@@ -148,17 +155,20 @@ impl Target<'_> {
         } = found.unfindable
         {
             notes.push(format!(
-                "{MISSING}: {}, such as {}; {check} lists them; delete them and write them again",
+                "{MISSING_FROM_INDEX}: {}, such as {}; {check} lists them; delete them and write them again",
                 counted(count, "object"),
                 first.join(", ")
             ));
             verdict = Verdict::Different;
         }
         if found.cut_off > 0 {
-            let cause =
-                (found.duplicates > 0).then(|| format!("; {}", blame_duplicates(found.duplicates)));
+            let cause = (found.duplicates > 0)
+                .then(|| format!("; {}", duplicate_vectors_message(found.duplicates)));
             let count = counted(found.cut_off, "object");
-            notes.push(format!("{UNREACHED}: {count}{}", cause.unwrap_or_default()));
+            notes.push(format!(
+                "{UNREACHED_BY_SEARCH}: {count}{}",
+                cause.unwrap_or_default()
+            ));
         }
         for (count, what) in [
             (

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::live::tenants::undo;
-use crate::commands::receiver::creation::Made;
+use crate::commands::receiver::creation::PreparedCollection;
 use crate::commands::receiver::stage::{Stage, TargetFacts};
-use crate::commands::receiver::{Rules, Target};
-use crate::commands::session::{Running, Session, is_forbidden, is_refusal};
+use crate::commands::receiver::{Target, TargetRules};
+use crate::commands::session::{Running, Session, is_forbidden, is_permanent_refusal};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -34,17 +34,17 @@ pub(in crate::commands) trait Supplier: Send + Sync + Sized {
     fn has_objects(&self) -> bool;
 
     /// The tenants to create in the target, each with the state that it should have when the job ends.
-    fn tenants(&self, facts: &Self::Facts) -> Result<Vec<TenantState>>;
+    fn tenants_to_create(&self, facts: &Self::Facts) -> Result<Vec<TenantState>>;
 
     /// The tenants of the target that the job writes objects to.
-    fn filled(&self, facts: &Self::Facts) -> Result<BTreeSet<Tenant>>;
+    fn tenants_with_objects(&self, facts: &Self::Facts) -> Result<BTreeSet<Tenant>>;
 
     /// The command line that merges the same source into the target again, for one tenant or for all. Hints show it to
     /// the user.
     fn merge_command(&self, tenant: &Tenant) -> String;
 
     /// Does the part of a stage that needs the source, for this collection. `group` has all collections of the job.
-    fn run<'s>(
+    fn run_source_stage<'s>(
         &'s self,
         stage: Stage,
         job: &'s Job,
@@ -60,7 +60,7 @@ pub(in crate::commands) trait Supplier: Send + Sync + Sized {
 
 /// Joins the names of a job's collections for the progress display and the summary; of four or more, only the first and
 /// the last are shown. The caller adds the opening and the closing backtick.
-pub(in crate::commands) fn subject_of(names: &[&str]) -> String {
+pub(in crate::commands) fn display_names_of_group(names: &[&str]) -> String {
     match names {
         [first, _, _, .., last] => format!("{first}`, … `{last}"),
         _ => names.join("`, `"),
@@ -68,7 +68,7 @@ pub(in crate::commands) fn subject_of(names: &[&str]) -> String {
 }
 
 /// A target collection that the job has finished, with its verdict and the notes for the summary.
-pub(in crate::commands) struct Finished {
+pub(in crate::commands) struct FinishedTarget {
     pub name: CollectionName,
     pub verdict: Verdict,
     pub notes: Vec<String>,
@@ -80,7 +80,7 @@ pub(in crate::commands) struct Receiver<'a, M> {
     pub folder: Arc<JobFolder>,
     pub members: Vec<M>,
     /// The target collections that are finished and handed over to the user.
-    pub finished: Mutex<Vec<Finished>>,
+    pub finished: Mutex<Vec<FinishedTarget>>,
     /// True once this attempt has looked up which tenants of its targets are inactive.
     knows_tenants: AtomicBool,
 }
@@ -102,8 +102,11 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Lists the stages that the job runs before its passes, and those that it runs after them. `own` has the stages
     /// that are special to the restore or the copy, each with whether the job needs it.
-    pub fn stages(&self, own: &[(Stage, bool)]) -> (Vec<Stage>, Vec<Stage>) {
-        let fails = |it: Rules| it.merge && it.on_conflict == ConflictPolicy::Fail;
+    pub fn stages_before_and_after_passes(
+        &self,
+        own: &[(Stage, bool)],
+    ) -> (Vec<Stage>, Vec<Stage>) {
+        let fails = |it: TargetRules| it.merge && it.on_conflict == ConflictPolicy::Fail;
         let checks = self.targets().any(|it| fails(it.rules));
         let mut all = BTreeSet::from([Stage::Create, Stage::CreateTenants]);
         all.extend([Stage::MakeSearchable, Stage::Settle, Stage::Release]);
@@ -120,7 +123,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     }
 
     /// The collections of the job that refer to the collection `member`, directly or through others.
-    pub fn dependents(&self, member: Member) -> Vec<Member> {
+    pub fn members_referring_to(&self, member: Member) -> Vec<Member> {
         let mut found = Vec::from_iter(self.targets().filter(|it| it.member == member));
         let mut at = 0;
         while let Some(target) = found.get(at).copied() {
@@ -136,7 +139,11 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// The collections that this attempt still writes to, each with its facts: those that have not failed and are not
     /// yet handed over to the user.
-    pub fn open<'s>(&'s self, job: &Job, facts: &'s [M::Facts]) -> Vec<(&'s M, &'s M::Facts)> {
+    pub fn unfinished_members<'s>(
+        &'s self,
+        job: &Job,
+        facts: &'s [M::Facts],
+    ) -> Vec<(&'s M, &'s M::Facts)> {
         let mut all = Vec::from_iter(self.members.iter().zip(facts));
         all.retain(|(it, facts)| !facts.shared().is_released && !it.target().has_failed(job));
         all
@@ -148,13 +155,19 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         let mut known = BTreeSet::from_iter(self.targets().map(|it| &it.name));
         for (member, facts) in self.members.iter().zip(facts) {
             let target = member.target();
-            if facts.made().is_ok() && !target.has_failed(job) && target.may_borrow()? {
-                let found = target.inactive.look(member.filled(facts)?).await;
+            if facts.creation_result().is_ok()
+                && !target.has_failed(job)
+                && target.may_need_to_borrow_tenants()?
+            {
+                let found = target
+                    .inactive
+                    .find_existing_inactive(member.tenants_with_objects(facts)?)
+                    .await;
                 found.map_err(|error| error.of_member(target.member))?;
             }
             for other in &target.referred {
                 if known.insert(&other.name) {
-                    other.look(BTreeSet::new()).await?;
+                    other.find_existing_inactive(BTreeSet::new()).await?;
                 }
             }
         }
@@ -171,9 +184,9 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         facts: &'s [M::Facts],
     ) -> Result<Vec<(&'s M, &'s M::Facts)>> {
         Box::pin(self.find_inactive_tenants(job, facts)).await?;
-        let mut open = self.open(job, facts);
+        let mut open = self.unfinished_members(job, facts);
         for (member, _) in &open {
-            member.target().note_uptime().await?;
+            member.target().remember_server_uptime().await?;
         }
         if pass == Pass::References {
             let doing = "write the references";
@@ -195,31 +208,31 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             Box::pin(self.find_inactive_tenants(job, facts)).await?;
         }
         let mut due = Vec::from_iter(self.members.iter().zip(facts));
-        due.retain(|(it, facts)| facts.shared().is_due(stage) && !it.target().has_failed(job));
+        due.retain(|(it, facts)| facts.shared().needs_stage(stage) && !it.target().has_failed(job));
         Ok(due)
     }
 
     /// Runs a stage for each collection in `due`, one after the other; the stage must not make them depend on each
     /// other. From the stage `Verify` on, borrowed tenants are deactivated afterwards.
-    pub async fn run_each(
+    pub async fn run_stage_for_each_member(
         &self,
         stage: Stage,
         job: &Job,
         due: Vec<(&M, &mut M::Facts)>,
     ) -> Result<()> {
         for (member, facts) in due {
-            let outcome = Box::pin(self.run_one(stage, job, member, facts)).await;
+            let outcome = Box::pin(self.run_stage_for_member(stage, job, member, facts)).await;
             outcome.map_err(|error| error.of_member(member.target().member))?;
         }
         if stage >= Stage::Verify {
-            self.give_back().await?;
+            self.deactivate_borrowed_tenants().await?;
         }
         Ok(())
     }
 
     /// Runs a stage for one collection: first the work that restore and copy share, then the part that needs the
     /// source.
-    async fn run_one(
+    async fn run_stage_for_member(
         &self,
         stage: Stage,
         job: &Job,
@@ -229,31 +242,50 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         let target = member.target();
         let group = &self.members[..];
         if matches!(stage, Stage::Count | Stage::Compare | Stage::Verify) && target.rules.merge {
-            let tenants = member.tenants(facts)?;
-            let filled = member.filled(facts)?;
-            facts.shared_mut().deleted_tenants = target.deleted_tenants(tenants, filled).await?;
+            let tenants = member.tenants_to_create(facts)?;
+            let filled = member.tenants_with_objects(facts)?;
+            facts.shared_mut().deleted_tenants =
+                target.find_deleted_tenants(tenants, filled).await?;
         }
         match stage {
             // After a failure of another collection, this one may already have objects of the job.
-            Stage::CheckConflicts if target.has_begun(job) => return Ok(()),
+            Stage::CheckConflicts if target.may_have_received_batches(job) => return Ok(()),
             Stage::CreateTenants => {
-                let tenants = member.tenants(facts)?;
-                target.prepare_tenants(facts.made()?, tenants).await?;
+                let tenants = member.tenants_to_create(facts)?;
+                target
+                    .prepare_tenants(facts.creation_result()?, tenants)
+                    .await?;
             }
-            Stage::Verify => member.run(Stage::MakeSearchable, job, facts, group).await?,
+            Stage::Verify => {
+                member
+                    .run_source_stage(Stage::MakeSearchable, job, facts, group)
+                    .await?
+            }
             Stage::Settle if facts.shared().is_released => {
                 target.guard.check().await?;
-                target.settle(facts.made()?, member.tenants(facts)?).await?;
+                target
+                    .set_final_tenant_states(
+                        facts.creation_result()?,
+                        member.tenants_to_create(facts)?,
+                    )
+                    .await?;
                 facts.shared_mut().is_kept_active = false;
-                return target.hand_over().await;
+                return target.hand_over_to_user().await;
             }
             Stage::Settle => {
                 let command = |tenant: &Tenant| member.merge_command(tenant);
-                target.warn_of_unlinked(facts.made()?, &command).await?;
-                target.settle(facts.made()?, member.tenants(facts)?).await?;
+                target
+                    .warn_of_missing_references(facts.creation_result()?, &command)
+                    .await?;
+                target
+                    .set_final_tenant_states(
+                        facts.creation_result()?,
+                        member.tenants_to_create(facts)?,
+                    )
+                    .await?;
             }
             Stage::Release => {
-                target.hand_over().await?;
+                target.hand_over_to_user().await?;
                 facts.shared_mut().is_released = true;
             }
             Stage::CheckStandbys
@@ -272,15 +304,20 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             | Stage::Switch
             | Stage::Sync => {}
         }
-        member.run(stage, job, facts, group).await
+        member.run_source_stage(stage, job, facts, group).await
     }
 
     /// Deactivates the existing tenants that were inactive, and that the job has activated for a while.
-    pub async fn give_back(&self) -> Result<()> {
+    pub async fn deactivate_borrowed_tenants(&self) -> Result<()> {
         let Some(client) = self.members.first().map(|it| &it.target().client) else {
             return Ok(());
         };
-        Box::pin(undo::give_back(self.session, client, &self.folder)).await
+        Box::pin(undo::deactivate_borrowed_tenants(
+            self.session,
+            client,
+            &self.folder,
+        ))
+        .await
     }
 
     /// Combines the verdicts and notes of the [finished](Receiver::finished) collections into the result of the job.
@@ -305,17 +342,17 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     /// Cleans up after a failed attempt: deactivates the borrowed tenants and, if the job was refused before any
     /// collection was finished, deletes the created collections that are still empty. A failure here is only a warning,
     /// because the API key may be allowed to create a collection and not to delete it.
-    pub async fn tidy_up(&self, error: &Error) {
+    pub async fn clean_up_after_failure(&self, error: &Error) {
         if error.kind() != Kind::Locked
-            && let Err(failed) = self.give_back().await
+            && let Err(failed) = self.deactivate_borrowed_tenants().await
         {
             self.session.warn(&format!(
                 "tenants stay active until the job is resumed or cancelled: {failed}"
             ));
         }
-        if (is_refusal(error) || is_forbidden(error)) && self.finished.lock().is_empty() {
+        if (is_permanent_refusal(error) || is_forbidden(error)) && self.finished.lock().is_empty() {
             for member in &self.members {
-                if let Err(failed) = member.target().withdraw(error).await {
+                if let Err(failed) = member.target().clean_up_after_refusal(error).await {
                     let why = format!("the new collection could not be deleted: {failed}");
                     self.session.warn(&why);
                 }
@@ -325,15 +362,15 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Cleans up after a failed attempt, and returns the error to report. If some collections are finished, the error
     /// says which are complete and how to resume the others. A job that has changed nothing is deleted.
-    pub async fn give_up(self, error: Error) -> Error {
-        self.tidy_up(&error).await;
+    pub async fn end_failed_attempt(self, error: Error) -> Error {
+        self.clean_up_after_failure(&error).await;
         let finished = std::mem::take(&mut *self.finished.lock());
         let all = self.members.len();
         if finished.is_empty() {
             drop(self.members);
             return self
                 .session
-                .forget_refused(self.folder, error, |folder, _| folder.remove());
+                .delete_job_if_refused(self.folder, error, |folder, _| folder.remove());
         }
         // A job that is done cannot be resumed.
         let Some(state) = self.folder.state().ok().filter(|it| !it.is_done) else {
@@ -355,7 +392,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         if !names.is_empty() {
             kept += &format!(": {}", some_of(&names));
         }
-        for Finished { name, notes, .. } in others {
+        for FinishedTarget { name, notes, .. } in others {
             kept += &format!("; `{name}` is incomplete ({})", notes.join("; "));
         }
         error.with_kept(kept).with_hint(hint)
@@ -365,11 +402,11 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 /// Creates the target collections of a job, or checks the existing ones that it merges into. `all` pairs each target
 /// with the tenants that get objects. Collections that refer to each other are created in two steps. The results have
 /// the order of the targets.
-pub(in crate::commands) async fn create_all(
+pub(in crate::commands) async fn create_or_check_targets(
     mut all: Vec<(&Target<'_>, BTreeSet<Tenant>)>,
-) -> Result<Vec<Made>> {
+) -> Result<Vec<PreparedCollection>> {
     for (target, _) in &all {
-        let made = target.make_without_references().await;
+        let made = target.create_without_unresolved_references().await;
         made.map_err(|error| error.of_member(target.member))?;
     }
     // Targets without references come first: the others exist by now, and the properties that they still lack may refer
@@ -377,7 +414,7 @@ pub(in crate::commands) async fn create_all(
     all.sort_by_key(|(target, _)| target.has_references());
     let mut results = BTreeMap::new();
     for (target, filled) in all {
-        let made = target.make(filled).await;
+        let made = target.create_or_adopt_collection(filled).await;
         results.insert(
             target.member,
             made.map_err(|it| it.of_member(target.member))?,

@@ -6,14 +6,14 @@
 use serde_json::{Value, json};
 
 /// The kinds of vector compression that both HNSW and flat indexes support.
-const SHARED_COMPRESSIONS: [&str; 2] = ["bq", "rq"];
+const HNSW_AND_FLAT_COMPRESSIONS: [&str; 2] = ["bq", "rq"];
 /// The names of all settings of a vector index that configure a kind of compression.
 const COMPRESSIONS: [&str; 4] = ["bq", "pq", "rq", "sq"];
 
 /// The `vectorIndexConfig` that a vector index keeps when `patch` gives it another type. `old` and `patch` are each a
 /// whole schema, or the entry of one named vector. `None` if the type stays the same, the index has no settings, or the
 /// patch removes them all.
-pub(super) fn kept_settings(old: &Value, patch: &Value) -> Option<Value> {
+pub(super) fn settings_kept_for_new_index_type(old: &Value, patch: &Value) -> Option<Value> {
     let from = old["vectorIndexType"].as_str().unwrap_or("hnsw");
     let to = patch.get("vectorIndexType")?.as_str()?;
     let settings = old.get("vectorIndexConfig")?;
@@ -25,17 +25,17 @@ pub(super) fn kept_settings(old: &Value, patch: &Value) -> Option<Value> {
         ("hnsw" | "flat", "dynamic") => json!({ from: settings }),
         ("dynamic", _) if settings[to].is_object() => settings[to].clone(),
         ("hnsw", "flat") | ("flat", "hnsw") => {
-            let mut kept = only(settings, &["vectorCacheMaxObjects"]);
-            for name in SHARED_COMPRESSIONS {
-                if is_enabled(settings, name) {
-                    kept[name] = only(&settings[name], &["enabled", "bits"]);
+            let mut kept = pick_settings(settings, &["vectorCacheMaxObjects"]);
+            for name in HNSW_AND_FLAT_COMPRESSIONS {
+                if is_feature_enabled(settings, name) {
+                    kept[name] = pick_settings(&settings[name], &["enabled", "bits"]);
                 }
             }
             kept
         }
         _ => json!({}),
     };
-    if asked.is_some_and(is_compressed) {
+    if asked.is_some_and(enables_compression) {
         // An index has at most one compression.
         let members = kept.as_object_mut()?;
         members.retain(|name, _| !COMPRESSIONS.contains(&name.as_str()));
@@ -44,26 +44,30 @@ pub(super) fn kept_settings(old: &Value, patch: &Value) -> Option<Value> {
         kept["distance"] = distance.clone();
     }
     // `multivector` describes the vectors themselves. It is kept, so that a type that cannot hold them is refused.
-    if is_enabled(settings, "multivector") {
+    if is_feature_enabled(settings, "multivector") {
         kept["multivector"] = settings["multivector"].clone();
     }
     Some(kept)
 }
 
 /// A copy of the JSON object `settings` with only the members that have these names.
-fn only(settings: &Value, names: &[&str]) -> Value {
+fn pick_settings(settings: &Value, names: &[&str]) -> Value {
     let member = |name: &&str| Some(((*name).to_owned(), settings.get(name)?.clone()));
     Value::Object(names.iter().filter_map(member).collect())
 }
 
 /// True if the feature `name`, such as a compression, has `"enabled": true` in the settings of a vector index.
-fn is_enabled(settings: &Value, name: &str) -> bool {
+fn is_feature_enabled(settings: &Value, name: &str) -> bool {
     settings[name]["enabled"] == true
 }
 
 /// True if the settings of a vector index switch on a compression, also in the HNSW or flat part of a dynamic index.
-pub(super) fn is_compressed(settings: &Value) -> bool {
+pub(super) fn enables_compression(settings: &Value) -> bool {
     let parts = [settings, &settings["hnsw"], &settings["flat"]];
-    let has_one = |part: &Value| COMPRESSIONS.iter().any(|name| is_enabled(part, name));
+    let has_one = |part: &Value| {
+        COMPRESSIONS
+            .iter()
+            .any(|name| is_feature_enabled(part, name))
+    };
     parts.into_iter().any(has_one)
 }

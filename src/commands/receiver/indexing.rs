@@ -9,9 +9,9 @@ use std::sync::{Arc, OnceLock};
 
 use crate::commands::compare::verify::stage;
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::indexes::mender_of;
-use crate::commands::receiver::{Created, Target};
-use crate::commands::session::notes::{REPLACES, RESUMED};
+use crate::commands::live::indexes::open_mender;
+use crate::commands::receiver::{CreatedCollection, Target};
+use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT};
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::{Definition, Key, Tenant};
@@ -20,14 +20,14 @@ use crate::weaviate::{Client, Mender, Uptime};
 
 /// What one attempt of a job knows about the indexes of one target collection, and about its own writes since it last
 /// checked them.
-pub(in crate::commands) struct Indexing {
+pub(in crate::commands) struct IndexingState {
     /// Records the writes whose outcome is unknown, and has their objects indexed again.
     pub mender: Arc<Mender>,
     /// The server's uptime before the first write, by which a later restart is detected. Read only under a rate limit.
     uptime: OnceLock<Option<Uptime>>,
     /// What the job has written since the stage `MakeSearchable` last ran; `None` until that stage has run in this
     /// attempt.
-    pub(super) recent: Mutex<Option<Recent>>,
+    pub(super) recent: Mutex<Option<RecentWrites>>,
     /// False once the job's folder is known to hold no saved progress of the search check, so that a write need not
     /// discard any.
     pub(super) may_have_searched: Mutex<bool>,
@@ -36,20 +36,20 @@ pub(in crate::commands) struct Indexing {
 /// The tenants and keys of the objects that a job has written since the stage `MakeSearchable` last ran. The next run
 /// of that stage checks only these.
 #[derive(Clone, Default)]
-pub(super) struct Recent {
+pub(super) struct RecentWrites {
     pub tenants: BTreeSet<Tenant>,
     /// The file with the keys of the written objects; `None` if nothing was written.
     pub keys: Option<Arc<Versions>>,
 }
 
-impl Indexing {
+impl IndexingState {
     pub fn open(
         client: &Arc<Client>,
         folder: &Arc<JobFolder>,
         definition: &Definition,
     ) -> Result<Self> {
-        Ok(Indexing {
-            mender: mender_of(client, folder, definition)?,
+        Ok(IndexingState {
+            mender: open_mender(client, folder, definition)?,
             uptime: OnceLock::new(),
             recent: Mutex::default(),
             may_have_searched: Mutex::new(true),
@@ -59,8 +59,11 @@ impl Indexing {
 
 impl Target<'_> {
     /// True if the job has created the target collection and has not yet handed it over to the user.
-    pub(super) fn is_created(&self) -> Result<bool> {
-        Ok(Created::claim(&self.folder.obligations()?, &self.name).is_some())
+    pub(super) fn is_created_and_unreleased(&self) -> Result<bool> {
+        Ok(
+            CreatedCollection::creation_obligation(&self.folder.obligations()?, &self.name)
+                .is_some(),
+        )
     }
 
     /// Opens a file in the job's folder that holds a set of this target's object keys; `name` is the file's extension.
@@ -70,22 +73,22 @@ impl Target<'_> {
     }
 
     /// Opens the job's file of object keys with the extension `name` for this target, and empties it.
-    pub fn key_file(&self, name: &str) -> Result<Versions> {
+    pub fn open_emptied_key_file(&self, name: &str) -> Result<Versions> {
         let keys = self.keys(name)?;
         keys.clear().map(|()| keys)
     }
 
     /// Opens the job's file with the keys of the objects that the search check has found missing from the target, and
     /// that were not written again.
-    pub fn absent_keys(&self) -> Result<Versions> {
+    pub fn open_absent_keys(&self) -> Result<Versions> {
         self.keys("absent")
     }
 
     /// Records that these objects are about to be written outside the passes, and discards the saved progress of the
     /// search check. If the stage `MakeSearchable` has already run, its next run checks these objects.
-    pub fn note_written(&self, keys: &[Key]) -> Result<()> {
-        self.forget_searched()?;
-        self.inactive.intend(keys)?;
+    pub fn record_upcoming_writes(&self, keys: &[Key]) -> Result<()> {
+        self.discard_saved_search_progress()?;
+        self.inactive.record_intended_writes(keys)?;
         let mut recent = self.indexing.recent.lock();
         let Some(recent) = recent.as_mut() else {
             return Ok(());
@@ -95,22 +98,24 @@ impl Target<'_> {
             .extend(keys.iter().map(|key| key.tenant.clone()));
         let file = match &recent.keys {
             Some(file) => file,
-            None => recent.keys.insert(Arc::new(self.key_file("recent")?)),
+            None => recent
+                .keys
+                .insert(Arc::new(self.open_emptied_key_file("recent")?)),
         };
         file.set(keys, Version::Uncertain)
     }
 
     /// True once the stage `MakeSearchable` has run for this target in this attempt of the job.
-    pub fn is_searched(&self) -> bool {
+    pub fn has_run_index_stage(&self) -> bool {
         self.indexing.recent.lock().is_some()
     }
 
     /// True if this attempt has yet to check that searches find the objects which were written before it. That is
     /// necessary after a resume, after the job has replaced an unfinished one, and with `--verify`.
-    pub fn doubts_earlier_writes(&self) -> Result<bool> {
+    pub fn must_check_earlier_writes(&self) -> Result<bool> {
         let state = self.folder.state()?;
-        let is_later = RESUMED.is_in(&state) || REPLACES.is_in(&state);
-        Ok((is_later || stage::WANTED.is_in(&state)) && !self.is_searched())
+        let is_later = RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state);
+        Ok((is_later || stage::WANTED.is_in(&state)) && !self.has_run_index_stage())
     }
 
     /// True if the job has a rate limit. It may then pause for so long that the server can restart without a request
@@ -122,7 +127,7 @@ impl Target<'_> {
 
     /// Remembers the server's uptime once, if the job has a rate limit, so that a restart during a pause can be
     /// detected later.
-    pub(super) async fn note_uptime(&self) -> Result<()> {
+    pub(super) async fn remember_server_uptime(&self) -> Result<()> {
         if self.is_rate_limited() && self.indexing.uptime.get().is_none() {
             let uptime = self.client.uptime().await?;
             self.indexing.uptime.get_or_init(|| uptime);
@@ -134,19 +139,20 @@ impl Target<'_> {
     /// since, or through a retried request or a node's outage in this attempt.
     fn was_interrupted(&self) -> Result<bool> {
         let state = self.folder.state()?;
-        Ok(
-            (RESUMED.is_in(&state) || REPLACES.is_in(&state)) && !self.is_searched()
-                || self.session.policy.progress.retries() > 0
-                || self.indexing.mender.outages() > Some(0),
-        )
+        Ok((RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state))
+            && !self.has_run_index_stage()
+            || self.session.policy.progress.retries() > 0
+            || self.indexing.mender.outages() > Some(0))
     }
 
     /// True if the server may have restarted during the job, and so may have lost writes. False if it is known to have
     /// run all the time.
-    pub(super) async fn may_have_restarted(&self) -> Result<bool> {
+    pub(super) async fn server_may_have_restarted(&self) -> Result<bool> {
         Ok(self.was_interrupted()?
             || match self.indexing.uptime.get() {
-                Some(then @ Some(_)) => self.session.at(&self.client).uptime().await? != *then,
+                Some(then @ Some(_)) => {
+                    self.session.server_handle(&self.client).uptime().await? != *then
+                }
                 _ => self.is_rate_limited(),
             })
     }
@@ -154,7 +160,7 @@ impl Target<'_> {
     /// True if the job must search for its written objects, because some may be missing from the indexes or `--verify`
     /// asks for it. Besides interruptions and rate limits, the causes are a merge, which may meet gaps that others have
     /// left, and further replicas, which may restart unnoticed.
-    pub(super) fn needs_check(&self) -> Result<bool> {
+    pub(super) fn needs_search_check(&self) -> Result<bool> {
         Ok(self.was_interrupted()?
             || self.is_rate_limited()
             || stage::WANTED.is_in(&self.folder.state()?)

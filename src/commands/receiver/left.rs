@@ -7,9 +7,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::commands::live::identity::{Left, Marks, Same, ask, is_home};
-use crate::commands::live::obligations::definition::active;
-use crate::commands::receiver::switch::Switch;
+use crate::commands::live::identity::{
+    FinishedContents, Marks, Same, identify_collection, is_at_job_address,
+};
+use crate::commands::live::obligations::definition::active_tenants_among;
+use crate::commands::receiver::switch::AliasSwitch;
 use crate::commands::receiver::{Target, TargetPlan};
 use crate::commands::session::{Outcome, Session};
 use crate::count::counted;
@@ -23,19 +25,19 @@ use crate::weaviate::Collection;
 impl Target<'_> {
     /// Counts the objects in each active tenant of the target after all were written. Returns the counts, and records
     /// them so that a repeated command can tell whether the target has changed.
-    pub async fn count_what_is_left(&self) -> Result<Vec<(Tenant, u64)>> {
-        let counts = self.counts(&self.definition).await?;
-        self.guard.change(|marks| {
+    pub async fn record_final_counts(&self) -> Result<Vec<(Tenant, u64)>> {
+        let counts = self.object_counts_by_tenant(&self.definition).await?;
+        self.guard.update_marks(|marks| {
             let tenants = Vec::new();
             let counts = counts.clone();
-            marks.left = Some(Left { tenants, counts });
+            marks.left = Some(FinishedContents { tenants, counts });
         })?;
         Ok(counts)
     }
 
     /// Records the target's schema and tenants as they are at the end of the job, so that the same command, if it is
     /// run again, can recognise the collection.
-    pub async fn remember_what_is_left(&self) -> Result<()> {
+    pub async fn record_final_schema_and_tenants(&self) -> Result<()> {
         // After the final count, a job changes only tenants and their settings.
         if let Marks {
             definition: Some(known),
@@ -53,11 +55,11 @@ impl Target<'_> {
             true => self.client.tenants(&self.name).await?,
             false => Vec::new(),
         };
-        self.guard.change(|marks| {
+        self.guard.update_marks(|marks| {
             marks.definition = Some(definition);
             let counts = marks.left.take().map(|left| left.counts);
             let counts = counts.unwrap_or_default();
-            marks.left = Some(Left { tenants, counts });
+            marks.left = Some(FinishedContents { tenants, counts });
         })
     }
 }
@@ -66,7 +68,7 @@ impl TargetPlan {
     /// Compares the target with what a finished job has recorded about it. Returns `None` if it is proven to be the
     /// same collection, with the same schema, tenants, tenant states and counts; otherwise the reason why not. With
     /// `may_grow`, applications may have added to the collection and changed the states of tenants.
-    pub async fn changes_since(
+    pub async fn changes_since_finished_job(
         &self,
         session: &Session,
         state: &State,
@@ -74,14 +76,14 @@ impl TargetPlan {
     ) -> Result<Option<String>> {
         let client = &self.client;
         let name = &self.name;
-        let key = Marks::key(&state.spec.identity, name);
+        let key = Marks::storage_key(&state.spec.identity, name);
         let Some(text) = session.state.identity_of(&state.job, key.as_deref())? else {
             let why = "the job was run by an earlier release and cannot identify it";
             return Ok(Some(why.to_owned()));
         };
         let mut marks = Marks::parse(&text)?;
         marks.may_gain_properties |= may_grow;
-        match ask(&session.context().policy, client, name, &marks).await? {
+        match identify_collection(&session.context().policy, client, name, &marks).await? {
             Same::Yes(_) => {}
             Same::No(why) => return Ok(Some(why)),
             Same::Unknown(doubt) if session.is_moved => {
@@ -95,17 +97,24 @@ impl TargetPlan {
         let mut tenants = Vec::new();
         let mut readable = vec![Tenant::NONE];
         if self.wanted.definition.has_tenants()? {
-            tenants = session.at(client).tenants(name).await?;
-            readable = active(&tenants);
+            tenants = session.server_handle(client).tenants(name).await?;
+            readable = active_tenants_among(&tenants);
         }
-        let counts = session.at(client).counts_of(name, &readable).await?;
+        let counts = session
+            .server_handle(client)
+            .counts_of(name, &readable)
+            .await?;
         let counts = readable.into_iter().zip(counts).collect();
-        Ok(difference(&left, &Left { tenants, counts }, may_grow))
+        Ok(describe_tenant_or_count_change(
+            &left,
+            &FinishedContents { tenants, counts },
+            may_grow,
+        ))
     }
 
     /// Builds the error that refuses to repeat a finished job, because its target or its server is no longer the same.
     /// `why` says what has changed.
-    pub fn changed(&self, state: &State, why: &str) -> Error {
+    pub fn changed_since_job_error(&self, state: &State, why: &str) -> Error {
         let job = &state.job;
         let name = &self.name;
         let words = self.rules.words;
@@ -116,7 +125,7 @@ impl TargetPlan {
         let hint = if self.rules.merge {
             "to merge again, run the command without --resume".to_owned()
         } else {
-            words.merge_or_new()
+            words.hint_for_existing_target()
         };
         Error::new(Kind::Mismatch, message)
             .with_kept("nothing was changed")
@@ -126,7 +135,11 @@ impl TargetPlan {
 
 /// Describes how the tenants or object counts of a collection differ `now` from those recorded `then`; `None` if they
 /// do not. With `may_grow`, only lost tenants and lower counts are differences.
-fn difference(then: &Left, now: &Left, may_grow: bool) -> Option<String> {
+fn describe_tenant_or_count_change(
+    then: &FinishedContents,
+    now: &FinishedContents,
+    may_grow: bool,
+) -> Option<String> {
     let names = BTreeSet::from_iter(now.tenants.iter().map(|it| &it.name));
     let has_all = then.tenants.iter().all(|it| names.contains(&it.name));
     if now.tenants != then.tenants && !(may_grow && has_all) {
@@ -144,35 +157,39 @@ fn difference(then: &Left, now: &Left, may_grow: bool) -> Option<String> {
 
 /// True if the targets are still as the finished job with this `state` has written them, so that a repeated command has
 /// nothing to do. False if none of the targets exists any more, so that a new job must run. Any other case is an error.
-pub(in crate::commands) async fn is_done_already(
+pub(in crate::commands) async fn is_finished_job_still_valid(
     session: &Session,
     group: &[&TargetPlan],
     state: &State,
 ) -> Result<bool> {
-    if !group.iter().any(|it| it.exists()) {
+    if !group.iter().any(|it| it.collection_exists()) {
         return Ok(false);
     }
     for target in group {
         if let Some(home) = state
             .address
             .as_ref()
-            .filter(|_| !is_home(state, &target.client) && !session.is_moved)
+            .filter(|_| !is_at_job_address(state, &target.client) && !session.is_moved)
         {
             let why = format!(
                 "at {home}, and this command connects to {}",
                 target.client.address()
             );
-            return Err(target.changed(state, &why));
+            return Err(target.changed_since_job_error(state, &why));
         }
-        let switch = Switch::of(state, target.member)?;
+        let switch = AliasSwitch::from_job_state(state, target.member)?;
         let why = match switch.filter(|_| state.exit_code == Some(0)) {
             // Once the alias leads to the target, its changes are those of applications, and are expected.
-            Some(_) if target.is_aliased() => None,
+            Some(_) if target.is_alias_already_switched() => None,
             Some(it) => Some(format!("alias `{}` no longer leads to it", it.alias)),
-            None => target.changes_since(session, state, false).await?,
+            None => {
+                target
+                    .changes_since_finished_job(session, state, false)
+                    .await?
+            }
         };
         if let Some(why) = why {
-            return Err(target.changed(
+            return Err(target.changed_since_job_error(
                 state,
                 &format!("the collection may have changed since: {why}"),
             ));
@@ -183,7 +200,7 @@ pub(in crate::commands) async fn is_done_already(
 
 /// Tells the user that a finished job has already done the requested work, which `done` describes. Returns that job's
 /// `outcome` unchanged.
-pub(in crate::commands) fn repeated_outcome(
+pub(in crate::commands) fn report_job_already_done(
     session: &Session,
     state: &State,
     done: &str,
@@ -202,12 +219,12 @@ pub(in crate::commands) fn repeated_outcome(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::live::tenants::change::states;
+    use crate::commands::live::tenants::change::states_with_status;
     use crate::weaviate::TenantStatus;
 
-    fn left(counts: &[(&str, u64)]) -> Left {
-        Left {
-            tenants: states(counts.iter().map(|it| it.0), TenantStatus::Hot),
+    fn left(counts: &[(&str, u64)]) -> FinishedContents {
+        FinishedContents {
+            tenants: states_with_status(counts.iter().map(|it| it.0), TenantStatus::Hot),
             counts: counts
                 .iter()
                 .map(|it| (Tenant::named(it.0), it.1))
@@ -224,8 +241,10 @@ mod tests {
             (&[("a", 9), ("b", 1)], false, false),
             (&[("a", 2)], false, false),
         ] {
-            let is_fine =
-                |may_grow| difference(&left(&[("a", 2), ("b", 2)]), &left(now), may_grow).is_none();
+            let is_fine = |may_grow| {
+                describe_tenant_or_count_change(&left(&[("a", 2), ("b", 2)]), &left(now), may_grow)
+                    .is_none()
+            };
             assert_eq!([false, true].map(is_fine), [is_same, has_grown], "{now:?}");
         }
     }

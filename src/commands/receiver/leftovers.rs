@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::live::handle::Handle;
-use crate::commands::live::identity::{Marks, ask};
+use crate::commands::live::identity::{Marks, identify_collection};
 use crate::commands::live::indexes::recorded_doubts;
-use crate::commands::live::indexes::{IndexCheck, mender_of};
+use crate::commands::live::indexes::{IndexCheck, open_mender};
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::writes::OwnWrites;
-use crate::commands::receiver::conflicts::owed::add_owed_references;
+use crate::commands::receiver::conflicts::owed::add_pending_references;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Session, notes};
 use crate::count::counted;
@@ -25,11 +25,11 @@ use crate::model::CollectionName;
 use crate::weaviate::{Collection, Role};
 
 /// The resolution of the server's clock in milliseconds: the server reports its time in whole seconds.
-const CLOCK_STEP: i64 = 1_000;
+const SERVER_CLOCK_STEP_MS: i64 = 1_000;
 
 /// Completes the interrupted writes of a cancelled job whose targets are kept: adds the recorded references, and has
 /// the objects of unfinished batches indexed again. This may leave nudges, which the caller must undo.
-pub(in crate::commands) async fn tidy(
+pub(in crate::commands) async fn complete_interrupted_writes(
     session: &Session,
     server: &Server,
     folder: &Arc<JobFolder>,
@@ -37,10 +37,10 @@ pub(in crate::commands) async fn tidy(
     if folder.state()?.is_done {
         return Ok(());
     }
-    Box::pin(add_owed_references(session, server, folder)).await?;
+    Box::pin(add_pending_references(session, server, folder)).await?;
     // A job can be cancelled although its journal is damaged or its server is gone. The caller's final warning about
     // objects that searches may miss then applies.
-    match Box::pin(index_again(session, server, folder)).await {
+    match Box::pin(reindex_interrupted_batches(session, server, folder)).await {
         Err(error) if error.kind() == Kind::Interrupted => Err(error),
         _ => Ok(()),
     }
@@ -48,14 +48,18 @@ pub(in crate::commands) async fn tidy(
 
 /// Has the objects of a cancelled job's interrupted batches indexed again, and warns if references may be missing.
 /// Touches only active tenants of collections that are proven to be the job's.
-async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>) -> Result<()> {
+async fn reindex_interrupted_batches(
+    session: &Session,
+    server: &Server,
+    folder: &Arc<JobFolder>,
+) -> Result<()> {
     let state = folder.state()?;
-    let client = server.client(Role::Target)?;
+    let client = server.new_client(Role::Target)?;
     if state.address.as_deref() != Some(client.address()) {
         return Ok(());
     }
     let Opened { job, ids, .. } = folder.open_store()?;
-    let policy = session.first_contact();
+    let policy = session.first_contact_policy();
     for (member, name) in (0..).zip(state.spec.identity.targets()) {
         let lanes = Vec::from_iter(job.lanes.iter().filter(|it| it.member == member));
         let mut keys = recorded_doubts(folder, name)?.unfinished().clone();
@@ -83,26 +87,30 @@ async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>
             ));
         }
         let marks = Marks::read(folder, &state, &name)?;
-        if keys.is_empty() || !ask(&policy, &client, &name, &marks).await?.is_yes() {
+        if keys.is_empty()
+            || !identify_collection(&policy, &client, &name, &marks)
+                .await?
+                .is_yes()
+        {
             continue;
         }
         let live = Handle::new(session, &client, &name, &definition);
         let active = BTreeSet::from_iter(live.active_tenants().await?);
         let keys = Vec::from_iter(keys.into_iter().filter(|it| active.contains(&it.tenant)));
-        let mender = mender_of(&client, folder, &definition)?;
+        let mender = open_mender(&client, folder, &definition)?;
         let check = IndexCheck::new(session, client.clone(), definition)?;
         // In a merge, the batch may include existing objects that the job has not written.
         let since = match state.spec.identity.merge {
-            true => notes::began(&state)? - CLOCK_STEP,
+            true => notes::job_start_millis(&state)? - SERVER_CLOCK_STEP_MS,
             false => i64::MIN,
         };
-        let mut written = Box::pin(check.updated_since(&keys, since)).await?;
+        let mut written = Box::pin(check.keys_updated_since(&keys, since)).await?;
         if OwnWrites::exists(folder, &name)? {
             let own = OwnWrites::open(folder, &name)?;
             if has_references && notes::RECORDS_WRITES.is_in(&state) {
-                written = own.among(written.iter())?;
+                written = own.recorded_among(written.iter())?;
             }
-            own.intend(&written)?;
+            own.record_write_start(&written)?;
         }
         let count = Box::pin(check.index_again(&mender, &written)).await?;
         if count > 0 {

@@ -14,18 +14,22 @@ use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::live::tenants::undo;
 use crate::commands::live::tenants::writes::OwnWrites;
 use crate::commands::live::{indexes, lookup, obligations};
-use crate::commands::receiver::alias::{Action, EXPECTED, check_unused, visible_aliases};
-use crate::commands::receiver::created::{Created, Ownership, remove_all};
-use crate::commands::receiver::indexing::Indexing;
-use crate::commands::receiver::leftovers::tidy;
-use crate::commands::receiver::tenants::has_aliases;
+use crate::commands::receiver::alias::{
+    EXPECTED_ALIASES, JobAction, refuse_if_used_through_alias, visible_aliases,
+};
+use crate::commands::receiver::created::{
+    CreatedCollection, Ownership, delete_created_collections,
+};
+use crate::commands::receiver::indexing::IndexingState;
+use crate::commands::receiver::leftovers::complete_interrupted_writes;
+use crate::commands::receiver::tenants::version_supports_aliases;
 use crate::commands::receiver::{Target, TargetPlan};
-use crate::commands::session::cancel::{forget, remove};
+use crate::commands::session::cancel::{delete_job_and_report, drop_obligations_and_delete_job};
 use crate::commands::session::notes::RECORDS_WRITES;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::Server;
 use crate::commands::session::shares::SHARES;
-use crate::commands::session::{Claimed, Session};
+use crate::commands::session::{ClaimedJob, Session};
 use crate::error::Result;
 use crate::event::{Event, Plan};
 use crate::job::{Job, JobKind};
@@ -35,47 +39,52 @@ use crate::weaviate::{Client, Collection, Role};
 
 /// Undoes the nudges and deactivates the borrowed tenants that an interrupted attempt has left behind, so that the plan
 /// sees the targets as applications do.
-pub(in crate::commands) async fn put_back(
+pub(in crate::commands) async fn undo_temporary_changes(
     session: &Session,
     client: &Arc<Client>,
     earlier: &Earlier,
 ) -> Result<()> {
-    indexes::put_back(session, client, &earlier.folder).await?;
-    Box::pin(undo::give_back(session, client, &earlier.folder)).await
+    indexes::undo_nudges(session, client, &earlier.folder).await?;
+    Box::pin(undo::deactivate_borrowed_tenants(
+        session,
+        client,
+        &earlier.folder,
+    ))
+    .await
 }
 
 /// Refuses to resume or restart an earlier job if applications have begun to use its targets through an alias.
-pub(in crate::commands) async fn check_earlier(
+pub(in crate::commands) async fn refuse_earlier_job_if_targets_in_use(
     session: &Session,
     client: &Client,
     earlier: Option<&Earlier>,
 ) -> Result<()> {
     let (job, action) = match earlier {
-        Some(it) if it.continues() => (it.job(), Action::Resume),
-        Some(it) if it.fate == Fate::Restarts => (it.job(), Action::Restart),
+        Some(it) if it.continues() => (it.job(), JobAction::Resume),
+        Some(it) if it.fate == Fate::Restarts => (it.job(), JobAction::Restart),
         _ => return Ok(()),
     };
-    check_unused(session, client, job, action).await
+    refuse_if_used_through_alias(session, client, job, action).await
 }
 
 /// Builds the questions that the user must confirm before a restart: one for each collection that the restart would
 /// delete and that may hold objects. Fails if such a collection is in use, or cannot be identified as the job's.
-pub(in crate::commands) async fn restart_questions(
+pub(in crate::commands) async fn questions_before_restart(
     session: &Session,
     client: &Arc<Client>,
     earlier: &Earlier,
 ) -> Result<Vec<Question>> {
     let (folder, state) = earlier.job();
-    let version = lookup::version(session, client).await?;
-    check_earlier(session, client, Some(earlier)).await?;
+    let version = lookup::connect_and_check_version(session, client).await?;
+    refuse_earlier_job_if_targets_in_use(session, client, Some(earlier)).await?;
     let job = &state.job;
     let noun = state.spec.identity.noun();
     let mut questions = Vec::new();
-    for created in Created::all(folder, state)? {
-        let definition = match created.find(session, client, folder).await? {
-            Ownership::Missing | Ownership::Bare => continue,
-            Ownership::NotIdentified(why) => return Err(created.not_identified(state, &why)),
-            Ownership::Ours(definition) | Ownership::FirstBatches(definition) => definition,
+    for created in CreatedCollection::all_of_job(folder, state)? {
+        let definition = match created.check_ownership(session, client, folder).await? {
+            Ownership::Missing | Ownership::EmptyAndUnproven => continue,
+            Ownership::NotIdentified(why) => return Err(created.not_identified_error(state, &why)),
+            Ownership::Ours(definition) | Ownership::OnlyFirstBatches(definition) => definition,
         };
         let name = created.name;
         let mut plan = Plan::new(format!(
@@ -83,12 +92,16 @@ pub(in crate::commands) async fn restart_questions(
         ));
         plan.server(client.address(), &version);
         if !definition.has_tenants()? {
-            match session.at(client).count(&name, &Tenant::NONE).await? {
+            match session
+                .server_handle(client)
+                .count(&name, &Tenant::NONE)
+                .await?
+            {
                 0 => continue,
                 count => plan.number("objects", count),
             };
         }
-        questions.push(Risk::DataLoss(name).of(plan));
+        questions.push(Risk::DataLoss(name).into_question(plan));
     }
     Ok(questions)
 }
@@ -98,7 +111,7 @@ pub(in crate::commands) async fn restart_questions(
 ///
 /// An empty collection that cannot be proven to be the earlier job's is kept and used. In that case the earlier job's
 /// obligations are returned, and the new job takes them over.
-pub(in crate::commands) async fn make_room(
+pub(in crate::commands) async fn prepare_targets_for_writing(
     session: &Session,
     client: &Arc<Client>,
     mut targets: Vec<&mut TargetPlan>,
@@ -106,16 +119,17 @@ pub(in crate::commands) async fn make_room(
 ) -> Result<Vec<Obligation>> {
     if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
         let (folder, state) = earlier.job();
-        let all = Created::all(folder, state)?;
-        let owed = obligations::owed_at(folder, client)?;
-        let has_bare = remove_all(session, client, &all, (folder, state), true).await?;
+        let all = CreatedCollection::all_of_job(folder, state)?;
+        let owed = obligations::obligations_at_server(folder, client)?;
+        let has_bare =
+            delete_created_collections(session, client, &all, (folder, state), true).await?;
         let created = Vec::from_iter(all.iter().map(|it| &it.name));
-        obligations::put_back_except(session, (folder, state), client, &created).await?;
+        obligations::undo_all_changes_except(session, (folder, state), client, &created).await?;
         if has_bare {
             return Ok(owed);
         }
         for target in targets.iter_mut().filter(|it| created.contains(&&it.name)) {
-            target.there = Collection::Missing;
+            target.current_collection = Collection::Missing;
         }
     }
     for target in targets {
@@ -128,7 +142,7 @@ pub(in crate::commands) async fn make_room(
 
 /// True if an unfinished job has written to its target collections, and none of them exists any more. Always false if
 /// `client` connects to another address than the job did.
-pub(in crate::commands) async fn has_lost_targets(
+pub(in crate::commands) async fn are_all_written_targets_gone(
     session: &Session,
     client: &Client,
     job: &State,
@@ -141,14 +155,14 @@ pub(in crate::commands) async fn has_lost_targets(
     for name in identity.targets() {
         let name = CollectionName::parse(name)?;
         if !matches!(
-            session.at(client).collection(&name).await?,
+            session.server_handle(client).collection(&name).await?,
             Collection::Missing
         ) {
             return Ok(false);
         }
-        let key = Marks::key(identity, &name);
+        let key = Marks::storage_key(identity, &name);
         if let Some(text) = session.state.identity_of(&job.job, key.as_deref())? {
-            has_written |= Marks::parse(&text)?.know_anything();
+            has_written |= Marks::parse(&text)?.has_any_evidence();
         }
     }
     Ok(has_written)
@@ -156,14 +170,14 @@ pub(in crate::commands) async fn has_lost_targets(
 
 /// Returns a function that fills the state of a new job with what it records about its targets: the server's address,
 /// the aliases that already lead to them, the planned alias switch, and whether a merge records its writes.
-pub(in crate::commands) async fn notes_of_new_job<'a>(
+pub(in crate::commands) async fn state_initializer_for_new_job<'a>(
     session: &Session,
     group: Vec<&'a TargetPlan>,
 ) -> Result<impl FnOnce(&mut State) + use<'a>> {
     let mut aliases = BTreeMap::new();
     if let Some(new) = group
         .iter()
-        .find(|it| it.merged_into().is_none() && has_aliases(&it.version))
+        .find(|it| it.schema_to_merge_into().is_none() && version_supports_aliases(&it.version))
     {
         aliases = visible_aliases(&session.context().policy, &new.client).await?;
     }
@@ -173,8 +187,8 @@ pub(in crate::commands) async fn notes_of_new_job<'a>(
             state.address = Some(target.client.address().to_owned());
             let own = aliases.iter().filter(|it| it.1 == target.name.as_str());
             let own = Vec::from_iter(own.map(|it| it.0.as_str())).join(" ");
-            EXPECTED.of_member(target.member).set(state, &own);
-            target.note_switch(state);
+            EXPECTED_ALIASES.of_member(target.member).set(state, &own);
+            target.record_planned_switch(state);
             if is_local && target.rules.merge {
                 RECORDS_WRITES.set(state);
             }
@@ -188,7 +202,7 @@ impl<'a> Target<'a> {
     pub fn open_all(
         session: &'a Session,
         group: &[&TargetPlan],
-        claimed: &Claimed,
+        claimed: &ClaimedJob,
     ) -> Result<Vec<Self>> {
         let all = group.iter().map(|it| Target::open(session, it, claimed));
         let mut all = all.collect::<Result<Vec<_>>>()?;
@@ -209,7 +223,7 @@ impl<'a> Target<'a> {
         Ok(all)
     }
 
-    fn open(session: &'a Session, plan: &TargetPlan, claimed: &Claimed) -> Result<Self> {
+    fn open(session: &'a Session, plan: &TargetPlan, claimed: &ClaimedJob) -> Result<Self> {
         let client = &plan.client;
         let name = &plan.name;
         let folder = &claimed.folder;
@@ -232,7 +246,7 @@ impl<'a> Target<'a> {
                 own,
             )?,
             referred: Vec::new(),
-            indexing: Indexing::open(client, folder, &definition)?,
+            indexing: IndexingState::open(client, folder, &definition)?,
             client: client.clone(),
             folder: folder.clone(),
             version: plan.version.clone(),
@@ -241,7 +255,7 @@ impl<'a> Target<'a> {
             renames: plan.renames.clone(),
             rules: plan.rules,
             is_resumed: claimed.is_resumed,
-            is_maker: AtomicBool::new(false),
+            is_created_by_this_attempt: AtomicBool::new(false),
             session,
             guard,
             definition,
@@ -249,7 +263,7 @@ impl<'a> Target<'a> {
     }
 
     /// True if the journal shows that the job has sent a batch to this target, or was about to.
-    pub fn has_begun(&self, job: &Job) -> bool {
+    pub fn may_have_received_batches(&self, job: &Job) -> bool {
         let mut lanes = job.lanes.iter().filter(|it| it.member == self.member);
         lanes.any(|it| it.seq > 0 || it.intent.is_some())
     }
@@ -262,18 +276,19 @@ impl<'a> Target<'a> {
 
 /// Checks that a job may be cancelled, and returns the client for its target server. Refuses a server other than the
 /// job's and, with `remove_target`, targets that applications use through an alias.
-pub(in crate::commands) async fn check_cancel(
+pub(in crate::commands) async fn check_cancel_is_safe(
     session: &Session,
     server: &Server,
     folder: &JobFolder,
     remove_target: bool,
 ) -> Result<Arc<Client>> {
-    let client = server.client(Role::Target)?;
+    let client = server.new_client(Role::Target)?;
     let state = &folder.state()?;
     check_address(session, state, &client)?;
     if remove_target {
-        lookup::version(session, &client).await?;
-        check_unused(session, &client, (folder, state), Action::RemoveTarget).await?;
+        lookup::connect_and_check_version(session, &client).await?;
+        refuse_if_used_through_alias(session, &client, (folder, state), JobAction::RemoveTarget)
+            .await?;
     }
     Ok(client)
 }
@@ -290,45 +305,47 @@ pub(in crate::commands) async fn cancel(
     let folder = Arc::new(folder);
     let mut missing = Vec::new();
     if !remove_target {
-        tidy(session, server, &folder).await?;
+        complete_interrupted_writes(session, server, &folder).await?;
     }
     if indexes::has_nudges(&folder)?
         || !folder.obligations()?.is_empty()
-        || undo::is_due(&folder, state)?
+        || undo::has_tenant_changes_to_undo(&folder, state)?
     {
-        let client = &check_cancel(session, server, &folder, remove_target).await?;
-        indexes::put_back(session, client, &folder).await?;
-        let all = Created::all(&folder, state)?;
+        let client = &check_cancel_is_safe(session, server, &folder, remove_target).await?;
+        indexes::undo_nudges(session, client, &folder).await?;
+        let all = CreatedCollection::all_of_job(&folder, state)?;
         if remove_target {
-            remove_all(session, client, &all, (&folder, state), false).await?;
+            delete_created_collections(session, client, &all, (&folder, state), false).await?;
         }
-        for Created { name, .. } in all.iter().filter(|_| !remove_target) {
+        for CreatedCollection { name, .. } in all.iter().filter(|_| !remove_target) {
             let note = if let Ok(Collection::Missing) = client.collection(name).await {
                 missing.push(name.clone());
                 format!("collection `{name}` does not exist")
             } else {
-                kept(client, state, name).await
+                describe_kept_collection(client, state, name).await
             };
             session.reporter.event(&Event::Note(&note));
         }
         // A collection that was never created, or was just deleted, has no settings to restore.
-        let is_gone = |it: &&Created| {
-            remove_target || missing.contains(&it.name) && !it.marks.know_anything()
+        let is_gone = |it: &&CreatedCollection| {
+            remove_target || missing.contains(&it.name) && !it.marks.has_any_evidence()
         };
         let gone = Vec::from_iter(all.iter().filter(is_gone).map(|it| &it.name));
-        obligations::put_back_except(session, (&folder, state), client, &gone).await?;
+        obligations::undo_all_changes_except(session, (&folder, state), client, &gone).await?;
         // Tenants are deactivated last, because only active tenants identify a collection.
-        undo::in_targets(session, client, &folder, state).await?;
+        undo::restore_tenant_states(session, client, &folder, state).await?;
     }
     if !remove_target {
-        indexes::warn_of_holes(session, &folder, &missing)?;
+        indexes::warn_of_unindexed_objects(session, &folder, &missing)?;
     }
-    forget(folder, state, |folder| remove(session, folder, state))
+    drop_obligations_and_delete_job(folder, state, |folder| {
+        delete_job_and_report(session, folder, state)
+    })
 }
 
 /// Builds the note that a collection which a cancelled job has created is kept, with the way to add its missing
 /// objects. Errors of the server are ignored, because a job can be cancelled while its server is unreachable.
-async fn kept(client: &Client, state: &State, name: &CollectionName) -> String {
+async fn describe_kept_collection(client: &Client, state: &State, name: &CollectionName) -> String {
     let (done, again) = match state.spec.identity.kind {
         JobKind::Copy => ("copied", "copy the same source"),
         _ => ("restored", "restore the same archive"),

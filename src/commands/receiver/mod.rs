@@ -65,46 +65,58 @@ use crate::job::{ConflictPolicy, Member};
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition, Renames, Tenant};
 use crate::weaviate::{Client, Collection, Fitted};
-pub(super) use alias::{alias_in_use, visible_aliases};
-pub(super) use batch::{Unwritten, apply_page};
-pub(super) use by_hand::put_by_hand;
+pub(super) use alias::{alias_in_use_error, visible_aliases};
+pub(super) use batch::{IncompleteObjects, write_page_with_retries};
+pub(super) use by_hand::curl_put_command;
 pub(super) use checks::{
-    bad_reference, check_cost, check_references, cost_question, lacking_nodes, plan_tenants,
+    check_referenced_collections, find_invalid_reference, plan_tenant_activations,
+    refuse_unconfirmed_vectorization, too_few_nodes_error, vectorization_cost_question,
 };
-pub(super) use compatibility::{lost_blobs, to_server};
+pub(super) use compatibility::{adapt_schema_to_server_version, blob_hash_warning};
 pub(super) use conflicts::lookup::ExistingObjects;
 pub(super) use conflicts::policy::STAYS_DELETED;
 pub(super) use conflicts::{
-    ConflictSink, FoundConflicts, OTHER_WRITERS, compared_path, refuse_conflicts, seen_path,
+    ConflictSink, FoundConflicts, OTHER_WRITERS_PLAN_LINE, compared_versions_path, conflict_error,
+    seen_objects_path,
 };
 pub(super) use contents::{Content, ContentHasher, Contents};
-pub(super) use conversion::omitted;
-pub(super) use created::Created;
-pub(super) use creation::Made;
-pub(super) use dangling::{Dangling, dangling_note};
+pub(super) use conversion::implicitly_dropped_properties;
+pub(super) use created::CreatedCollection;
+pub(super) use creation::PreparedCollection;
+pub(super) use dangling::{DanglingReferenceFinder, dangling_references_note};
 pub use definition::Reshape;
-pub(super) use definition::Wanted;
+pub(super) use definition::WantedSchema;
 pub(super) use expiry::Expiry;
-pub(super) use group::{Finished, Receiver, Supplier, create_all, subject_of};
-pub(super) use indexing::Indexing;
-pub(super) use left::{is_done_already, repeated_outcome};
-pub(super) use life::{
-    cancel, check_cancel, check_earlier, has_lost_targets, make_room, notes_of_new_job, put_back,
-    restart_questions,
+pub(super) use group::{
+    FinishedTarget, Receiver, Supplier, create_or_check_targets, display_names_of_group,
 };
-pub(super) use modules::{lacking_modules, other_modules, without_settings};
-pub(super) use patch_check::{check_distances, check_handwritten};
+pub(super) use indexing::IndexingState;
+pub(super) use left::{is_finished_job_still_valid, report_job_already_done};
+pub(super) use life::{
+    are_all_written_targets_gone, cancel, check_cancel_is_safe, prepare_targets_for_writing,
+    questions_before_restart, refuse_earlier_job_if_targets_in_use, state_initializer_for_new_job,
+    undo_temporary_changes,
+};
+pub(super) use modules::{
+    find_missing_modules, non_vectorizer_modules, patch_removing_module_settings,
+};
+pub(super) use patch_check::{check_all_distance_metrics, check_handwritten_schema};
 pub(super) use plan::ConflictCounts;
-pub(super) use properties::Additions;
-pub(super) use searchable::Writer;
-pub(super) use second_pass::{FirstPass, SecondPassOf, second_pass_ends};
-pub(super) use sinks::Sinks;
-pub(super) use stage::{Shared, Stage, TargetFacts};
-pub(super) use switch::ALIAS;
-pub(super) use tenants::{Aliases, check_alias_is_free, has_aliases};
-pub(super) use training::Likeness;
-pub(super) use vectorizer::{inherit, reads_references};
-pub(super) use vectors::{Computing, NewModel, spellings, undefined_vectors, vector_names};
+pub(super) use properties::MissingProperties;
+pub(super) use searchable::IndexStageJob;
+pub(super) use second_pass::{FirstPassOutcome, SecondPassMember, second_pass_source_and_sink};
+pub(super) use sinks::SinkFactory;
+pub(super) use stage::{CommonTargetFacts, Stage, TargetFacts};
+pub(super) use switch::COPY_SWITCH_ALIAS;
+pub(super) use tenants::{
+    SkippedAliases, refuse_collection_named_like_alias, version_supports_aliases,
+};
+pub(super) use training::TrainingLikeness;
+pub(super) use vectorizer::{inherit_vectorizer_settings, is_ref2vec_module};
+pub(super) use vectors::{
+    VectorComputation, VectorModelChange, equivalent_vector_names, vector_names,
+    vectors_missing_in_source,
+};
 
 /// The phrases in which the messages and hints of a restore differ from those of a copy.
 #[derive(Clone, Copy, Debug)]
@@ -115,39 +127,39 @@ pub(super) struct Wording {
     pub verb: &'static str,
     /// The end of the hint "pass --merge …, or …", which says how to write to a new collection instead. Empty if the
     /// job cannot merge.
-    pub or_new: &'static str,
+    pub new_target_alternative: &'static str,
     /// A complete hint that says how to write to a new collection instead of an existing one.
-    pub new: &'static str,
+    pub new_target_hint: &'static str,
     /// The part of a hint that says how to add another collection to the same job.
-    pub together: &'static str,
+    pub how_to_add_collection: &'static str,
 }
 
 impl Wording {
     pub const RESTORE: Wording = Wording {
         origin: "the archive",
         verb: "restore",
-        together: "in the same command",
-        or_new: "--name <NEW> to restore into a new collection",
-        new: "pass --name <NEW> to restore into a new collection",
+        how_to_add_collection: "in the same command",
+        new_target_alternative: "--name <NEW> to restore into a new collection",
+        new_target_hint: "pass --name <NEW> to restore into a new collection",
     };
     /// The phrases for a restore with `--switch-alias`, whose hints do not suggest a merge.
     pub const SWITCH: Wording = Wording {
-        or_new: "",
+        new_target_alternative: "",
         ..Wording::RESTORE
     };
     pub const COPY: Wording = Wording {
         origin: "the source",
         verb: "copy",
-        together: "in the same command with --to and --with-references",
-        or_new: "name another target to copy into a new collection",
-        new: "name another target to copy into a new collection",
+        how_to_add_collection: "in the same command with --to and --with-references",
+        new_target_alternative: "name another target to copy into a new collection",
+        new_target_hint: "name another target to copy into a new collection",
     };
 
     /// Builds the hint for a target collection that already exists: merge into it if the job can, or write to a new
     /// collection.
-    pub fn merge_or_new(self) -> String {
-        if self.or_new.is_empty() {
-            return self.new.to_owned();
+    pub fn hint_for_existing_target(self) -> String {
+        if self.new_target_alternative.is_empty() {
+            return self.new_target_hint.to_owned();
         }
         let replace = match self.verb == Wording::RESTORE.verb {
             true => " --replace to make it equal to the archive,",
@@ -155,7 +167,7 @@ impl Wording {
         };
         format!(
             "pass --merge to {} into it,{replace} or {}",
-            self.verb, self.or_new
+            self.verb, self.new_target_alternative
         )
     }
 }
@@ -180,13 +192,13 @@ impl Caution {
 
     /// True if the caution describes an effect that the user has asked for: converted or dropped data, or vectors that
     /// are computed.
-    fn is_wanted(&self) -> bool {
+    fn is_requested_by_user(&self) -> bool {
         [Caution::CONVERTED, Caution::DROPPED, Caution::COMPUTED].contains(&self.topic)
     }
 
     /// Adds the caution as a line to the plan that the user sees.
-    pub fn describe(&self, plan: &mut Plan) {
-        if self.is_wanted() {
+    pub fn add_to_plan(&self, plan: &mut Plan) {
+        if self.is_requested_by_user() {
             plan.field(self.topic, &self.text);
         } else {
             plan.words(self.topic, &self.text);
@@ -195,8 +207,8 @@ impl Caution {
 
     /// Reports the caution as a warning. An effect that the user has asked for is only a note, which a dry run leaves
     /// out.
-    pub fn tell(&self, session: &Session) {
-        if !self.is_wanted() {
+    pub fn emit_warning_or_note(&self, session: &Session) {
+        if !self.is_requested_by_user() {
             session.warn(&self.text);
         } else if !session.is_dry_run {
             session.reporter.event(&Event::Note(&self.text));
@@ -207,7 +219,7 @@ impl Caution {
 /// The options that say how a restore or a copy treats its target: what it accepts if the collection already exists, or
 /// if the server creates the collection with a different schema.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Rules {
+pub(super) struct TargetRules {
     /// The phrases that messages use for this kind of job.
     pub words: Wording,
     /// True if the job may write into a collection that already exists.
@@ -231,10 +243,10 @@ pub(super) struct Rules {
     pub is_selection: bool,
 }
 
-impl Rules {
+impl TargetRules {
     /// True if the job is a merge that may overwrite existing objects which differ from the source, as with
     /// `--on-conflict overwrite` or `newer`.
-    pub fn replaces(&self) -> bool {
+    pub fn may_overwrite_existing(&self) -> bool {
         self.merge
             && matches!(
                 self.on_conflict,
@@ -244,7 +256,7 @@ impl Rules {
 
     /// True if the job is a merge that may keep existing objects which differ from the source, as with `--on-conflict
     /// skip` or `newer`.
-    pub fn keeps_existing(&self) -> bool {
+    pub fn may_keep_existing(&self) -> bool {
         self.merge
             && matches!(
                 self.on_conflict,
@@ -264,13 +276,13 @@ pub(super) struct TargetPlan {
     pub name: CollectionName,
     /// Maps the source name of each collection of the job to the name of its target.
     pub renames: Renames,
-    pub rules: Rules,
+    pub rules: TargetRules,
     /// The schema that the target should get: that of the source, with the user's changes.
-    pub wanted: Wanted,
+    pub wanted: WantedSchema,
     /// The wanted schema, adapted to the target's server.
     pub fitted: Fitted,
     /// What the server currently has under the target's name: a collection with its schema, or nothing.
-    pub there: Collection,
+    pub current_collection: Collection,
     /// True if the plan compares the schema of an existing target with the wanted one. False if the job first checks
     /// the objects and compares the schemas afterwards, which gives more exact errors.
     pub compares_schema: bool,
@@ -294,7 +306,7 @@ pub(super) struct Target<'a> {
     /// The inactive tenants of each other collection that the target refers to. The job activates these too, because
     /// the server accepts a reference only while the tenant is active in both collections.
     pub referred: Vec<Arc<InactiveTenants>>,
-    pub indexing: Indexing,
+    pub indexing: IndexingState,
     /// The Weaviate version of the target's server.
     pub version: String,
     /// The index of this target among the collections that the job writes.
@@ -306,14 +318,14 @@ pub(super) struct Target<'a> {
     pub is_resumed: bool,
     /// The schema that the target should have, under the target's name.
     pub definition: Definition,
-    pub rules: Rules,
+    pub rules: TargetRules,
     /// True if this attempt of the job, and not an earlier one, has created the target collection.
-    pub is_maker: AtomicBool,
+    pub is_created_by_this_attempt: AtomicBool,
 }
 
 /// Builds the error for data or settings that do not fit the target. The error says that nothing was written, so it is
 /// only for checks before the first write.
-pub(super) fn incompatible(message: impl Into<String>, hint: impl Into<String>) -> Error {
+pub(super) fn incompatible_error(message: impl Into<String>, hint: impl Into<String>) -> Error {
     Error::new(Kind::Incompatible, message)
         .with_nothing_written()
         .with_hint(hint)

@@ -11,7 +11,7 @@ use crate::model::Definition;
 use crate::weaviate::Client;
 
 /// The Weaviate modules that a schema uses and that are not enabled on the target server.
-pub(in crate::commands) struct LackingModules {
+pub(in crate::commands) struct MissingModules {
     /// The error message, which names the server, the collection and the missing modules.
     pub message: String,
     /// True if one of the missing modules is a vectorizer, which computes vectors.
@@ -22,25 +22,25 @@ pub(in crate::commands) struct LackingModules {
 
 /// Finds the modules that the schema uses and the server does not have; `None` if no missing module would make the
 /// server refuse the schema.
-pub(in crate::commands) async fn lacking_modules(
+pub(in crate::commands) async fn find_missing_modules(
     session: &Session,
     client: &Client,
     definition: &Definition,
-) -> Result<Option<LackingModules>> {
+) -> Result<Option<MissingModules>> {
     let named = definition.vectorizers()?;
-    let mut others = other_modules(definition)?;
+    let mut others = non_vectorizer_modules(definition)?;
     // If a schema has neither a named vector nor a vectorizer, Weaviate 1.39 checks none of its modules.
     if named.is_empty() && (others.is_empty() || definition.vectors()?.named.is_empty()) {
         return Ok(None);
     }
-    let meta = session.at(client).meta().await?;
+    let meta = session.server_handle(client).meta().await?;
     let lacks = |(_, module): &&(String, String)| meta.lacks_module(module);
     let lacking: Vec<(String, String)> = named.iter().filter(lacks).cloned().collect();
     others.retain(|module| meta.lacks_module(module));
     if lacking.is_empty() && others.is_empty() {
         return Ok(None);
     }
-    let mut patch = without_modules(&lacking);
+    let mut patch = patch_removing_vectorizers(&lacking);
     for module in &others {
         patch["moduleConfig"][module] = Value::Null;
     }
@@ -56,7 +56,7 @@ pub(in crate::commands) async fn lacking_modules(
     let address = client.address();
     let name = definition.name()?;
     let names = names.join("`, `");
-    Ok(Some(LackingModules {
+    Ok(Some(MissingModules {
         message: format!("{address} does not have {what} of `{name}`: `{names}`"),
         has_vectorizer,
         patch,
@@ -65,7 +65,7 @@ pub(in crate::commands) async fn lacking_modules(
 
 /// The names of the modules that have settings in the schema but are not its vectorizers, such as generative modules
 /// and rerankers.
-pub(in crate::commands) fn other_modules(definition: &Definition) -> Result<Vec<String>> {
+pub(in crate::commands) fn non_vectorizer_modules(definition: &Definition) -> Result<Vec<String>> {
     let class = definition.value()?;
     let vectorizers = definition.vectors()?.vectorizers;
     let names = class["moduleConfig"]
@@ -80,14 +80,14 @@ pub(in crate::commands) fn other_modules(definition: &Definition) -> Result<Vec<
 }
 
 /// A JSON merge patch that removes the settings of these modules from the `moduleConfig` of a schema.
-pub(in crate::commands) fn without_settings(modules: &[String]) -> Value {
+pub(in crate::commands) fn patch_removing_module_settings(modules: &[String]) -> Value {
     let removals = Value::from_iter(modules.iter().map(|name| (name.clone(), Value::Null)));
     json!({"moduleConfig": removals})
 }
 
 /// A JSON merge patch that replaces vectorizers in a schema with `none`. Each entry of `lacking` is the name of a
 /// vector (empty for the unnamed one) and its module.
-pub(super) fn without_modules(lacking: &[(String, String)]) -> Value {
+pub(super) fn patch_removing_vectorizers(lacking: &[(String, String)]) -> Value {
     let mut patch = json!({});
     for (vector, module) in lacking {
         match vector.as_str() {
@@ -113,11 +113,11 @@ mod tests {
         let own = of("");
         let named = of("a");
         assert_eq!(
-            without_modules(&[own]),
+            patch_removing_vectorizers(&[own]),
             json!({"vectorizer": "none", "moduleConfig": {"text2vec-x": null}})
         );
         assert_eq!(
-            without_modules(&[named]),
+            patch_removing_vectorizers(&[named]),
             json!({"vectorConfig": {"a": {"vectorizer": {"text2vec-x": null, "none": {}}}}})
         );
     }

@@ -8,13 +8,15 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::commands::receiver::patch::{fits, refusal, type_of};
+use crate::commands::receiver::patch::{
+    data_type_of_property, invalid_schema_error, is_setting_allowed_for_type,
+};
 use crate::commands::receiver::vectorizer::Vectorizer;
 use crate::error::{Kind, Result};
 use crate::model::{DataType, Definition, PropertyType, closest, is_same_setting};
 
 /// The data types of Weaviate properties that are suggested when a schema has a misspelt one.
-const TYPES: [&str; 10] = [
+const DATA_TYPES: [&str; 10] = [
     "text",
     "int",
     "number",
@@ -43,7 +45,7 @@ const DISTANCES: [&str; 5] = ["cosine", "dot", "l2-squared", "manhattan", "hammi
 /// The known values of `vectorIndexType`, which are suggested when a schema has a misspelt one.
 const INDEX_TYPES: [&str; 5] = ["hnsw", "flat", "dynamic", "hfresh", "none"];
 /// The settings of a property that switch its inverted indexes on or off, and that must therefore be booleans.
-const INDEXES: [&str; 4] = [
+const INVERTED_INDEX_SWITCHES: [&str; 4] = [
     "indexFilterable",
     "indexSearchable",
     "indexRangeFilters",
@@ -52,18 +54,22 @@ const INDEXES: [&str; 4] = [
 
 /// Validates the schema `patched`, which `patch` has made from the `source` schema. Refuses invalid properties, vectors
 /// and indexes, and parts of the patch that would have no effect.
-pub(super) fn check(source: &Value, patch: &Value, patched: &Definition) -> Result<()> {
+pub(super) fn check_patched_schema(
+    source: &Value,
+    patch: &Value,
+    patched: &Definition,
+) -> Result<()> {
     patched.check_type_lists()?;
     let class = patched.value()?;
     if !class["properties"].is_null() && !class["properties"].is_array() {
         let hint = "write a list of properties, or an object with changes by name";
-        return Err(refusal(
+        return Err(invalid_schema_error(
             "in the patch, `properties` is neither a list nor an object",
             hint,
         ));
     }
     if patch.get("properties").is_some() {
-        check_properties(&class["properties"], "", "patch")?;
+        check_property_list(&class["properties"], "", "patch")?;
     }
     for (name, vector) in class["vectorConfig"].as_object().into_iter().flatten() {
         if source["vectorConfig"][name].is_null() && vector["vectorizer"].is_null() {
@@ -74,7 +80,7 @@ pub(super) fn check(source: &Value, patch: &Value, patched: &Definition) -> Resu
                 Some(meant) => format!("did you mean `{meant}`? ({new})"),
                 None => new.to_owned(),
             };
-            return Err(refusal(
+            return Err(invalid_schema_error(
                 format!(
                     "the source has no vector `{name}`, and the patch gives it no `vectorizer`"
                 ),
@@ -86,22 +92,22 @@ pub(super) fn check(source: &Value, patch: &Value, patched: &Definition) -> Resu
     named
         .map(|it| it.1)
         .chain([patch])
-        .try_for_each(|it| check_index(it, "patch"))?;
-    check_members(source, patch)?;
-    check_modules(source, patch, patched)
+        .try_for_each(|it| check_vector_index(it, "patch"))?;
+    check_misplaced_top_level_keys(source, patch)?;
+    check_module_settings_take_effect(source, patch, patched)
 }
 
 /// Refuses a schema from a file that the server would not create, with the same exit code as if the server had refused
 /// it.
-pub(in crate::commands) fn check_handwritten(definition: &Definition) -> Result<()> {
+pub(in crate::commands) fn check_handwritten_schema(definition: &Definition) -> Result<()> {
     let class = definition.value()?;
     let named = class["vectorConfig"].as_object().into_iter().flatten();
     let mut vectors = named.map(|it| it.1).chain([&class]);
     let name = definition.name()?;
     definition
         .check_type_lists()
-        .and_then(|()| check_properties(&class["properties"], "", "schema"))
-        .and_then(|()| vectors.try_for_each(|it| check_index(it, "schema")))
+        .and_then(|()| check_property_list(&class["properties"], "", "schema"))
+        .and_then(|()| vectors.try_for_each(|it| check_vector_index(it, "schema")))
         .map_err(|error| {
             error
                 .with_kind(Kind::TargetRefused)
@@ -111,16 +117,16 @@ pub(in crate::commands) fn check_handwritten(definition: &Definition) -> Result<
 
 /// Refuses a schema in which a vector index has an unknown distance metric. This is needed for schemas that a person or
 /// another program has written.
-pub(in crate::commands) fn check_distances(definition: &Definition) -> Result<()> {
+pub(in crate::commands) fn check_all_distance_metrics(definition: &Definition) -> Result<()> {
     let class = definition.value()?;
     let named = class["vectorConfig"].as_object().into_iter().flatten();
     let mut vectors = named.map(|it| it.1).chain([&class]);
-    vectors.try_for_each(|it| check_distance(it, "schema"))
+    vectors.try_for_each(|it| check_distance_metric(it, "schema"))
 }
 
 /// Refuses an unknown distance metric in the index of one vector. Weaviate 1.39 would record such a collection and then
 /// fail to open it. `place` is "patch" or "schema", for the message.
-fn check_distance(vector: &Value, place: &str) -> Result<()> {
+fn check_distance_metric(vector: &Value, place: &str) -> Result<()> {
     let settings = &vector["vectorIndexConfig"];
     for index in [settings, &settings["hnsw"], &settings["flat"]] {
         if let Some(name) = index["distance"]
@@ -128,7 +134,7 @@ fn check_distance(vector: &Value, place: &str) -> Result<()> {
             .filter(|it| !it.is_empty() && !DISTANCES.contains(it))
         {
             let message = format!("in the {place}, the distance `{name}` does not exist");
-            return Err(refusal(
+            return Err(invalid_schema_error(
                 message,
                 format!("choose one of {}", DISTANCES.join(", ")),
             ));
@@ -139,8 +145,8 @@ fn check_distance(vector: &Value, place: &str) -> Result<()> {
 
 /// Refuses an unknown distance metric or a misspelt index type in the settings of one vector. `place` is "patch" or
 /// "schema", for the message.
-fn check_index(vector: &Value, place: &str) -> Result<()> {
-    check_distance(vector, place)?;
+fn check_vector_index(vector: &Value, place: &str) -> Result<()> {
+    check_distance_metric(vector, place)?;
     // A name that resembles no known index type is accepted, because a newer server may have that type.
     if let Some(name) = vector["vectorIndexType"]
         .as_str()
@@ -148,14 +154,17 @@ fn check_index(vector: &Value, place: &str) -> Result<()> {
         && let Some(meant) = closest(name, INDEX_TYPES)
     {
         let message = format!("in the {place}, the index type `{name}` does not exist");
-        return Err(refusal(message, format!("did you mean `{meant}`?")));
+        return Err(invalid_schema_error(
+            message,
+            format!("did you mean `{meant}`?"),
+        ));
     }
     Ok(())
 }
 
 /// Refuses a patch that has the name of a property or a vector at its top level, where the settings of the collection
 /// belong, or that misspells `properties`.
-fn check_members(source: &Value, patch: &Value) -> Result<()> {
+fn check_misplaced_top_level_keys(source: &Value, patch: &Value) -> Result<()> {
     let members = patch.as_object().into_iter().flatten();
     for (name, change) in members.filter(|it| {
         source[it.0].is_null()
@@ -167,12 +176,12 @@ fn check_members(source: &Value, patch: &Value) -> Result<()> {
             false if !source["vectorConfig"][name].is_null() => "vectorConfig",
             false if closest(name, ["properties"]).is_some() => {
                 let message = format!("in the patch, `{name}` is not a setting of a collection");
-                return Err(refusal(message, "did you mean `properties`?"));
+                return Err(invalid_schema_error(message, "did you mean `properties`?"));
             }
             false => continue,
         };
         let message = format!("in the patch, `{name}` is not a setting of a collection");
-        return Err(refusal(
+        return Err(invalid_schema_error(
             message,
             format!("use the patch {}", json!({place: {name: change}})),
         ));
@@ -182,8 +191,12 @@ fn check_members(source: &Value, patch: &Value) -> Result<()> {
 
 /// Refuses a patch that changes a vectorizer's settings in the collection's `moduleConfig` although no vector reads
 /// them there. A named vector has its own settings for its module, and ignores those of the collection.
-fn check_modules(source: &Value, patch: &Value, patched: &Definition) -> Result<()> {
-    let all = Vectorizer::all(patched)?;
+fn check_module_settings_take_effect(
+    source: &Value,
+    patch: &Value,
+    patched: &Definition,
+) -> Result<()> {
+    let all = Vectorizer::all_in_schema(patched)?;
     let class = patched.value()?;
     for (module, settings) in patch["moduleConfig"].as_object().into_iter().flatten() {
         let is_changed = !is_same_setting(
@@ -212,7 +225,7 @@ fn check_modules(source: &Value, patch: &Value, patched: &Definition) -> Result<
                 json!({"vectorConfig": named})
             )
         };
-        return Err(refusal(
+        return Err(invalid_schema_error(
             format!("the patch changes `moduleConfig.{module}`, which no vector uses"),
             hint,
         ));
@@ -223,14 +236,14 @@ fn check_modules(source: &Value, patch: &Value, patched: &Definition) -> Result<
 /// Refuses invalid or duplicate names, missing types and invalid settings in a JSON list of properties, including
 /// nested ones. `within` is the path of the parent property with a trailing dot, or empty. `place` is "patch" or
 /// "schema" and chooses the wording, because only a patch can drop a property with null.
-fn check_properties(list: &Value, within: &str, place: &str) -> Result<()> {
+fn check_property_list(list: &Value, within: &str, place: &str) -> Result<()> {
     let is_patch = place == "patch";
     let mut names = BTreeSet::new();
     for property in list.as_array().into_iter().flatten() {
         let name = property["name"].as_str().unwrap_or_default();
         let path = format!("{within}{name}");
         if !PropertyType::is_valid_name(name, !within.is_empty()) {
-            return Err(refusal(
+            return Err(invalid_schema_error(
                 format!("in the {place}, `{path}` is not a valid name of a property"),
                 "use letters, digits and `_`, and no digit first; `id`, \
                  `_id` and `_additional` are reserved",
@@ -245,36 +258,36 @@ fn check_properties(list: &Value, within: &str, place: &str) -> Result<()> {
         };
         if !names.insert(folded) {
             return Err(match is_patch {
-                true => refusal(
+                true => invalid_schema_error(
                     format!("after the patch, two properties are called `{path}`"),
                     "choose another name, or drop the other property with null",
                 ),
-                false => refusal(
+                false => invalid_schema_error(
                     format!("in the schema, two properties are called `{path}`"),
                     "rename or remove one of them",
                 ),
             });
         }
-        let Some(kind) = type_of(property) else {
-            return Err(refusal(
+        let Some(kind) = data_type_of_property(property) else {
+            return Err(invalid_schema_error(
                 format!("in the {place}, `{path}` has no `dataType`"),
                 match is_patch {
                     true => format!(
                         "a list replaces all properties; to change one, use the form {}",
-                        json!({"properties": {name: without_name(property)}})
+                        json!({"properties": {name: property_settings_without_name(property)}})
                     ),
                     false => r#"add one, such as "dataType": ["text"]"#.to_owned(),
                 },
             ));
         };
-        check_settings(&path, property, &kind, place)?;
-        check_properties(&property["nestedProperties"], &format!("{path}."), place)?;
+        check_property_settings(&path, property, &kind, place)?;
+        check_property_list(&property["nestedProperties"], &format!("{path}."), place)?;
     }
     Ok(())
 }
 
 /// A copy of the JSON schema of a property without its member `name`.
-pub(super) fn without_name(property: &Value) -> Value {
+pub(super) fn property_settings_without_name(property: &Value) -> Value {
     let settings = property.as_object().into_iter().flatten();
     settings
         .filter(|it| it.0 != "name")
@@ -284,7 +297,12 @@ pub(super) fn without_name(property: &Value) -> Value {
 
 /// Refuses a property with a misspelt data type or tokenization, an index switch that is not a boolean, a setting that
 /// its type `kind` cannot have, or the type `object` without nested properties.
-fn check_settings(path: &str, property: &Value, kind: &PropertyType, place: &str) -> Result<()> {
+fn check_property_settings(
+    path: &str,
+    property: &Value,
+    kind: &PropertyType,
+    place: &str,
+) -> Result<()> {
     if let DataType::Other(name) = &kind.data_type {
         let meant = match name.as_str() {
             "integer" | "long" => Some("int"),
@@ -293,25 +311,34 @@ fn check_settings(path: &str, property: &Value, kind: &PropertyType, place: &str
             "datetime" | "timestamp" => Some("date"),
             "str" => Some("text"),
             // Any other name may be a type of a newer server.
-            name => closest(name, TYPES),
+            name => closest(name, DATA_TYPES),
         };
         if let Some(meant) = meant {
             let message = format!("in the {place}, the type `{name}` of `{path}` does not exist");
-            return Err(refusal(message, format!("did you mean `{meant}`?")));
+            return Err(invalid_schema_error(
+                message,
+                format!("did you mean `{meant}`?"),
+            ));
         }
     }
     for (name, value) in property.as_object().into_iter().flatten() {
-        if INDEXES.contains(&name.as_str()) && !value.is_boolean() && !value.is_null() {
+        if INVERTED_INDEX_SWITCHES.contains(&name.as_str())
+            && !value.is_boolean()
+            && !value.is_null()
+        {
             let message = format!("in the {place}, `{name}` of `{path}` is {value}");
-            return Err(refusal(message, "write true or false, without quotes"));
+            return Err(invalid_schema_error(
+                message,
+                "write true or false, without quotes",
+            ));
         }
         let is_off = value.is_null()
             || *value == false
             || *value == ""
             || *value == json!([])
             || *value == json!({});
-        if !is_off && !fits(name, kind) {
-            return Err(refusal(
+        if !is_off && !is_setting_allowed_for_type(name, kind) {
+            return Err(invalid_schema_error(
                 format!(
                     "`{path}` has the type {}, which cannot have `{name}`",
                     kind.type_name()
@@ -324,11 +351,11 @@ fn check_settings(path: &str, property: &Value, kind: &PropertyType, place: &str
         let what = format!("the object `{path}` has no nested properties");
         let hint = "declare them in `nestedProperties`";
         return Err(match place {
-            "patch" => refusal(
+            "patch" => invalid_schema_error(
                 format!("after the patch, {what}"),
                 format!("{hint}, or drop `{path}` with null"),
             ),
-            _ => refusal(format!("in the {place}, {what}"), hint),
+            _ => invalid_schema_error(format!("in the {place}, {what}"), hint),
         });
     }
     if let Some(name) = property["tokenization"]
@@ -341,7 +368,10 @@ fn check_settings(path: &str, property: &Value, kind: &PropertyType, place: &str
     {
         let message =
             format!("in the {place}, the tokenization `{name}` of `{path}` does not exist");
-        return Err(refusal(message, format!("did you mean `{meant}`?")));
+        return Err(invalid_schema_error(
+            message,
+            format!("did you mean `{meant}`?"),
+        ));
     }
     Ok(())
 }

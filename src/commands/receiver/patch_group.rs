@@ -7,7 +7,9 @@
 use serde_json::{Map, Value};
 
 use crate::commands::receiver::Reshape;
-use crate::commands::receiver::patch::{NESTED, is_addition, position, refusal};
+use crate::commands::receiver::patch::{
+    NESTED_PROPERTIES, can_add_property, index_of_property, invalid_schema_error,
+};
 use crate::count::some_of;
 use crate::error::Result;
 use crate::model::{Definition, closest};
@@ -16,8 +18,10 @@ impl Reshape {
     /// Reduces the common schema patch of several collections, so that each keeps only the property changes that apply
     /// to it. `group` pairs the changes for each collection with the schema that they are applied to. Refuses a patch
     /// that names a property which none of the collections has.
-    pub(crate) fn share_patch(group: Vec<(&mut Reshape, Definition)>) -> Result<()> {
-        let Some(changes) = group.first().and_then(|it| it.0.changes_by_name()) else {
+    pub(crate) fn divide_patch_among_collections(
+        group: Vec<(&mut Reshape, Definition)>,
+    ) -> Result<()> {
+        let Some(changes) = group.first().and_then(|it| it.0.cloned_property_patches()) else {
             return Ok(());
         };
         if group.len() < 2 {
@@ -26,7 +30,7 @@ impl Reshape {
         let schemas = group.iter().map(|it| it.1.value());
         let schemas = schemas.collect::<Result<Vec<Value>>>()?;
         let lists = Vec::from_iter(schemas.iter().map(|it| &it["properties"]));
-        if let Some((path, meant)) = first_misfit(&changes, &lists) {
+        if let Some((path, meant)) = first_unknown_property(&changes, &lists) {
             let names = Vec::from_iter(schemas.iter().filter_map(|it| it["class"].as_str()));
             let message = format!(
                 "the patch names `{path}`, which is not a property of any of the collections: {}",
@@ -34,24 +38,24 @@ impl Reshape {
             );
             let meant = meant.map(|it| format!("did you mean `{it}`? "));
             let hint = meant.unwrap_or_default() + "(a new property needs a `dataType`)";
-            return Err(refusal(message, hint));
+            return Err(invalid_schema_error(message, hint));
         }
         for ((reshape, _), list) in group.into_iter().zip(lists) {
-            let own = fitting(&changes, list);
+            let own = applicable_property_changes(&changes, list);
             if own != changes {
-                reshape.replace_changes(own);
+                reshape.replace_property_patches(own);
             }
         }
         Ok(())
     }
 
     /// A copy of the patch's `properties`, if that is an object that maps the names of properties to their changes.
-    fn changes_by_name(&self) -> Option<Map<String, Value>> {
+    fn cloned_property_patches(&self) -> Option<Map<String, Value>> {
         self.patch.as_ref()?["properties"].as_object().cloned()
     }
 
     /// Replaces the `properties` of the schema patch with `changes`. If the patch is empty afterwards, it is removed.
-    fn replace_changes(&mut self, changes: Map<String, Value>) {
+    fn replace_property_patches(&mut self, changes: Map<String, Value>) {
         let Some(Value::Object(patch)) = &mut self.patch else {
             return;
         };
@@ -68,15 +72,16 @@ impl Reshape {
 
 /// The property changes of a patch that apply to this `list` of properties: those for properties in the list, and those
 /// that add a property. Changes to nested properties are filtered in the same way.
-fn fitting(changes: &Map<String, Value>, list: &Value) -> Map<String, Value> {
+fn applicable_property_changes(changes: &Map<String, Value>, list: &Value) -> Map<String, Value> {
     let fit = |(name, change): (&String, &Value)| {
         let mut change = change.clone();
-        match position(list, name) {
-            None if !is_addition(name, &change) => return None,
+        match index_of_property(list, name) {
+            None if !can_add_property(name, &change) => return None,
             None => {}
             Some(at) => {
-                if let Some(nested) = change[NESTED].as_object() {
-                    change[NESTED] = fitting(nested, &list[at][NESTED]).into();
+                if let Some(nested) = change[NESTED_PROPERTIES].as_object() {
+                    change[NESTED_PROPERTIES] =
+                        applicable_property_changes(nested, &list[at][NESTED_PROPERTIES]).into();
                 }
             }
         }
@@ -87,19 +92,25 @@ fn fitting(changes: &Map<String, Value>, list: &Value) -> Map<String, Value> {
 
 /// Finds the first property change of a patch that applies to none of these `lists` of properties. Returns the path of
 /// its property, and the most similar existing path as a suggestion.
-fn first_misfit(
+fn first_unknown_property(
     changes: &Map<String, Value>,
     lists: &[&Value],
 ) -> Option<(String, Option<String>)> {
     changes.iter().find_map(|(name, change)| {
-        let members = |list: &&'_ Value| Some(list[position(list, name)?][NESTED].clone());
+        let members = |list: &&'_ Value| {
+            Some(list[index_of_property(list, name)?][NESTED_PROPERTIES].clone())
+        };
         let nested = Vec::from_iter(lists.iter().filter_map(members));
         if nested.is_empty() {
             let known = lists.iter().filter_map(|it| it.as_array()).flatten();
             let meant = closest(name, known.filter_map(|it| it["name"].as_str()));
-            return (!is_addition(name, change)).then(|| (name.clone(), meant.map(str::to_owned)));
+            return (!can_add_property(name, change))
+                .then(|| (name.clone(), meant.map(str::to_owned)));
         }
-        let (path, meant) = first_misfit(change[NESTED].as_object()?, &Vec::from_iter(&nested))?;
+        let (path, meant) = first_unknown_property(
+            change[NESTED_PROPERTIES].as_object()?,
+            &Vec::from_iter(&nested),
+        )?;
         let within = |path: String| format!("{name}.{path}");
         Some((within(path), meant.map(within)))
     })
@@ -113,7 +124,7 @@ mod tests {
 
     /// Divides `patch` between two collections and returns the patch of each: `A` has the property `at.city`, and `B`
     /// has `email` and `at.zip`.
-    fn shared(patch: Value) -> Result<[Option<Value>; 2]> {
+    fn divide_between_two_collections(patch: Value) -> Result<[Option<Value>; 2]> {
         let at = |member: &str| json!({"name": "at", "nestedProperties": [{"name": member}]});
         let schemas = [
             json!({"class": "A", "properties": [at("city")]}),
@@ -124,7 +135,7 @@ mod tests {
             ..Reshape::default()
         });
         let schemas = schemas.map(|it| Definition::parse(it.to_string()).unwrap());
-        Reshape::share_patch(all.iter_mut().zip(schemas).collect())?;
+        Reshape::divide_patch_among_collections(all.iter_mut().zip(schemas).collect())?;
         Ok(all.map(|it| it.patch))
     }
 
@@ -141,17 +152,21 @@ mod tests {
             (nested(json!({"zip": null})), Some(nested(json!({})))),
             (added.clone(), Some(added)),
         ] {
-            assert_eq!(shared(patch.clone()).unwrap(), [of_first, Some(patch)]);
+            assert_eq!(
+                divide_between_two_collections(patch.clone()).unwrap(),
+                [of_first, Some(patch)]
+            );
         }
     }
 
     #[test]
     fn a_property_that_fits_no_collection_is_refused() {
-        let error = shared(json!({"properties": {"emial": null}})).unwrap_err();
+        let error =
+            divide_between_two_collections(json!({"properties": {"emial": null}})).unwrap_err();
         assert!(error.hint().unwrap().contains("`email`"), "{error:?}");
         let nested = json!({"properties": {"at": {"nestedProperties": {"street": null}}}});
         assert!(
-            shared(nested)
+            divide_between_two_collections(nested)
                 .unwrap_err()
                 .message()
                 .contains("`at.street`")

@@ -5,11 +5,12 @@
 
 use crate::commands::live::lookup;
 use crate::commands::receiver::TargetPlan;
-use crate::commands::receiver::compatibility::lacking;
+use crate::commands::receiver::compatibility::describe_unsupported_settings;
 use crate::commands::receiver::conflicts::{
-    OTHER_WRITERS, conflicts_by, fate_of_conflicts, refuse_conflicts,
+    OTHER_WRITERS_PLAN_LINE, conflict_error, describe_conflict_policy,
+    policy_suffix_for_conflict_count,
 };
-use crate::commands::receiver::properties::{Additions, kept_settings};
+use crate::commands::receiver::properties::{MissingProperties, describe_tolerated_differences};
 use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::event::Plan;
@@ -17,21 +18,21 @@ use crate::job::ConflictPolicy;
 use crate::weaviate::Collection;
 
 /// The plan's answer to "does the collection exist?" if the target's name belongs to an alias.
-const IS_ALIAS: &str = "no, but an alias has this name";
+const NAME_IS_ALIAS_TEXT: &str = "no, but an alias has this name";
 
 impl TargetPlan {
     /// Adds lines to the displayed plan that name the target's server and say whether the collection exists there.
-    pub fn describe_place(&self, plan: &mut Plan) {
+    pub fn describe_server_and_existence(&self, plan: &mut Plan) {
         plan.server(self.client.address(), &self.version);
-        match self.there {
-            Collection::Alias(_) => plan.typed("exists", IS_ALIAS, false),
-            _ => plan.flag("exists", self.exists()),
+        match self.current_collection {
+            Collection::Alias(_) => plan.typed("exists", NAME_IS_ALIAS_TEXT, false),
+            _ => plan.flag("exists", self.collection_exists()),
         };
     }
 
     /// Adds lines about the target's schema to the displayed plan: a summary, the user's changes, the settings that the
     /// server does not support, and how the collection to merge into differs.
-    pub fn describe_definition(&self, plan: &mut Plan) {
+    pub fn describe_schema(&self, plan: &mut Plan) {
         let wanted = &self.wanted;
         let fitted = &self.fitted;
         let rules = self.rules;
@@ -42,10 +43,13 @@ impl TargetPlan {
                 .member("definition_changed", changes);
         }
         if !fitted.lacks.is_empty() {
-            plan.field("unknown to this server", lacking(fitted));
+            plan.field(
+                "unknown to this server",
+                describe_unsupported_settings(fitted),
+            );
         }
-        if let Some(found) = self.merged_into()
-            && let Ok(missing) = Additions::of(&fitted.definition, found)
+        if let Some(found) = self.schema_to_merge_into()
+            && let Ok(missing) = MissingProperties::between_schemas(&fitted.definition, found)
             && !missing.is_empty()
         {
             let field = if rules.force_schema {
@@ -53,30 +57,30 @@ impl TargetPlan {
             } else {
                 "missing properties"
             };
-            plan.field(field, missing.words());
+            plan.field(field, missing.describe());
         }
-        if let Some(found) = self.merged_into()
-            && let Ok(Some(settings)) = kept_settings(&fitted.definition, found)
+        if let Some(found) = self.schema_to_merge_into()
+            && let Ok(Some(settings)) = describe_tolerated_differences(&fitted.definition, found)
         {
             plan.field("settings kept", settings);
         }
-        if self.merged_into().is_some() && rules.on_conflict != ConflictPolicy::Overwrite {
-            plan.words(OTHER_WRITERS.0, OTHER_WRITERS.1);
+        if self.schema_to_merge_into().is_some() && rules.on_conflict != ConflictPolicy::Overwrite {
+            plan.words(OTHER_WRITERS_PLAN_LINE.0, OTHER_WRITERS_PLAN_LINE.1);
         }
     }
 
     /// The plan's text about conflicts with an existing collection or its objects, as far as they are known without
     /// comparing any objects.
-    pub fn conflicts(&self) -> &'static str {
-        match self.there {
-            Collection::Alias(_) => IS_ALIAS,
+    pub fn describe_possible_conflicts(&self) -> &'static str {
+        match self.current_collection {
+            Collection::Alias(_) => NAME_IS_ALIAS_TEXT,
             Collection::Found(_) if !self.rules.merge => {
                 "the collection exists; pass --merge, or choose another name"
             }
             Collection::Found(_) if self.rules.retried_since.is_some() => {
                 "objects that were changed since are kept"
             }
-            Collection::Found(_) => conflicts_by(self.rules.on_conflict),
+            Collection::Found(_) => describe_conflict_policy(self.rules.on_conflict),
             Collection::Missing => "none: the collection is new",
         }
     }
@@ -92,22 +96,22 @@ pub(in crate::commands) struct ConflictCounts {
 
 impl ConflictCounts {
     /// Fails with the same error as the real job if existing objects differ and the job has `--on-conflict fail`.
-    pub fn check(&self, target: &TargetPlan) -> Result<()> {
+    pub fn refuse_if_conflicts_must_fail(&self, target: &TargetPlan) -> Result<()> {
         let name = &target.name;
         let rules = target.rules;
         if self.different > 0 && rules.on_conflict == ConflictPolicy::Fail {
-            return Err(refuse_conflicts(name, rules.words, self.different, None));
+            return Err(conflict_error(name, rules.words, self.different, None));
         }
         Ok(())
     }
 
     /// The numbers of different, equal and new objects as a line of the plan, which also says what the conflict
     /// `policy` does with the different ones.
-    pub fn words(&self, policy: ConflictPolicy) -> String {
+    pub fn describe(&self, policy: ConflictPolicy) -> String {
         format!(
             "different: {}{}; equal: {}; new: {}",
             counted(self.different, "existing object"),
-            fate_of_conflicts(policy),
+            policy_suffix_for_conflict_count(policy),
             grouped(self.equal),
             grouped(self.new)
         )

@@ -9,13 +9,13 @@ use crate::commands::inventory::quoted;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::Versions;
 use crate::commands::receiver::Target;
-use crate::commands::receiver::creation::Made;
+use crate::commands::receiver::creation::PreparedCollection;
 use crate::count::counted;
 use crate::error::Result;
 use crate::model::{CollectionName, Key, Tenant};
 
 /// The maximum number of commands, one for each tenant, that the warning about missing references shows.
-const COMMANDS: usize = 3;
+const MAX_COMMANDS_IN_WARNING: usize = 3;
 
 impl Target<'_> {
     /// True if the target's schema has a property with cross-references. A schema that cannot be read gives false, but
@@ -32,8 +32,8 @@ impl Target<'_> {
 
     /// Opens the job's file with the keys of the existing objects that a merge has kept although they lack references.
     /// `None` if the job keeps no existing objects, or the target has no references.
-    pub(super) fn unlinked_keys(&self) -> Result<Option<Versions>> {
-        let may_keep = self.rules.keeps_existing() && self.has_references();
+    pub(super) fn open_unlinked_keys(&self) -> Result<Option<Versions>> {
+        let may_keep = self.rules.may_keep_existing() && self.has_references();
         may_keep.then(|| self.keys("unlinked")).transpose()
     }
 
@@ -42,17 +42,17 @@ impl Target<'_> {
     ///
     /// The ids are saved in the job's folder, in one list for each tenant, because the same id may mean another object
     /// in another tenant. `command` builds the merge command for a tenant.
-    pub(super) async fn warn_of_unlinked(
+    pub(super) async fn warn_of_missing_references(
         &self,
-        made: &Made,
+        made: &PreparedCollection,
         command: &(dyn Fn(&Tenant) -> String + Sync),
     ) -> Result<()> {
-        let Some(file) = self.unlinked_keys()? else {
+        let Some(file) = self.open_unlinked_keys()? else {
             return Ok(());
         };
         let others = self
             .rules
-            .other_properties(&self.definition, &made.definition)?;
+            .preserved_target_only_properties(&self.definition, &made.definition)?;
         let differs = self.rules.force_schema || !others.is_empty();
         let force = if differs { " --force-schema" } else { "" };
         let mut keys = file.between(None, None);
@@ -77,8 +77,8 @@ impl Target<'_> {
                 ));
             }
         }
-        if commands.len() > COMMANDS {
-            commands.truncate(COMMANDS);
+        if commands.len() > MAX_COMMANDS_IN_WARNING {
+            commands.truncate(MAX_COMMANDS_IN_WARNING);
             commands.push("the same with the list of each other tenant".to_owned());
         }
         if count > 0 {

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::lookup;
-use crate::commands::live::tenants::inactive::divide;
+use crate::commands::live::tenants::inactive::divide_into_windows;
 use crate::commands::receiver::Target;
 use crate::error::{Error, Result};
 use crate::event::{Event, Notice};
@@ -17,7 +17,7 @@ use crate::model::{Key, Tenant};
 use crate::weaviate::{Effect, Recognise};
 
 /// The number of written objects whose replicas are checked together, between two checks of the nodes.
-const GROUP: usize = 1_000;
+const OBJECTS_PER_REPLICA_CHECK: usize = 1_000;
 
 impl Target<'_> {
     /// True if the target collection is replicated, so that the job must check its writes on each replica.
@@ -27,46 +27,55 @@ impl Target<'_> {
 
     /// Makes sure that every replica of the target has all `written` objects, whose keys may come in any order. Waits
     /// for a node that is down.
-    pub async fn spread_all(&self, mut written: impl KeyStream<Error = Error>) -> Result<()> {
+    pub async fn replicate_all_written(
+        &self,
+        mut written: impl KeyStream<Error = Error>,
+    ) -> Result<()> {
         let doing = &format!(
             "check that every replica has the objects of `{}`",
             self.name
         );
         self.session.reporter.event(&Event::Stage { doing });
-        lookup::incarnation(self.session, &self.client, &self.name, &self.definition).await?;
+        lookup::wait_for_shard_names(self.session, &self.client, &self.name, &self.definition)
+            .await?;
         // Tenants that others have deactivated or deleted are skipped here; the job reports them elsewhere.
-        let tenants: BTreeSet<Tenant> = self.windows().await?.into_iter().flatten().collect();
+        let tenants: BTreeSet<Tenant> =
+            self.tenant_windows().await?.into_iter().flatten().collect();
         let mut keys = Vec::new();
         let mut done = 0;
         while let Some((key, _)) = written.next().await? {
             keys.extend(tenants.contains(&key.tenant).then_some(key));
-            if keys.len() == GROUP {
-                self.spread_in_windows(&std::mem::take(&mut keys)).await?;
-                done += GROUP as u64;
+            if keys.len() == OBJECTS_PER_REPLICA_CHECK {
+                self.replicate_activating_tenants(&std::mem::take(&mut keys))
+                    .await?;
+                done += OBJECTS_PER_REPLICA_CHECK as u64;
                 self.session.reporter.notice(Notice::Counted(done, None));
             }
         }
-        self.spread_in_windows(&keys).await
+        self.replicate_activating_tenants(&keys).await
     }
 
     /// Makes sure that every replica has these written objects. Their inactive tenants are activated for the check, a
     /// few at a time.
-    async fn spread_in_windows(&self, keys: &[Key]) -> Result<()> {
-        let windows = divide(keys.iter().map(|key| &key.tenant), |it| {
-            self.inactive.has(it)
+    async fn replicate_activating_tenants(&self, keys: &[Key]) -> Result<()> {
+        let windows = divide_into_windows(keys.iter().map(|key| &key.tenant), |it| {
+            self.inactive.manages_tenant(it)
         });
         for window in windows {
             let mut some = keys.to_vec();
             some.retain(|key| window.binary_search(&key.tenant).is_ok());
-            self.with_active(&window, Box::pin(self.spread(some, Effect::Written)))
-                .await?;
+            self.with_tenants_active(
+                &window,
+                Box::pin(self.replicate_objects(some, Effect::Written)),
+            )
+            .await?;
         }
         Ok(())
     }
 
     /// Makes sure that all replicas of the target agree about these objects: each has the same version, or none has the
     /// object. The tenants must be active. Does nothing if the target has no replicas to check.
-    pub async fn spread(&self, mut keys: Vec<Key>, effect: Effect) -> Result<()> {
+    pub async fn replicate_objects(&self, mut keys: Vec<Key>, effect: Effect) -> Result<()> {
         if !self.has_replicas() {
             return Ok(());
         }
@@ -78,10 +87,10 @@ impl Target<'_> {
         let rewritten = policy.run("check the replicas", spread).await?;
         policy.progress.touch();
         if !rewritten.is_empty() {
-            self.inactive.intend(&rewritten)?;
+            self.inactive.record_intended_writes(&rewritten)?;
             let tell = || self.guard.wrote(rewritten.clone());
             policy.run("read written objects", tell).await?;
         }
-        replicas::keep(self.session, &self.client, &self.folder)
+        replicas::record_missing_replicas(self.session, &self.client, &self.folder)
     }
 }

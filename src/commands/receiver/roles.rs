@@ -12,7 +12,7 @@ use crate::weaviate::Client;
 
 /// A warning that names the roles with permissions on collection `old` that they lack on `new`, whose users are locked
 /// out once an alias moves there. If the roles cannot be read, the warning says so. `None` if no role loses access.
-pub(in crate::commands) async fn locked_out_roles(
+pub(in crate::commands) async fn locked_out_roles_warning(
     session: &Session,
     client: &Client,
     old: &CollectionName,
@@ -21,7 +21,7 @@ pub(in crate::commands) async fn locked_out_roles(
     if old == new {
         return Ok(None);
     }
-    let text = match session.at(client).role_rules().await {
+    let text = match session.server_handle(client).role_rules().await {
         Ok(rules) => {
             let roles = rules.losing_access(old, new);
             if roles.is_empty() {

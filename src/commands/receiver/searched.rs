@@ -16,9 +16,9 @@ use crate::weaviate::Uptime;
 
 /// The minimum number of found objects between two saves of the search check's progress. A check of at most this many
 /// objects saves no progress at all.
-const FEW: u64 = 4_000;
+const MIN_OBJECTS_BETWEEN_SAVES: u64 = 4_000;
 /// About how many times, at most, the progress is saved during one search check.
-const SAVES: u64 = 100;
+const MAX_SAVES_PER_CHECK: u64 = 100;
 
 /// The record of how far the search check has come in one target. If it cannot be read, the check starts again.
 const SEARCH_PROGRESS: JobRecord<FilePerCollection, SavedProgress> = JobRecord {
@@ -39,7 +39,7 @@ struct SavedProgress {
 }
 
 /// How far the search for the written objects has come in one target: the last found key of each tenant.
-pub(super) struct Searched<'a> {
+pub(super) struct SearchProgress<'a> {
     target: &'a Target<'a>,
     /// The server's uptime before the first search; `None` if the progress is not saved.
     server: Option<Uptime>,
@@ -52,10 +52,10 @@ pub(super) struct Searched<'a> {
     unsaved: u64,
 }
 
-impl<'a> Searched<'a> {
+impl<'a> SearchProgress<'a> {
     /// Creates an empty search progress that is never saved to the job's folder.
-    pub fn unrecorded(target: &'a Target<'a>) -> Self {
-        Searched {
+    pub fn never_saved(target: &'a Target<'a>) -> Self {
+        SearchProgress {
             server: None,
             found: BTreeMap::new(),
             notes: BTreeSet::new(),
@@ -68,12 +68,16 @@ impl<'a> Searched<'a> {
     /// Loads the saved progress of a search check over `total` objects. The progress is empty if there are few objects,
     /// if no record can be read, or if the server may have restarted since the record was saved.
     pub async fn open(target: &'a Target<'a>, total: u64) -> Result<Self> {
-        let mut searched = Searched::unrecorded(target);
-        if total <= FEW {
+        let mut searched = SearchProgress::never_saved(target);
+        if total <= MIN_OBJECTS_BETWEEN_SAVES {
             return Ok(searched);
         }
-        searched.server = target.session.at(&target.client).uptime().await?;
-        searched.step = FEW.max(total / SAVES);
+        searched.server = target
+            .session
+            .server_handle(&target.client)
+            .uptime()
+            .await?;
+        searched.step = MIN_OBJECTS_BETWEEN_SAVES.max(total / MAX_SAVES_PER_CHECK);
         let record = target.search_progress_file().read()?;
         if let Some(record) = record.filter(|it| Some(&it.server) == searched.server.as_ref()) {
             let found = record.found.into_iter();
@@ -85,14 +89,14 @@ impl<'a> Searched<'a> {
 
     /// For each of these tenants, the key up to which searches have found all written objects. A tenant without
     /// progress has no entry.
-    pub fn found(&self, tenants: &BTreeSet<Tenant>) -> BTreeMap<Tenant, Key> {
+    pub fn last_found_keys(&self, tenants: &BTreeSet<Tenant>) -> BTreeMap<Tenant, Key> {
         let last = |it: &Tenant| Some((it.clone(), self.found.get(it)?.clone()));
         tenants.iter().filter_map(last).collect()
     }
 
     /// Advances the progress over objects that searches have found, and saves it from time to time. The keys must be
     /// sorted, and follow the earlier ones without a gap.
-    pub fn add(&mut self, keys: &[Key], notes: BTreeSet<String>) -> Result<()> {
+    pub fn add_found_keys(&mut self, keys: &[Key], notes: BTreeSet<String>) -> Result<()> {
         if self.server.is_none() {
             return Ok(());
         }
@@ -110,9 +114,9 @@ impl<'a> Searched<'a> {
 
     /// Forgets the search progress of these tenants, and discards the saved record. Call this before objects of the
     /// tenants are indexed again, because that can make other objects unreachable.
-    pub fn forget(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    pub fn reset_for_tenants(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         self.found.retain(|tenant, _| !tenants.contains(tenant));
-        self.target.forget_searched()
+        self.target.discard_saved_search_progress()
     }
 
     /// Saves the search progress in the job's folder, if objects were found since the last save.
@@ -134,7 +138,7 @@ impl<'a> Searched<'a> {
 impl Target<'_> {
     /// Discards the saved progress of the target's search check. Call this before objects are written, because a write
     /// can change what searches find.
-    pub(super) fn forget_searched(&self) -> Result<()> {
+    pub(super) fn discard_saved_search_progress(&self) -> Result<()> {
         let mut may_exist = self.indexing.may_have_searched.lock();
         if *may_exist {
             self.search_progress_file().clear()?;

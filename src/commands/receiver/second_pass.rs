@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use crate::commands::live::tenants::sink::ActivatingSink;
 use crate::commands::receiver::conflicts::overwrite::OverwriteSink;
-use crate::commands::receiver::sinks::Sinks;
+use crate::commands::receiver::sinks::SinkFactory;
 use crate::engine::Ends;
 use crate::error::Result;
 use crate::job::Lane;
@@ -21,34 +21,34 @@ use crate::weaviate::ReferenceSink;
 /// What the first pass of a restore or a copy has done with an object. That decides how the second pass treats the
 /// object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::commands) enum FirstPass {
+pub(in crate::commands) enum FirstPassOutcome {
     Written,
     /// The object already existed in the target, and the first pass did not write it.
-    Left,
+    Existed,
     Rejected,
 }
 
-impl FirstPass {
-    pub fn of(is_written: bool, is_rejected: bool) -> Self {
+impl FirstPassOutcome {
+    pub fn from_flags(is_written: bool, is_rejected: bool) -> Self {
         match (is_written, is_rejected) {
-            (true, _) => FirstPass::Written,
-            (false, true) => FirstPass::Rejected,
-            (false, false) => FirstPass::Left,
+            (true, _) => FirstPassOutcome::Written,
+            (false, true) => FirstPassOutcome::Rejected,
+            (false, false) => FirstPassOutcome::Existed,
         }
     }
 }
 
 /// A function that tells the second pass what the first pass has done with each object of a page. The page must be the
 /// one that follows the lane's cursor.
-pub(in crate::commands) type FirstPassOf =
-    dyn Fn(&Lane, &Page) -> Result<Vec<FirstPass>> + Send + Sync;
+pub(in crate::commands) type FirstPassLookup =
+    dyn Fn(&Lane, &Page) -> Result<Vec<FirstPassOutcome>> + Send + Sync;
 
 /// What the second pass needs for one collection: its source, its sinks, and what the first pass has done with each
 /// object.
-pub(in crate::commands) struct SecondPassOf<'a, S> {
+pub(in crate::commands) struct SecondPassMember<'a, S> {
     pub source: S,
-    pub sinks: Sinks<'a>,
-    pub first_pass: Box<FirstPassOf>,
+    pub sinks: SinkFactory<'a>,
+    pub first_pass: Box<FirstPassLookup>,
     /// True if the second pass decides about the existing objects that the first pass did not write, and may overwrite
     /// them.
     pub overwrites: bool,
@@ -56,8 +56,8 @@ pub(in crate::commands) struct SecondPassOf<'a, S> {
 
 /// Builds the source and the sink with which the engine runs the second pass over these collections. Collections with
 /// centroid vectors are written last.
-pub(in crate::commands) async fn second_pass_ends<S: Source>(
-    open: Vec<SecondPassOf<'_, S>>,
+pub(in crate::commands) async fn second_pass_source_and_sink<S: Source>(
+    open: Vec<SecondPassMember<'_, S>>,
 ) -> Result<Ends> {
     let mut sources = Vec::new();
     let mut sinks = Vec::new();
@@ -72,11 +72,16 @@ pub(in crate::commands) async fn second_pass_ends<S: Source>(
         let own = &target.inactive;
         let referred = &target.referred;
         if one.overwrites {
-            target.confirm_grpc().await?;
-            existing = Some(ActivatingSink::new(one.sinks.overwriting()?, own, referred));
+            target.confirm_grpc_reaches_same_server().await?;
+            existing = Some(ActivatingSink::new(
+                one.sinks.overwrite_sink()?,
+                own,
+                referred,
+            ));
         }
-        let references = ActivatingSink::new(one.sinks.second_pass()?, own, referred);
-        let sink = SecondPass::<OverwriteSink>::new(references, existing, one.first_pass);
+        let references =
+            ActivatingSink::new(one.sinks.second_pass_reference_sink()?, own, referred);
+        let sink = SecondPassSink::<OverwriteSink>::new(references, existing, one.first_pass);
         sources.push((target.member, one.source));
         sinks.push((target.member, sink));
     }
@@ -87,7 +92,7 @@ pub(in crate::commands) async fn second_pass_ends<S: Source>(
         let sinks = sinks.into_iter().map(|(number, it)| {
             (
                 number,
-                SecondPass::<ReferenceSink>::new(it.references, None, it.first_pass),
+                SecondPassSink::<ReferenceSink>::new(it.references, None, it.first_pass),
             )
         });
         Ends::new(Group::of(sources), Group::of(sinks.collect()))
@@ -100,20 +105,20 @@ type Overwrites = ActivatingSink<OverwriteSink>;
 
 /// The sink of the second pass for one collection. It adds references to the objects that the first pass has written,
 /// and overwrites existing objects in a merge. It asks the engine for as many workers and pages as the sink `K`.
-struct SecondPass<K> {
+struct SecondPassSink<K> {
     references: References,
     existing: Option<Overwrites>,
-    first_pass: Box<FirstPassOf>,
+    first_pass: Box<FirstPassLookup>,
     like: PhantomData<K>,
 }
 
-impl<K> SecondPass<K> {
+impl<K> SecondPassSink<K> {
     fn new(
         references: References,
         existing: Option<Overwrites>,
-        first_pass: Box<FirstPassOf>,
+        first_pass: Box<FirstPassLookup>,
     ) -> Self {
-        SecondPass {
+        SecondPassSink {
             references,
             existing,
             first_pass,
@@ -134,7 +139,7 @@ struct SecondPassBatch {
     references: <References as Sink>::Batch,
 }
 
-impl<K: Sink> Sink for SecondPass<K> {
+impl<K: Sink> Sink for SecondPassSink<K> {
     type Batch = SecondPassBatch;
     const NEEDS_INTENT: bool = true;
     const WORKERS: u32 = K::WORKERS;
@@ -154,9 +159,9 @@ impl<K: Sink> Sink for SecondPass<K> {
     fn append(&self, batch: &mut SecondPassBatch, page: &Page) -> Result<Appetite> {
         let first_pass = (self.first_pass)(&batch.lane, page)?;
         let all = page.keys.iter().zip(&first_pass);
-        let left = all.filter(|it| *it.1 == FirstPass::Left && self.existing.is_some());
+        let left = all.filter(|it| *it.1 == FirstPassOutcome::Existed && self.existing.is_some());
         let left: HashSet<&Key> = left.map(|it| it.0).collect();
-        let written = Vec::from_iter(first_pass.iter().map(|it| *it == FirstPass::Written));
+        let written = Vec::from_iter(first_pass.iter().map(|it| *it == FirstPassOutcome::Written));
         if let Some(existing) = self.existing.as_ref().filter(|_| !left.is_empty()) {
             let next = batch.existing.insert(existing.begin(&batch.lane));
             existing.append(next, &page.only(|key| left.contains(key)))?;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use crate::commands::listing::versions::Versions;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::conflicts::ConflictSink;
-use crate::commands::receiver::conflicts::decision::{Resolver, Scope};
+use crate::commands::receiver::conflicts::decision::{ConflictResolver, PassScope};
 use crate::commands::receiver::conflicts::lookup::ExistingObjects;
 use crate::commands::receiver::contents::ContentHasher;
 use crate::error::Result;
@@ -20,7 +20,7 @@ use crate::model::Definition;
 use crate::weaviate::{CollectionSink, ReferenceSink, Requirements};
 
 /// Builds the sinks that write to one target. It holds the target, and what these sinks must know about the source.
-pub(in crate::commands) struct Sinks<'a> {
+pub(in crate::commands) struct SinkFactory<'a> {
     pub target: &'a Target<'a>,
     /// The schema of the target, as the server returns it.
     pub made: &'a Definition,
@@ -42,9 +42,12 @@ pub(in crate::commands) struct Sinks<'a> {
     pub known_equal: Option<PathBuf>,
 }
 
-impl Sinks<'_> {
+impl SinkFactory<'_> {
     /// Builds a sink that writes objects to the target without the named properties.
-    pub(super) fn without(&self, properties: BTreeSet<String>) -> Result<CollectionSink> {
+    pub(super) fn sink_without_properties(
+        &self,
+        properties: BTreeSet<String>,
+    ) -> Result<CollectionSink> {
         let target = self.target;
         let mender = &self.target.indexing.mender;
         let sink = CollectionSink::new(
@@ -53,19 +56,19 @@ impl Sinks<'_> {
             target.guard.clone(),
         )?;
         mender.follow(self.made)?;
-        let may_delete = !target.rules.merge && target.is_created()?;
+        let may_delete = !target.rules.merge && target.is_created_and_unreleased()?;
         let sink = sink.mending_with(mender.clone(), may_delete);
         Ok(sink.requiring(self.requirements.clone().without(properties)))
     }
 
     /// Builds a sink that writes objects without their references, and does not check whether they already exist in the
     /// target.
-    pub fn objects(&self) -> Result<CollectionSink> {
-        self.without(self.references.clone())
+    pub fn object_sink(&self) -> Result<CollectionSink> {
+        self.sink_without_properties(self.references.clone())
     }
 
     /// Builds a sink that replaces the references of objects in the target with those of the source.
-    pub fn references(&self) -> Result<ReferenceSink> {
+    pub fn reference_sink(&self) -> Result<ReferenceSink> {
         let target = self.target;
         let mender = &self.target.indexing.mender;
         let client = target.client.clone();
@@ -77,7 +80,7 @@ impl Sinks<'_> {
 
     /// Builds a reader that finds objects of the source in the target and hashes both versions for a comparison.
     /// Vectors are read only `with_vectors`.
-    pub fn existing(&self, with_vectors: bool) -> Result<ExistingObjects> {
+    pub fn existing_objects_reader(&self, with_vectors: bool) -> Result<ExistingObjects> {
         let target = self.target;
         let made = self.made;
         let mut ours = self.hasher.clone();
@@ -85,49 +88,60 @@ impl Sinks<'_> {
         ours.hidden
             .extend(&made.reference_names()? | &self.references);
         ours.references = target.definition.reference_names()?;
-        ours.others = target.rules.other_properties(&target.definition, made)?;
+        ours.others = target
+            .rules
+            .preserved_target_only_properties(&target.definition, made)?;
         let mender = Some(target.indexing.mender.clone());
-        ExistingObjects::new(target.handle(made), ours, with_vectors, mender)
+        ExistingObjects::new(target.collection_handle(made), ours, with_vectors, mender)
     }
 
     /// Builds the resolver that decides about the existing objects in one pass of a merge. `None` if the job is no
     /// merge, because a new collection has no such objects.
-    pub(super) fn resolver(&self, scope: Scope) -> Result<Option<Arc<Resolver>>> {
+    pub(super) fn conflict_resolver(
+        &self,
+        scope: PassScope,
+    ) -> Result<Option<Arc<ConflictResolver>>> {
         if !self.target.rules.merge {
             return Ok(None);
         }
-        let existing = self.existing(self.target.rules.with_vectors)?;
-        let resolver = Resolver::new(self.target, existing, self.updated_until, scope)?;
+        let existing = self.existing_objects_reader(self.target.rules.with_vectors)?;
+        let resolver = ConflictResolver::new(self.target, existing, self.updated_until, scope)?;
         let equal = self.known_equal.as_deref().map(Versions::open);
-        Ok(Some(Arc::new(resolver.knowing_equal(equal.transpose()?))))
+        Ok(Some(Arc::new(
+            resolver.with_known_equal_versions(equal.transpose()?),
+        )))
     }
 
     /// Builds the sink of the first pass, which writes objects without their references. `expected` is the number of
     /// objects; with `None`, the sink counts those of each tenant. With `has_second_pass`, the sink leaves the existing
     /// objects that may be overwritten to the second pass, which has their references.
-    pub fn first_pass(
+    pub fn first_pass_sink(
         &self,
         job: &Job,
         expected: Option<u64>,
         has_second_pass: bool,
     ) -> Result<ConflictSink> {
-        let mut sink = self.objects()?;
+        let mut sink = self.object_sink()?;
         if expected.is_none() {
             sink = sink.counting_tenants();
         }
-        if !self.target.has_begun(job) {
+        if !self.target.may_have_received_batches(job) {
             sink = sink.beginning_with(expected.unwrap_or(u64::MAX));
         }
-        let leaves = has_second_pass && self.target.rules.replaces();
-        let scope = if leaves { Scope::Missing } else { Scope::All };
-        Ok(ConflictSink::new(sink, self.resolver(scope)?))
+        let leaves = has_second_pass && self.target.rules.may_overwrite_existing();
+        let scope = if leaves {
+            PassScope::Missing
+        } else {
+            PassScope::All
+        };
+        Ok(ConflictSink::new(sink, self.conflict_resolver(scope)?))
     }
 
     /// Builds the sink with which the second pass adds references to the objects that the job has written without them.
-    pub(super) fn second_pass(&self) -> Result<ReferenceSink> {
+    pub(super) fn second_pass_reference_sink(&self) -> Result<ReferenceSink> {
         let target = self.target;
         let rules = self.target.rules;
-        let mut sink = self.references()?;
+        let mut sink = self.reference_sink()?;
         if target.is_resumed {
             sink = sink.after_an_earlier_run();
         }
@@ -137,7 +151,8 @@ impl Sinks<'_> {
         Ok(if rules.retried_since.is_some() {
             sink.keeping_others()
         } else if rules.merge && self.is_stored_as_read && !rules.force_schema {
-            self.existing(false)?.watching(sink)
+            self.existing_objects_reader(false)?
+                .skip_changed_objects_in(sink)
         } else if may_have_some {
             sink
         } else {

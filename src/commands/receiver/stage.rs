@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::compare::verify::stage::Verification;
-use crate::commands::receiver::creation::Made;
-use crate::commands::session::facts::learned_by;
+use crate::commands::receiver::creation::PreparedCollection;
+use crate::commands::session::facts::require_stage_result;
 use crate::count::some_of;
 use crate::engine;
 use crate::error::Result;
@@ -103,7 +103,7 @@ impl engine::Stage for Stage {
 /// The results of stages that both a restore and a copy record in the journal for each target collection.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(in crate::commands) struct Shared {
+pub(in crate::commands) struct CommonTargetFacts {
     /// The result of `--verify`; `None` until the target has been compared with the source.
     pub verification: Option<Verification>,
     /// True once the target collection is handed over to the user, so that a restart no longer deletes it.
@@ -115,10 +115,10 @@ pub(in crate::commands) struct Shared {
     pub deleted_tenants: BTreeSet<Tenant>,
 }
 
-impl Shared {
+impl CommonTargetFacts {
     /// True if the stage has work to do for this target, provided that the target has not failed. Most stages skip a
     /// target that is already handed over to the user.
-    pub fn is_due(&self, stage: Stage) -> bool {
+    pub fn needs_stage(&self, stage: Stage) -> bool {
         !self.is_released
             || match stage {
                 // A later attempt may be the first one with `--verify`.
@@ -145,7 +145,11 @@ impl Shared {
 
     /// Returns the target's verdict as far as deleted tenants and, if `is_verified`, the result of `--verify` decide
     /// it. Adds a sentence for each finding to `notes`.
-    pub fn judge(&self, is_verified: bool, notes: &mut Vec<String>) -> Result<Verdict> {
+    pub fn verdict_with_notes(
+        &self,
+        is_verified: bool,
+        notes: &mut Vec<String>,
+    ) -> Result<Verdict> {
         let mut verdict = Verdict::Complete;
         if !self.deleted_tenants.is_empty() {
             let names = Vec::from_iter(self.deleted_tenants.iter().map(Tenant::as_str));
@@ -154,7 +158,7 @@ impl Shared {
             verdict = Verdict::Incomplete;
         }
         if is_verified {
-            let found = learned_by(Stage::Verify, self.verification.as_ref())?;
+            let found = require_stage_result(Stage::Verify, self.verification.as_ref())?;
             notes.extend(found.findings.iter().cloned());
             verdict = verdict.max(found.verdict);
         }
@@ -162,7 +166,7 @@ impl Shared {
     }
 
     /// The digests that `--verify` has computed of the source and the target; `None` if there are none.
-    pub fn digests(&self) -> Option<&[String; 2]> {
+    pub fn verified_digests(&self) -> Option<&[String; 2]> {
         self.verification.as_ref()?.digests.as_ref()
     }
 }
@@ -172,8 +176,8 @@ impl Shared {
 pub(in crate::commands) trait TargetFacts: Send + Sync {
     /// The result of [`Stage::Create`]: the target's schema, and what the target held before the job. Fails if that
     /// stage has not recorded a result.
-    fn made(&self) -> Result<&Made>;
+    fn creation_result(&self) -> Result<&PreparedCollection>;
     /// The results that restore and copy record in the same form.
-    fn shared(&self) -> &Shared;
-    fn shared_mut(&mut self) -> &mut Shared;
+    fn shared(&self) -> &CommonTargetFacts;
+    fn shared_mut(&mut self) -> &mut CommonTargetFacts;
 }

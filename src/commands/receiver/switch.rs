@@ -6,8 +6,8 @@
 
 use crate::commands::live::permissions::{self, Step};
 use crate::commands::live::server::ServerHandle;
-use crate::commands::receiver::roles::locked_out_roles;
-use crate::commands::receiver::tenants::has_aliases;
+use crate::commands::receiver::roles::locked_out_roles_warning;
+use crate::commands::receiver::tenants::version_supports_aliases;
 use crate::commands::receiver::{Caution, Target, TargetPlan};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -20,14 +20,14 @@ use crate::weaviate::Collection;
 
 /// The key in a copy's state for the alias that `--switch-alias` names. A later attempt of a copy may add that flag, so
 /// the alias is not part of the job's identity, as it is in a restore.
-pub(in crate::commands) const ALIAS: Note<String> = Note::named("alias");
+pub(in crate::commands) const COPY_SWITCH_ALIAS: Note<String> = Note::named("alias");
 
 /// The key in the job's state for a warning that is shown at the job's end: the job has created a new alias, while
 /// other aliases still lead to the source.
-const NEW_ALIAS: Note<String> = Note::named("new alias");
+const NEW_ALIAS_WARNING: Note<String> = Note::named("new alias");
 
 /// What a job has recorded about the alias that `--switch-alias` is to point at one of its targets.
-pub(in crate::commands) struct Switch {
+pub(in crate::commands) struct AliasSwitch {
     pub alias: CollectionName,
     /// The collection that the alias led to when the user confirmed the job; `None` if the alias did not exist.
     pub previous: Option<String>,
@@ -38,33 +38,38 @@ pub(in crate::commands) struct Switch {
 
 /// The key in the job's state for the collection that a target's alias led to before the job. Restore and copy store it
 /// under different names.
-fn previous(state: &State, member: Member) -> Note<String> {
+fn note_for_previous_alias_target(state: &State, member: Member) -> Note<String> {
     let is_copy = state.spec.identity.kind == JobKind::Copy;
     Note::named(if is_copy { "aliased" } else { "alias led to" }).of_member(member)
 }
 
-impl Switch {
+impl AliasSwitch {
     /// Reads from the job's state which alias is to be pointed at the target `member`; `None` if the job switches no
     /// alias for it.
-    pub(super) fn of(state: &State, member: Member) -> Result<Option<Self>> {
+    pub(super) fn from_job_state(state: &State, member: Member) -> Result<Option<Self>> {
         let job = &state.spec.identity;
         let at = member as usize;
         let setting = format!("alias of {}", job.targets().nth(at).unwrap_or_default());
-        let noted = ALIAS.of_member(member).of(state)?;
+        let noted = COPY_SWITCH_ALIAS.of_member(member).of(state)?;
         let Some(alias) = noted.as_deref().or(job.setting(&setting)) else {
             return Ok(None);
         };
         let source = job.collections.get(at).unwrap_or(&job.source);
-        Ok(Some(Switch {
+        Ok(Some(AliasSwitch {
             alias: CollectionName::parse(alias)?,
-            previous: previous(state, member).of(state)?,
+            previous: note_for_previous_alias_target(state, member).of(state)?,
             source: noted.is_some().then(|| source.clone()),
         }))
     }
 
     /// True if the alias already leads to the target; `now` is the collection that it currently leads to. Fails if
     /// somebody has pointed the alias at a third collection, which is neither its previous one nor the source.
-    pub(super) fn is_done(&self, job: &JobId, target: &str, now: Option<&str>) -> Result<bool> {
+    pub(super) fn check_leads_to_target(
+        &self,
+        job: &JobId,
+        target: &str,
+        now: Option<&str>,
+    ) -> Result<bool> {
         let known = [
             Some(target),
             self.previous.as_deref(),
@@ -89,7 +94,7 @@ impl TargetPlan {
     /// Plans `--switch-alias`: refuses an alias that cannot be switched, notes in `aliased` where it leads now, and
     /// adds cautions. If the alias does not exist, returns the aliases of `source`, because the user may have meant one
     /// of them.
-    pub async fn plan_switch(
+    pub async fn plan_alias_switch(
         &mut self,
         session: &Session,
         alias: &str,
@@ -105,11 +110,11 @@ impl TargetPlan {
                 .with_kept("nothing was changed")
                 .with_hint(hint))
         };
-        if !has_aliases(version) {
+        if !version_supports_aliases(version) {
             let message = format!("{address} runs Weaviate {version}, which has no aliases");
             return refuse(Kind::Incompatible, message, "leave out --switch-alias");
         }
-        if let Collection::Found(_) = session.at(client).collection(&alias).await? {
+        if let Collection::Found(_) = session.server_handle(client).collection(&alias).await? {
             let message =
                 format!("`{alias}` at {address} is a collection and cannot become an alias");
             return refuse(
@@ -118,18 +123,21 @@ impl TargetPlan {
                 "pass another name to --switch-alias",
             );
         }
-        self.aliased = session.at(client).alias_target(&alias).await?;
+        self.aliased = session.server_handle(client).alias_target(&alias).await?;
         let step = self
             .aliased
             .as_ref()
             .map_or(Step::CreateAlias, |_| Step::SwitchAlias);
-        permissions::check(session, client, name.as_str(), &[Some(step)]).await?;
+        permissions::check_key_allows_steps(session, client, name.as_str(), &[Some(step)]).await?;
         if let Some(old) = &self.aliased {
-            let cautions = locked_out_roles(session, client, old, name).await?;
+            let cautions = locked_out_roles_warning(session, client, old, name).await?;
             self.cautions.extend(cautions);
             return Ok(Vec::new());
         }
-        let (others, _) = session.at(client).visible_aliases(source).await?;
+        let (others, _) = session
+            .server_handle(client)
+            .visible_aliases(source)
+            .await?;
         let caution = if others.is_empty() || source == name {
             Caution::new(
                 "new alias",
@@ -150,18 +158,20 @@ impl TargetPlan {
     }
 
     /// True if the alias of `--switch-alias` already leads to the target.
-    pub fn is_aliased(&self) -> bool {
+    pub fn is_alias_already_switched(&self) -> bool {
         self.aliased.as_ref() == Some(&self.name)
     }
 
     /// Records in the state of a new job which collection the alias leads to before the switch, and the warning if a
     /// new alias is created beside those of the source.
-    pub(super) fn note_switch(&self, state: &mut State) {
+    pub(super) fn record_planned_switch(&self, state: &mut State) {
         if let Some(old) = &self.aliased {
-            previous(state, self.member).set(state, &old.to_string());
+            note_for_previous_alias_target(state, self.member).set(state, &old.to_string());
         }
         if let Some(caution) = self.cautions.iter().find(|it| it.topic == "other alias") {
-            NEW_ALIAS.of_member(self.member).set(state, &caution.text);
+            NEW_ALIAS_WARNING
+                .of_member(self.member)
+                .set(state, &caution.text);
         }
     }
 }
@@ -169,37 +179,39 @@ impl TargetPlan {
 impl Target<'_> {
     /// The alias that `--switch-alias` is to point at this target, as the job has recorded it; `None` if no attempt of
     /// the job has named one.
-    pub fn switch(&self) -> Result<Option<Switch>> {
-        Switch::of(&self.folder.state()?, self.member)
+    pub fn recorded_alias_switch(&self) -> Result<Option<AliasSwitch>> {
+        AliasSwitch::from_job_state(&self.folder.state()?, self.member)
     }
 
     /// The warning for the end of the job that its alias is new, while applications may still reach the source through
     /// other aliases; `None` if that is not so.
-    pub fn note_of_new_alias(&self) -> Result<Option<String>> {
-        NEW_ALIAS.of_member(self.member).of(&self.folder.state()?)
+    pub fn new_alias_warning(&self) -> Result<Option<String>> {
+        NEW_ALIAS_WARNING
+            .of_member(self.member)
+            .of(&self.folder.state()?)
     }
 
     /// Asks the server whether the alias of `--switch-alias` leads to the target; false if the job has no such alias.
     /// Fails if somebody has pointed the alias at a third collection.
-    pub async fn is_switched(&self, policy: &Policy) -> Result<bool> {
-        let Some(switch) = self.switch()? else {
+    pub async fn is_alias_switched(&self, policy: &Policy) -> Result<bool> {
+        let Some(switch) = self.recorded_alias_switch()? else {
             return Ok(false);
         };
         let now = ServerHandle::new(policy, &self.client)
             .alias_target(&switch.alias)
             .await?;
         let now = now.as_ref().map(CollectionName::as_str);
-        switch.is_done(self.folder.id(), self.name.as_str(), now)
+        switch.check_leads_to_target(self.folder.id(), self.name.as_str(), now)
     }
 
     /// Points the alias of `--switch-alias` at the target, and does nothing if the job has no such alias. Applications
     /// see the switch as one step.
     pub async fn switch_alias(&self, policy: &Policy) -> Result<()> {
-        let Some(Switch { alias, .. }) = self.switch()? else {
+        let Some(AliasSwitch { alias, .. }) = self.recorded_alias_switch()? else {
             return Ok(());
         };
         self.guard.check().await?;
-        self.claim_alias(alias.as_str())?;
+        self.record_expected_alias(alias.as_str())?;
         let client = &self.client;
         let name = &self.name;
         if let Err(error) = ServerHandle::new(policy, client)

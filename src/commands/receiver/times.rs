@@ -3,14 +3,14 @@
 //! The server sets both times again for every object that a job writes. That changes the results of queries if the
 //! collection indexes these times, so the plan then has a caution.
 
-use crate::commands::receiver::{Caution, Rules};
+use crate::commands::receiver::{Caution, TargetRules};
 use crate::error::Result;
 use crate::model::Definition;
 
-impl Rules {
+impl TargetRules {
     /// Returns a caution that sorting and filtering by creation or update time will give other results after the job,
     /// because the server sets new times. `None` unless the target's schema has `indexTimestamps`.
-    pub fn new_times(&self, target: &Definition) -> Result<Option<Caution>> {
+    pub fn caution_about_new_timestamps(&self, target: &Definition) -> Result<Option<Caution>> {
         let is_indexed = target.value()?["invertedIndexConfig"]["indexTimestamps"] == true;
         Ok(is_indexed.then(|| Caution {
             topic: "times",

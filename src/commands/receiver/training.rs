@@ -20,7 +20,7 @@ use crate::weaviate::Quantizers;
 /// How far the training state of a source's quantizers (vector compression) applies to the target of a restore or a
 /// copy.
 #[derive(Clone, Copy)]
-pub(in crate::commands) enum Likeness {
+pub(in crate::commands) enum TrainingLikeness {
     /// The target has the same quantizers as the source, and gets all its objects.
     Same,
     /// The target has the same quantizers as the source but gets only some of its objects, which may be too few to
@@ -31,13 +31,13 @@ pub(in crate::commands) enum Likeness {
     Other,
 }
 
-impl Likeness {
+impl TrainingLikeness {
     /// Reduces the training state of the source's quantizers to the part that applies to the target.
-    pub fn apply(self, source: Training) -> Training {
+    pub fn adapt_source_training(self, source: Training) -> Training {
         match self {
-            Likeness::Same => source,
-            Likeness::Selection => source.of_selection(),
-            Likeness::Other => Training::default(),
+            TrainingLikeness::Same => source,
+            TrainingLikeness::Selection => source.of_selection(),
+            TrainingLikeness::Other => Training::default(),
         }
     }
 }
@@ -45,22 +45,26 @@ impl Likeness {
 impl Target<'_> {
     /// Compares the target's quantizers with those in the source's schema, to tell how far the source's training state
     /// applies. `is_selection` is true if the job writes only some of the source's objects.
-    pub fn likeness(&self, source: &Definition, is_selection: bool) -> Result<Likeness> {
+    pub fn training_likeness_to_source(
+        &self,
+        source: &Definition,
+        is_selection: bool,
+    ) -> Result<TrainingLikeness> {
         let both = Quantizers::of(source)?.zip(Quantizers::of(&self.definition)?);
         let is_alike = both.is_some_and(|(theirs, ours)| ours.are_like(&theirs));
         Ok(match (is_alike, is_selection) {
-            (true, false) => Likeness::Same,
-            (true, true) => Likeness::Selection,
-            (false, _) => Likeness::Other,
+            (true, false) => TrainingLikeness::Same,
+            (true, true) => TrainingLikeness::Selection,
+            (false, _) => TrainingLikeness::Other,
         })
     }
 
     /// Builds the trainer for the target's quantizers (vector compression). `None` if the target, whose schema on the
     /// server is `made`, has nothing to train.
-    pub fn trainer(&self, made: &Definition) -> Result<Option<Trainer>> {
+    pub fn quantizer_trainer(&self, made: &Definition) -> Result<Option<Trainer>> {
         Ok(Quantizers::of(made)?.map(|quantizers| Trainer {
             session: self.session.clone(),
-            live: self.handle(made),
+            live: self.collection_handle(made),
             folder: self.folder.clone(),
             guard: self.guard.clone(),
             inactive: self.inactive.clone(),
@@ -71,7 +75,7 @@ impl Target<'_> {
     /// Wraps the sink of the first pass so that it activates tenants as they are needed and, in a collection that the
     /// job has created, has the quantizers trained while objects are written. `totals` has the final number of objects
     /// of each tenant, where that is known.
-    pub fn training<K: Sink>(
+    pub fn wrap_sink_with_training<K: Sink>(
         &self,
         sink: K,
         job: &Job,
@@ -79,15 +83,16 @@ impl Target<'_> {
         source: SourceTraining,
         totals: &[(Tenant, u64)],
     ) -> Result<ActivatingSink<TrainingSink<K>>> {
-        self.forget_searched()?;
+        self.discard_saved_search_progress()?;
         // The other processes of a partitioned job would not wait.
-        let may_train = self.is_created()? && !self.inactive.is_share();
+        let may_train =
+            self.is_created_and_unreleased()? && !self.inactive.is_share_of_partitioned_job();
         let mut early = None;
-        if let Some(trainer) = self.trainer(made)?.filter(|_| may_train) {
+        if let Some(trainer) = self.quantizer_trainer(made)?.filter(|_| may_train) {
             let totals = BTreeMap::from_iter(totals.iter().cloned());
             // The journal may have been lost during a training.
-            let has_begun =
-                self.has_begun(job) || !paused::recorded(&self.folder, &self.name)?.is_empty();
+            let has_begun = self.may_have_received_batches(job)
+                || !paused::paused_tenants(&self.folder, &self.name)?.is_empty();
             early = Some(EarlyTraining::new(trainer, source, totals, has_begun)?);
         }
         let sink = TrainingSink::new(sink, early);

@@ -6,20 +6,20 @@
 
 use serde_json::{Value, json};
 
-use crate::commands::receiver::index_type::kept_settings;
-use crate::commands::receiver::patch::merge;
+use crate::commands::receiver::index_type::settings_kept_for_new_index_type;
+use crate::commands::receiver::patch::apply_merge_patch;
 use crate::error::Result;
 use crate::model::set_member;
 
 /// The top-level members of a schema that configure its unnamed vector.
-const SETTINGS: [&str; 3] = ["vectorizer", "vectorIndexType", "vectorIndexConfig"];
+const UNNAMED_VECTOR_SETTINGS: [&str; 3] = ["vectorizer", "vectorIndexType", "vectorIndexConfig"];
 
 /// The vector name `default`, which clients use for the unnamed vector. The server refuses a named vector with this
 /// name beside an unnamed one.
-pub(super) const DEFAULT: &str = "default";
+pub(super) const DEFAULT_VECTOR_NAME: &str = "default";
 
 /// True if the JSON schema `class` has an unnamed vector: it has a top-level index type, or no named vectors.
-pub(super) fn has_unnamed(class: &Value) -> bool {
+pub(super) fn has_unnamed_vector(class: &Value) -> bool {
     !class["vectorIndexType"].is_null()
         || class["vectorConfig"]
             .as_object()
@@ -28,20 +28,24 @@ pub(super) fn has_unnamed(class: &Value) -> bool {
 
 /// The name of the new named vector in the `target` schema that takes over from the unnamed vector of `source`: either
 /// `default`, or the target's only vector. `None` if there is no such vector.
-pub(super) fn heir<'a>(source: &Value, target: &'a Value) -> Option<&'a str> {
+pub(super) fn successor_of_unnamed_vector<'a>(
+    source: &Value,
+    target: &'a Value,
+) -> Option<&'a str> {
     let named = target["vectorConfig"]
         .as_object()
-        .filter(|_| has_unnamed(source))?;
-    let is_only = named.len() == 1 && !has_unnamed(target);
-    let is_heir =
-        |name: &&String| source["vectorConfig"][*name].is_null() && (is_only || *name == DEFAULT);
+        .filter(|_| has_unnamed_vector(source))?;
+    let is_only = named.len() == 1 && !has_unnamed_vector(target);
+    let is_heir = |name: &&String| {
+        source["vectorConfig"][*name].is_null() && (is_only || *name == DEFAULT_VECTOR_NAME)
+    };
     named.keys().find(is_heir).map(String::as_str)
 }
 
 /// Moves the index and vectorizer settings of the unnamed vector of `source` to the named vector that replaces it in
 /// `target`, if there is one. Settings that the patch has given the named vector take precedence.
-pub(super) fn move_settings(source: &Value, target: &mut Value) -> Result<()> {
-    let Some(name) = heir(source, target).map(str::to_owned) else {
+pub(super) fn move_settings_to_named_vector(source: &Value, target: &mut Value) -> Result<()> {
+    let Some(name) = successor_of_unnamed_vector(source, target).map(str::to_owned) else {
         return Ok(());
     };
     // A setting comes from `target`, where the patch may have changed it, or from `source` if the patch has removed it.
@@ -61,7 +65,7 @@ pub(super) fn move_settings(source: &Value, target: &mut Value) -> Result<()> {
     if !settings.is_null() {
         index["vectorIndexConfig"] = settings.clone();
     }
-    if let Some(kept) = kept_settings(&index, &asked) {
+    if let Some(kept) = settings_kept_for_new_index_type(&index, &asked) {
         index["vectorIndexConfig"] = kept;
     }
     let module = old("vectorizer")["vectorizer"]
@@ -75,9 +79,9 @@ pub(super) fn move_settings(source: &Value, target: &mut Value) -> Result<()> {
         let settings = all.find(|it| it.is_object()).cloned();
         index["vectorizer"] = json!({module: settings.unwrap_or_else(|| json!({}))});
     }
-    merge(&mut index, &asked);
+    apply_merge_patch(&mut index, &asked);
     if let Some(class) = target.as_object_mut() {
-        class.retain(|name, _| !SETTINGS.contains(&name.as_str()));
+        class.retain(|name, _| !UNNAMED_VECTOR_SETTINGS.contains(&name.as_str()));
     }
     set_member(target, &["vectorConfig", &name], index)
 }

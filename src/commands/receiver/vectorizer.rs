@@ -8,13 +8,13 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::commands::receiver::patch::{names_properties, refusal};
+use crate::commands::receiver::patch::{holds_property_names, invalid_schema_error};
 use crate::error::Result;
 use crate::model::{DataType, Definition, PropertyType, is_same_setting, set_member};
 
 /// True for a `ref2vec` module, which computes a vector from the references of an object at every write. Such a module
 /// calls no external service.
-pub(in crate::commands) fn reads_references(module: &str) -> bool {
+pub(in crate::commands) fn is_ref2vec_module(module: &str) -> bool {
     module.starts_with("ref2vec")
 }
 
@@ -33,12 +33,12 @@ pub(super) struct Vectorizer {
 
 impl Vectorizer {
     /// All vectorizers of a schema, except the `ref2vec` modules, which read references instead of properties.
-    pub fn all(definition: &Definition) -> Result<Vec<Self>> {
+    pub fn all_in_schema(definition: &Definition) -> Result<Vec<Self>> {
         let mut all = definition.vectorizers()?;
         let class = definition.value()?;
-        all.retain(|(_, module)| !reads_references(module));
+        all.retain(|(_, module)| !is_ref2vec_module(module));
         let one = |(vector, module): (String, String)| Vectorizer {
-            settings: path_of(&vector, &module)
+            settings: module_settings_path(&vector, &module)
                 .iter()
                 .fold(&class, |it, name| &it[*name])
                 .clone(),
@@ -51,44 +51,44 @@ impl Vectorizer {
 
     /// The vectorizer that computes the vector with this name in a schema; `None` if it has none, or a `ref2vec`
     /// module.
-    pub fn of(definition: &Definition, vector: &str) -> Result<Option<Self>> {
-        Ok(Vectorizer::all(definition)?
+    pub fn for_vector(definition: &Definition, vector: &str) -> Result<Option<Self>> {
+        Ok(Vectorizer::all_in_schema(definition)?
             .into_iter()
             .find(|it| it.vector == vector))
     }
 
     /// The JSON schema of the collection's property with this name.
-    fn property(&self, name: &str) -> Option<&Value> {
+    fn property_schema(&self, name: &str) -> Option<&Value> {
         self.properties.iter().find(|it| it["name"] == name)
     }
 
     /// The value of a setting, such as `skip`, that one property has for this vectorizer's module; null if it is not
     /// set.
-    fn setting_of(&self, property: &str, setting: &str) -> &Value {
-        self.property(property).map_or(&Value::Null, |it| {
+    fn module_setting_of_property(&self, property: &str, setting: &str) -> &Value {
+        self.property_schema(property).map_or(&Value::Null, |it| {
             &it["moduleConfig"][&self.module][setting]
         })
     }
 
     /// The properties that the vectorizer's settings list explicitly as its inputs. The module reads them even if their
     /// own settings say `skip`.
-    fn listed(&self) -> BTreeSet<&str> {
+    fn explicitly_listed_inputs(&self) -> BTreeSet<&str> {
         let settings = self.settings.as_object().into_iter().flatten();
         let lists = settings
-            .filter(|it| names_properties(it.0))
+            .filter(|it| holds_property_names(it.0))
             .filter_map(|it| it.1.as_array());
         lists.flatten().filter_map(Value::as_str).collect()
     }
 
     /// The names of the properties whose values the vectorizer sends to its service, as of Weaviate 1.39: those that
     /// its settings list, or else all texts that are not skipped.
-    pub fn inputs(&self) -> BTreeSet<String> {
-        let listed = self.listed();
+    pub fn input_properties(&self) -> BTreeSet<String> {
+        let listed = self.explicitly_listed_inputs();
         let is_read = |property: &&Value| {
             let name = property["name"].as_str().unwrap_or_default();
             let data_type = property["dataType"][0].as_str().unwrap_or_default();
             let is_text = PropertyType::new(name, data_type).data_type == DataType::Text;
-            listed.contains(name) || listed.is_empty() && is_text && !self.skips(name)
+            listed.contains(name) || listed.is_empty() && is_text && !self.skips_property(name)
         };
         let read = self.properties.iter().filter(is_read);
         read.filter_map(|it| Some(it["name"].as_str()?.to_owned()))
@@ -97,17 +97,17 @@ impl Vectorizer {
 
     /// True if the schema keeps this property from the vectorizer's service, whatever its type: the vectorizer lists
     /// other inputs, or it lists none and the property has `skip`.
-    pub fn skips(&self, property: &str) -> bool {
-        let listed = self.listed();
+    pub fn skips_property(&self, property: &str) -> bool {
+        let listed = self.explicitly_listed_inputs();
         if listed.is_empty() {
-            return *self.setting_of(property, "skip") == true;
+            return *self.module_setting_of_property(property, "skip") == true;
         }
-        self.property(property).is_some() && !listed.contains(property)
+        self.property_schema(property).is_some() && !listed.contains(property)
     }
 
     /// True if both vectorizers use the same module. A module with `-palm` in its name is the same as the one with
     /// `-google`.
-    pub fn has_module_of(&self, other: &Vectorizer) -> bool {
+    pub fn has_same_module_as(&self, other: &Vectorizer) -> bool {
         let [one, two] = [self, other].map(|it| it.module.replace("-palm", "-google"));
         one == two
     }
@@ -115,8 +115,8 @@ impl Vectorizer {
     /// Describes the first difference in module or settings that makes the `new` vectorizer compute other vectors than
     /// this one; `None` if there is none. `has_defaults` is true if a server has filled in the defaults of `new`; a
     /// setting that this vectorizer lacks is then no difference.
-    pub fn change_to(&self, new: &Vectorizer, has_defaults: bool) -> Option<String> {
-        if !self.has_module_of(new) {
+    pub fn describe_model_change(&self, new: &Vectorizer, has_defaults: bool) -> Option<String> {
+        if !self.has_same_module_as(new) {
             return Some(format!("from `{}` to `{}`", self.module, new.module));
         }
         let both = [self, new].map(|it| it.settings.as_object());
@@ -124,7 +124,7 @@ impl Vectorizer {
         settings.find_map(|(name, _)| {
             let (old, new) = (&self.settings[name], &new.settings[name]);
             let differs = !(is_same_setting(old, new) || has_defaults && old.is_null());
-            let shapes = shapes_vectors(name)
+            let shapes = setting_affects_vectors(name)
                 || name == "vectorizeClassName" && !old.is_null() && !new.is_null();
             (differs && shapes).then(|| format!("`{name}` from {old} to {new}"))
         })
@@ -133,22 +133,23 @@ impl Vectorizer {
     /// Describes how the text that is vectorized changes if the `new` vectorizer reads these `inputs` instead of this
     /// vectorizer's; `None` if the text stays the same. Inputs that the source's schema lacks are ignored, because they
     /// have no values.
-    pub fn change_of_inputs(
+    pub fn describe_input_change(
         &self,
         new: &Vectorizer,
         mut inputs: BTreeSet<String>,
     ) -> Option<String> {
-        let old = self.inputs();
-        inputs.retain(|name| self.property(name).is_some());
+        let old = self.input_properties();
+        inputs.retain(|name| self.property_schema(name).is_some());
         if old != inputs {
             return Some(format!(
                 "it reads {} instead of {}",
-                listed(&inputs),
-                listed(&old)
+                join_property_names(&inputs),
+                join_property_names(&old)
             ));
         }
-        let has_name =
-            |it: &Vectorizer, name: &str| *it.setting_of(name, "vectorizePropertyName") == true;
+        let has_name = |it: &Vectorizer, name: &str| {
+            *it.module_setting_of_property(name, "vectorizePropertyName") == true
+        };
         let changed = old
             .iter()
             .find(|name| has_name(self, name) != has_name(new, name));
@@ -157,7 +158,7 @@ impl Vectorizer {
 }
 
 /// The names of properties as a comma-separated list for a message, or "no property" if there are none.
-pub(super) fn listed(names: &BTreeSet<String>) -> String {
+pub(super) fn join_property_names(names: &BTreeSet<String>) -> String {
     if names.is_empty() {
         return "no property".to_owned();
     }
@@ -166,7 +167,7 @@ pub(super) fn listed(names: &BTreeSet<String>) -> String {
 
 /// The JSON path in a schema at which the settings of `module` for `vector` are. The empty name stands for the unnamed
 /// vector.
-fn path_of<'a>(vector: &'a str, module: &'a str) -> Vec<&'a str> {
+fn module_settings_path<'a>(vector: &'a str, module: &'a str) -> Vec<&'a str> {
     match vector {
         "" => vec!["moduleConfig", module],
         _ => vec!["vectorConfig", vector, "vectorizer", module],
@@ -175,7 +176,7 @@ fn path_of<'a>(vector: &'a str, module: &'a str) -> Vec<&'a str> {
 
 /// True if the vectorizer setting with this name chooses the model or its input, and so changes the vectors, unlike an
 /// address or an account. The list covers the modules of Weaviate 1.39.
-fn shapes_vectors(setting: &str) -> bool {
+fn setting_affects_vectors(setting: &str) -> bool {
     const OTHERS: [&str; 7] = [
         "deploymentId",
         "dimensions",
@@ -194,8 +195,11 @@ fn shapes_vectors(setting: &str) -> bool {
 /// Returns the `target` schema in which each new or changed vectorizer reads no more properties than the vectorizers of
 /// `source` did, unless the schema explicitly says so. The settings of modules that are no longer used are removed,
 /// because the server would refuse them.
-pub(in crate::commands) fn inherit(source: &Definition, target: &Definition) -> Result<Definition> {
-    let old = Vectorizer::all(source)?;
+pub(in crate::commands) fn inherit_vectorizer_settings(
+    source: &Definition,
+    target: &Definition,
+) -> Result<Definition> {
+    let old = Vectorizer::all_in_schema(source)?;
     let mut class = target.value()?;
     // A patch that names a new module for a named vector leaves the old one beside it.
     for it in &old {
@@ -226,7 +230,7 @@ pub(in crate::commands) fn inherit(source: &Definition, target: &Definition) -> 
             )?;
         }
     }
-    let new = Vectorizer::all(&Definition::parse(class.to_string())?)?;
+    let new = Vectorizer::all_in_schema(&Definition::parse(class.to_string())?)?;
     for it in &new {
         let replaces = |old: &&Vectorizer| old.vector == it.vector;
         let is_renamed =
@@ -235,21 +239,21 @@ pub(in crate::commands) fn inherit(source: &Definition, target: &Definition) -> 
             .iter()
             .find(replaces)
             .or_else(|| old.iter().find(is_renamed).filter(|_| old.len() == 1));
-        inherit_one(&mut class, it, earlier, &old)?;
+        inherit_settings_for_one_vectorizer(&mut class, it, earlier, &old)?;
     }
     for it in &old {
         let has_unnamed = new
             .iter()
             .any(|new| new.module == it.module && new.vector.is_empty());
         if it.vector.is_empty() && !has_unnamed {
-            remove_module(&mut class, &it.module);
+            remove_module_settings(&mut class, &it.module);
         }
         if new.iter().all(|new| new.module != it.module) {
             let properties = class.get_mut("properties").and_then(Value::as_array_mut);
             properties
                 .into_iter()
                 .flatten()
-                .for_each(|property| remove_module(property, &it.module));
+                .for_each(|property| remove_module_settings(property, &it.module));
         }
     }
     if class == target.value()? {
@@ -261,7 +265,7 @@ pub(in crate::commands) fn inherit(source: &Definition, target: &Definition) -> 
 /// Changes the JSON schema `class` so that the vectorizer `new` inherits which properties are skipped and which names
 /// are vectorized. `earlier` is the vectorizer that it replaces, if any, and `all` are the vectorizers of the source.
 /// Fails if a vector needs its own list of inputs and no property is left for it.
-fn inherit_one(
+fn inherit_settings_for_one_vectorizer(
     class: &mut Value,
     new: &Vectorizer,
     earlier: Option<&Vectorizer>,
@@ -277,18 +281,18 @@ fn inherit_one(
     if let Some(earlier) = successor_of.filter(|_| new.module.starts_with("text2")) {
         for name in ["properties", "vectorizeClassName"] {
             if new.settings[name].is_null() && !earlier.settings[name].is_null() {
-                let path = [path_of(&new.vector, &new.module), vec![name]].concat();
+                let path = [module_settings_path(&new.vector, &new.module), vec![name]].concat();
                 set_member(class, &path, earlier.settings[name].clone())?;
             }
         }
     }
-    let path = path_of(&new.vector, &new.module);
-    let has_list = !new.listed().is_empty()
+    let path = module_settings_path(&new.vector, &new.module);
+    let has_list = !new.explicitly_listed_inputs().is_empty()
         || path.iter().fold(&*class, |it, name| &it[*name])["properties"].is_array();
     // A property's settings hold for all vectors of a module, so a further vector of that module gets its own list of
     // inputs instead.
     let takes_list = earlier.is_none() && all.iter().any(|it| it.module == new.module);
-    let mut read = new.inputs();
+    let mut read = new.input_properties();
     let mut withholds = false;
     let properties = class.get_mut("properties").and_then(Value::as_array_mut);
     for property in properties.into_iter().flatten() {
@@ -297,16 +301,16 @@ fn inherit_one(
         let is_on = |old: &Vectorizer, setting: &str| {
             let own = &property["moduleConfig"][&old.module][setting];
             *(if own.is_null() {
-                old.setting_of(&name, setting)
+                old.module_setting_of_property(&name, setting)
             } else {
                 own
             }) == true
         };
         let skips = |old: &Vectorizer| {
-            if old.listed().is_empty() {
+            if old.explicitly_listed_inputs().is_empty() {
                 is_on(old, "skip")
             } else {
-                old.skips(&name)
+                old.skips_property(&name)
             }
         };
         let is_skipped = match earlier {
@@ -317,14 +321,15 @@ fn inherit_one(
         let has_name = earlier.is_some_and(|old| is_on(old, "vectorizePropertyName"));
         // The server has added `"skip": false` for the old modules, so there it does not mean that the user asks for
         // the property.
-        let is_default = all
-            .iter()
-            .any(|it| it.module == new.module && *it.setting_of(&name, "skip") == false);
-        let is_asked_for = *new.setting_of(&name, "skip") == false && !is_default;
+        let is_default = all.iter().any(|it| {
+            it.module == new.module && *it.module_setting_of_property(&name, "skip") == false
+        });
+        let is_asked_for = *new.module_setting_of_property(&name, "skip") == false && !is_default;
         let is_skipped = is_skipped && !is_asked_for && !has_list;
         withholds |= is_skipped && read.remove(&name);
         for (setting, is_inherited) in [("skip", is_skipped), ("vectorizePropertyName", has_name)] {
-            let is_open = setting == "skip" || new.setting_of(&name, setting).is_null();
+            let is_open =
+                setting == "skip" || new.module_setting_of_property(&name, setting).is_null();
             if is_inherited && is_open && !takes_list {
                 set_member(
                     property,
@@ -342,7 +347,7 @@ fn inherit_one(
             "the vectorizers of the source skip every property that vector `{}` could read",
             new.vector
         );
-        return Err(refusal(
+        return Err(invalid_schema_error(
             message,
             "list its source properties in the setting `properties` of its vectorizer",
         ));
@@ -352,7 +357,7 @@ fn inherit_one(
 
 /// Removes the settings of a module from the `moduleConfig` of `owner`, the JSON schema of a collection or a property.
 /// A `moduleConfig` that becomes empty is removed too.
-fn remove_module(owner: &mut Value, module: &str) {
+fn remove_module_settings(owner: &mut Value, module: &str) {
     let Some(owner) = owner.as_object_mut() else {
         return;
     };

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::commands::live::obligations::definition::active;
-use crate::commands::live::tenants::WINDOW;
+use crate::commands::live::obligations::definition::active_tenants_among;
+use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::inactive::{InactiveTenants, TenantsInUse};
 use crate::commands::receiver::Target;
@@ -19,22 +19,28 @@ impl Target<'_> {
     /// Divides the target's tenants into windows, the groups that a stage works on together with `with_tenants_active`.
     /// The first window has all tenants that are active anyway; each of the others has a few of the job's inactive
     /// tenants. Each window is sorted, and none is empty.
-    pub async fn windows(&self) -> Result<Vec<Vec<Tenant>>> {
+    pub async fn tenant_windows(&self) -> Result<Vec<Vec<Tenant>>> {
         if !self.definition.has_tenants()? {
             return Ok(vec![vec![Tenant::NONE]]);
         }
-        let inactive = Vec::from_iter(self.inactive_tenants().await?);
-        let mut first = active(&self.session.at(&self.client).tenants(&self.name).await?);
+        let inactive = Vec::from_iter(self.deactivate_and_list_inactive_tenants().await?);
+        let mut first = active_tenants_among(
+            &self
+                .session
+                .server_handle(&self.client)
+                .tenants(&self.name)
+                .await?,
+        );
         first.retain(|tenant| inactive.binary_search(tenant).is_err());
         first.sort();
         let mut windows = Vec::from_iter((!first.is_empty()).then_some(first));
-        windows.extend(inactive.chunks(WINDOW).map(<[Tenant]>::to_vec));
+        windows.extend(inactive.chunks(TENANTS_PER_WINDOW).map(<[Tenant]>::to_vec));
         Ok(windows)
     }
 
     /// Activates those of these tenants that the job keeps inactive, does `work`, and deactivates them again. Calls
     /// must not be nested. After an error the tenants stay active until the job continues or is cancelled.
-    pub async fn with_active<T>(
+    pub async fn with_tenants_active<T>(
         &self,
         tenants: &[Tenant],
         work: impl Future<Output = Result<T>>,
@@ -55,16 +61,16 @@ impl Target<'_> {
 
     /// The inactive tenants that a reader of the whole target must activate, with the job folder in which the reader
     /// records that.
-    pub async fn to_activate(&self) -> Result<TenantsToActivate> {
+    pub async fn tenants_to_activate(&self) -> Result<TenantsToActivate> {
         Ok(TenantsToActivate {
-            tenants: self.inactive_tenants().await?,
+            tenants: self.deactivate_and_list_inactive_tenants().await?,
             folder: self.folder.clone(),
         })
     }
 
     /// Deactivates the tenants that the job keeps inactive between two stages, if any are still active. Returns those
     /// of them that the job writes objects to.
-    pub async fn inactive_tenants(&self) -> Result<BTreeSet<Tenant>> {
+    pub async fn deactivate_and_list_inactive_tenants(&self) -> Result<BTreeSet<Tenant>> {
         let policy = self.session.context().policy;
         let deactivate = || Box::pin(self.inactive.deactivate_all());
         policy.run("deactivate tenants", deactivate).await
@@ -72,17 +78,23 @@ impl Target<'_> {
 
     /// Counts the objects in each of these inactive tenants of the target, for which the tenants are activated a few at
     /// a time.
-    pub async fn count_inactive(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
+    pub async fn count_objects_in_inactive_tenants(
+        &self,
+        tenants: &[Tenant],
+    ) -> Result<Vec<(Tenant, u64)>> {
         let mut counts = Vec::new();
-        for window in tenants.chunks(WINDOW) {
-            let count = self.session.at(&self.client).counts_of(&self.name, window);
-            counts.extend(self.with_active(window, count).await?);
+        for window in tenants.chunks(TENANTS_PER_WINDOW) {
+            let count = self
+                .session
+                .server_handle(&self.client)
+                .counts_of(&self.name, window);
+            counts.extend(self.with_tenants_active(window, count).await?);
         }
         Ok(tenants.iter().cloned().zip(counts).collect())
     }
 
     /// Activates these tenants in each of `collections`. The tenants stay active at least until the result is dropped.
-    pub async fn activate(
+    pub async fn activate_tenants_in(
         &self,
         collections: &[Arc<InactiveTenants>],
         tenants: &[Tenant],

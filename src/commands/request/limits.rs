@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::session::{RESUME_WITHIN, Session};
+use crate::commands::session::{DEFAULT_RESUME_WITHIN, Session};
 use crate::job::Tuning;
 use crate::retry::Policy;
 use crate::weaviate::Replicas;
@@ -43,7 +43,7 @@ impl Default for Limits {
             tuning: Tuning::default(),
             part_size: None,
             retry_for: Policy::default().patience,
-            resume_within: RESUME_WITHIN,
+            resume_within: DEFAULT_RESUME_WITHIN,
             allow_degraded: false,
             fail_fast: false,
             parallel_collections: NonZeroU32::MIN,

@@ -244,7 +244,7 @@ impl Work {
 
     fn make_paths_absolute(&mut self) -> Result<()> {
         for path in self.paths() {
-            *path = lookup::absolute(path)?.into();
+            *path = lookup::absolute_path(path)?.into();
         }
         Ok(())
     }

@@ -6,10 +6,10 @@ use crate::commands::compare::diff::{self, Comparison, RestoredPart};
 use crate::commands::compare::verify::stage;
 use crate::commands::inventory::reading;
 use crate::commands::listing::reconcile;
-use crate::commands::receiver::{is_done_already, repeated_outcome};
+use crate::commands::receiver::{is_finished_job_still_valid, report_job_already_done};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
-use crate::commands::session::{Outcome, Session, add_to_report, earlier_outcome};
+use crate::commands::session::{Outcome, Session, add_to_report, outcome_of_finished_job};
 use crate::error::Result;
 use crate::job::Verdict;
 use crate::journal::State;
@@ -26,16 +26,19 @@ pub(super) async fn answer_again(
 ) -> Result<Option<Outcome>> {
     let (is_merge, different) = (state.spec.identity.merge, Verdict::Different.exit_code());
     if is_merge && state.exit_code == Some(different)
-        || !is_done_already(session, &super::targets(group), state).await?
+        || !is_finished_job_still_valid(session, &super::targets(group), state).await?
     {
         return Ok(None);
     }
     let mut verified = Vec::new();
     for planned in group {
-        let is_in_use = planned.target.is_aliased() && stage::WANTED.is_in(state);
+        let is_in_use = planned.target.is_alias_already_switched() && stage::WANTED.is_in(state);
         let is_wanted = planned.request.verify && !session.is_dry_run && !is_in_use;
         if (is_wanted || is_merge) && planned.request.moves_objects(&planned.archive) {
-            let allowed = (planned.request.merge, planned.target.rules.keeps_existing());
+            let allowed = (
+                planned.request.merge,
+                planned.target.rules.may_keep_existing(),
+            );
             let found = compare(session, planned, state, allowed).await?;
             if is_merge && found.verdict_of_job() == Verdict::Different {
                 return Ok(None);
@@ -57,7 +60,7 @@ pub(super) async fn answer_again(
         [_] => "restored this archive",
         _ => "restored these archives",
     };
-    let mut outcome = earlier_outcome(session, state)?;
+    let mut outcome = outcome_of_finished_job(session, state)?;
     let lacks_tenants = |it: &&ArchivePlan| it.request.tenant_sources.is_some();
     for found in &verified {
         add_comparison(session, found, state, &mut outcome)?;
@@ -70,7 +73,7 @@ pub(super) async fn answer_again(
     {
         outcome.exit_code = outcome.exit_code.max(Verdict::Incomplete.exit_code());
     }
-    Ok(Some(repeated_outcome(session, state, done, outcome)))
+    Ok(Some(report_job_already_done(session, state, done, outcome)))
 }
 
 /// Compares the objects, which may have changed although their number has not.
@@ -87,13 +90,18 @@ pub(super) async fn compare(
         &planned.target,
         planned.precheck(session).inspect().await?.selection,
     );
-    if let Collection::Found(found) = &target.there {
-        selection
-            .left_out_properties
-            .extend(target.rules.unwritten(&target.fitted.definition, found)?);
+    if let Collection::Found(found) = &target.current_collection {
+        selection.left_out_properties.extend(
+            target
+                .rules
+                .properties_not_written(&target.fitted.definition, found)?,
+        );
         if stage::WANTED.is_in(state) && found.has_tenants()? {
             // The job itself has compared the tenants that are inactive now.
-            let active = target.handle(session, found).active_tenants().await?;
+            let active = target
+                .collection_handle(session, found)
+                .active_tenants()
+                .await?;
             selection.narrow(&active.iter().map(Tenant::to_string).collect());
         }
     }

@@ -12,7 +12,9 @@ impl ArchivePlan {
     pub(super) async fn add_cautions(&mut self, session: &Session) -> Result<()> {
         let mut lacking = Vec::new();
         self.target.cautions = self.find_cautions(session, &mut lacking).await?;
-        self.target.warn_of_erased(session, lacking).await
+        self.target
+            .warn_of_data_lost_by_overwriting(session, lacking)
+            .await
     }
 
     /// `lacking` gets each vector of the target that objects of the archive lack, with their number.
@@ -26,28 +28,36 @@ impl ArchivePlan {
         if !request.moves_objects(archive) || request.retry.is_some() {
             return Ok(all);
         }
-        let (precheck, there) = (self.precheck(session), self.target.merged_into());
+        let (precheck, there) = (self.precheck(session), self.target.schema_to_merge_into());
         let target = there.unwrap_or(&self.target.fitted.definition);
-        all.extend(rules.lost_centroids(target)?);
+        all.extend(rules.lost_centroids_warning(target)?);
         all.extend(
             rules
-                .new_times(target)?
+                .caution_about_new_timestamps(target)?
                 .filter(|_| !is_scratch(&self.target.name)),
         );
         let (computed, models) = (precheck.computed_again(there)?, precheck.new_models(there)?);
         for model in models.iter().filter(|it| !computed.contains(&it.vector)) {
-            all.push(model.kept("--revectorize"));
+            all.push(model.old_vectors_kept_warning("--revectorize"));
         }
         // The job reports an archive that cannot be read, and continues with the others.
         if request.revectorize
             && let Ok(contents) = precheck.contents(there).await
         {
-            let source = request.reshape.renamed(archive.last_definition())?;
-            let computing = self.target.computing(&source);
+            let source = request
+                .reshape
+                .schema_with_new_property_names(archive.last_definition())?;
+            let computing = self.target.vector_computation(&source);
             let objects = |names: &[String]| contents.to_be_computed(names, &computed);
-            all.extend(computing.confirmed(&models, request.moves_vectors(archive), objects)?);
+            all.extend(computing.revectorize_cautions(
+                &models,
+                request.moves_vectors(archive),
+                objects,
+            )?);
         }
-        if precheck.optional_vectors(there)?.is_empty() && !Expiry::is_by_property(target)? {
+        if precheck.optional_vectors(there)?.is_empty()
+            && !Expiry::counts_from_date_property(target)?
+        {
             return Ok(all);
         }
         // The job reports an archive that cannot be read, and continues with the others.
@@ -57,7 +67,7 @@ impl ArchivePlan {
         for (vector, missing) in precheck.missing_vectors(contents, there)? {
             lacking.push((vector, counted(missing, "object")));
         }
-        all.extend(rules.expired(contents.expired));
+        all.extend(rules.expired_objects_warning(contents.expired));
         Ok(all)
     }
 }

@@ -124,7 +124,7 @@ impl RestoreOperation<'_> {
             let folder = session.state.open_job(&job.job)?;
             let is_own = job.spec.identity.is_about_the_same(wanted);
             if replaces_only_damaged(&folder.state()?, wanted)
-                && (is_own || session.unfinished(wanted)?.is_none())
+                && (is_own || session.lock_unfinished_job(wanted)?.is_none())
             {
                 let archives: Vec<&Path> = self
                     .requests
@@ -180,7 +180,7 @@ impl RestoreOperation<'_> {
             }
             Some(job) if is_written => format!("elysiactl jobs resume {} --restart", job.job),
             // A merge that has written nothing must be confirmed again.
-            Some(job) if !identity.merge || self.has_complete || driver.is_by_id => {
+            Some(job) if !identity.merge || self.has_complete || driver.is_resumed_by_id => {
                 format!("elysiactl jobs resume {}", job.job)
             }
             _ => SAME_COMMAND.to_owned(),

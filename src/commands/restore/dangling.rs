@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::archive::Selection;
 use crate::commands::listing::pages::Pages;
 use crate::commands::listing::reconcile;
-use crate::commands::receiver::{Dangling, Supplier};
+use crate::commands::receiver::{DanglingReferenceFinder, Supplier};
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::restore::member::Member;
+use crate::commands::restore::member::CollectionRestore;
 use crate::commands::restore::precheck::selection::archived_tenants;
 use crate::error::Result;
 use crate::job::Job;
@@ -18,10 +18,10 @@ const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 /// Counts them for a restore. Only a tenant that has got all objects of a complete backup shows what the source lacked.
 pub(super) async fn find_dangling(
-    member: &Member<'_>,
+    member: &CollectionRestore<'_>,
     job: &Job,
     facts: &MemberFacts,
-    group: &[Member<'_>],
+    group: &[CollectionRestore<'_>],
 ) -> Result<u64> {
     if job
         .references
@@ -61,7 +61,7 @@ pub(super) async fn find_dangling(
 
 /// Their number among the rejected objects of one collection. `is_whole` says where their targets may be.
 pub(super) async fn count_dangling(
-    member: &Member<'_>,
+    member: &CollectionRestore<'_>,
     facts: &MemberFacts,
     is_whole: &(dyn Fn(&CollectionName, &Tenant) -> bool + Sync),
 ) -> Result<u64> {
@@ -74,19 +74,32 @@ pub(super) async fn count_dangling(
         objects: Some(rejected),
         ..member.selection(facts)?
     });
-    let (existing, mut count) = (member.sinks(facts)?.existing(target.rules.with_vectors)?, 0);
-    let mut dangling = Dangling::at(&target.client, &policy, target.renames.clone(), is_whole);
+    let (existing, mut count) = (
+        member
+            .sinks(facts)?
+            .existing_objects_reader(target.rules.with_vectors)?,
+        0,
+    );
+    let mut dangling =
+        DanglingReferenceFinder::new(&target.client, &policy, target.renames.clone(), is_whole);
     let mut pages = Pages::of(&policy, "read the archive", &source, source.lanes(), PAGE);
     while let Some(page) = pages.next().await? {
         for tenant in BTreeSet::from_iter(page.keys.iter().map(|key| key.tenant.clone())) {
             member.session.stop.check()?;
             let (tenant, own) = ([tenant], [target.inactive.clone()]);
             let in_use = target
-                .activate(&[&own[..], &target.referred].concat(), &tenant)
+                .activate_tenants_in(&[&own[..], &target.referred].concat(), &tenant)
                 .await?;
             let part = page.only(|key| tenant.contains(&key.tenant));
-            let (ours, theirs) = policy.run("read objects", || existing.both(&part)).await?;
-            count += dangling.among(&ours, &theirs).await?.len() as u64;
+            let (ours, theirs) = policy
+                .run("read objects", || {
+                    existing.source_and_target_contents(&part)
+                })
+                .await?;
+            count += dangling
+                .objects_lacking_only_dangling_references(&ours, &theirs)
+                .await?
+                .len() as u64;
             drop(in_use);
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::commands::backup::safety::SafetyBackup;
 use crate::commands::compare::diff::{self, RestoredPart};
 use crate::commands::earlier::Earlier;
-use crate::commands::receiver::{ConflictCounts, check_handwritten};
+use crate::commands::receiver::{ConflictCounts, check_handwritten_schema};
 use crate::commands::restore::precheck::SelectedPart;
 use crate::commands::restore::retry::recognise;
 use crate::commands::restore::{ArchivePlan, plan};
@@ -24,7 +24,7 @@ pub(super) async fn dry_run(
     let request = &planned.request;
     let decided = decide(session, identity, planned, earlier).await;
     let conflicts = match &decided {
-        Ok(Some(conflicts)) => conflicts.words(request.on_conflict),
+        Ok(Some(conflicts)) => conflicts.describe(request.on_conflict),
         _ => plan::conflicts(planned).to_owned(),
     };
     let selects = request.subset.selects_objects();
@@ -36,9 +36,11 @@ pub(super) async fn dry_run(
     let mut plan = plan::plan_with(planned, &conflicts, selected);
     let (archive, selection) = (&planned.archive, &planned.selection);
     let objects = selected.unwrap_or_else(|| planned.expected());
-    estimate::describe_restore(session, &mut plan, archive, selection, objects).await;
+    estimate::add_restore_estimate_to_plan(session, &mut plan, archive, selection, objects).await;
     session.show_plan(&plan);
-    decided?.map_or(Ok(()), |it| it.check(&planned.target))
+    decided?.map_or(Ok(()), |it| {
+        it.refuse_if_conflicts_must_fail(&planned.target)
+    })
 }
 
 /// Refuses what the real run would refuse before its first write. For a merge, counts the conflicts.
@@ -59,16 +61,18 @@ async fn decide(
         recognise(session, identity, &folder, planned).await?;
     }
     let mut taken = planned.precheck(session).inspect().await?;
-    let Collection::Found(found) = &planned.target.there else {
+    let Collection::Found(found) = &planned.target.current_collection else {
         // The job hears this from the server, when it creates the collection.
         if !planned.archive.is_ours() || planned.request.reshape.schema.is_some() {
-            check_handwritten(&planned.target.fitted.definition)?;
+            check_handwritten_schema(&planned.target.fitted.definition)?;
         }
         return Ok(None);
     };
     let target = &planned.target;
-    target.check_schema(session, found)?;
-    let unwritten = target.rules.unwritten(&target.fitted.definition, found)?;
+    target.check_schema_allows_merge(session, found)?;
+    let unwritten = target
+        .rules
+        .properties_not_written(&target.fitted.definition, found)?;
     taken.selection.left_out_properties.extend(unwritten);
     if !planned.request.moves_objects(&planned.archive) {
         return Ok(None);

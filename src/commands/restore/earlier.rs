@@ -4,7 +4,7 @@ use crate::archive::Selection;
 use crate::commands::compare::diff;
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::listing::pages::Pages;
-use crate::commands::live::identity::{is_home, spread_witnesses};
+use crate::commands::live::identity::{is_at_job_address, witnesses_across_tenants};
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
 use crate::commands::session::shares::PLANNED;
@@ -40,7 +40,7 @@ pub(super) async fn recognise(
     };
     planned
         .target
-        .recognise(session, earlier, holds_nothing_of_others)
+        .decide_whether_earlier_job_continues(session, earlier, holds_nothing_of_others)
         .await
 }
 
@@ -68,8 +68,8 @@ async fn begins_with_archived_objects(
     planned: &ArchivePlan,
     found: &Definition,
 ) -> Result<bool> {
-    let live = planned.target.handle(session, found);
-    let first = spread_witnesses(&live, &live.active_tenants().await?).await?;
+    let live = planned.target.collection_handle(session, found);
+    let first = witnesses_across_tenants(&live, &live.active_tenants().await?).await?;
     if first.is_empty() {
         return Ok(true);
     }
@@ -110,7 +110,7 @@ impl RestoreOperation<'_> {
                 && other.kind == JobKind::Restore
                 && other.merge
                 && !other.is_repair()
-                && is_home(job, &self.client)
+                && is_at_job_address(job, &self.client)
                 && other
                     .targets()
                     .any(|name| wanted.targets().any(|it| it == name))

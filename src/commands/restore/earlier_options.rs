@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::ArchivePlan;
 use super::damage::is_damaged;
-use crate::commands::receiver::has_lost_targets;
+use crate::commands::receiver::are_all_written_targets_gone;
 use crate::commands::request::{Everything, LeftOut, Request, RestoreOptions, Work};
 use crate::commands::session::Session;
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
@@ -43,7 +43,7 @@ impl EarlierRestore {
 
     /// True if none of its collections exists any more at its own server, so that a new job loses nothing.
     pub async fn has_lost_targets(&self, session: &Session, server: &Server) -> Result<bool> {
-        has_lost_targets(session, &*server.client(Role::Target)?, &self.job).await
+        are_all_written_targets_gone(session, &*server.new_client(Role::Target)?, &self.job).await
     }
 
     pub(super) fn of(session: &Session, job: State) -> Result<Option<Self>> {

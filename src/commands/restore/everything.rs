@@ -8,7 +8,8 @@ use crate::commands::inventory::{SAME_COMMAND, SAME_SERVER, quoted};
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::first_witnesses;
 use crate::commands::receiver::{
-    Additions, Created, NewModel, check_alias_is_free, check_cost, check_references, vector_names,
+    CreatedCollection, MissingProperties, VectorModelChange, check_referenced_collections,
+    refuse_collection_named_like_alias, refuse_unconfirmed_vectorization, vector_names,
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::already_done::compare;
@@ -75,7 +76,7 @@ impl RestoreOperation<'_> {
                 .iter()
                 .try_for_each(|it| check_waits_for_none(it, &held))
             {
-                Ok(()) => check_references(self.session, &super::targets(&group)).await,
+                Ok(()) => check_referenced_collections(self.session, &super::targets(&group)).await,
                 waits => waits,
             };
             let Err(error) = checked else {
@@ -120,12 +121,18 @@ impl RestoreOperation<'_> {
     ) -> Result<Triage> {
         let (session, name) = (self.session, &planned.target.name);
         for alias in planned.request.created_aliases(&planned.archive) {
-            check_alias_is_free(session, &self.client, &alias, name, SAME_SERVER).await?;
+            refuse_collection_named_like_alias(session, &self.client, &alias, name, SAME_SERVER)
+                .await?;
         }
-        let mut there = &planned.target.there;
+        let mut there = &planned.target.current_collection;
         if let Some(earlier) = restarted {
             // The restart deletes what the job has created.
-            if Created::claim(&session.state.obligations_of(&earlier.job.job)?, name).is_some() {
+            if CreatedCollection::creation_obligation(
+                &session.state.obligations_of(&earlier.job.job)?,
+                name,
+            )
+            .is_some()
+            {
                 there = &Collection::Missing;
             } else if earlier.options_for(planned).is_some_and(|it| it.fills)
                 && matches!(there, Collection::Found(_))
@@ -143,7 +150,10 @@ impl RestoreOperation<'_> {
                     .map(|()| Triage::Create);
             }
             Collection::Missing => {
-                planned.target.check_server(session, true).await?;
+                planned
+                    .target
+                    .check_server_supports_schema(session, true)
+                    .await?;
                 return self.check_free(planned).await.map(|()| Triage::Create);
             }
         };
@@ -158,7 +168,7 @@ impl RestoreOperation<'_> {
                     .is_some_and(|it| is_same_part(it, &planned.request))
                 && planned
                     .target
-                    .changes_since(session, job, true)
+                    .changes_since_finished_job(session, job, true)
                     .await?
                     .is_none()
                 && self.passes_comparison(planned, job).await?
@@ -224,7 +234,7 @@ impl RestoreOperation<'_> {
         if possible_cost(planned)?.is_none() {
             return Ok(());
         }
-        check_cost(cost(self.session, planned, None).await?)
+        refuse_unconfirmed_vectorization(cost(self.session, planned, None).await?)
     }
 
     /// Why the collection is not known to be empty. Counts can lag behind, so objects are read.
@@ -246,7 +256,7 @@ impl RestoreOperation<'_> {
             return Ok(None);
         }
         let first =
-            first_witnesses(&live.policy, &live.source(Fields::ListedKeys, tenants)).await?;
+            first_witnesses(&live.policy, &live.source(Fields::KeysOverRest, tenants)).await?;
         Ok((!first.is_empty()).then_some("holds objects"))
     }
 
@@ -275,8 +285,9 @@ impl RestoreOperation<'_> {
         while let Some(planned) = waiting.pop() {
             if needed.insert(planned.target.member as usize) {
                 let targets = planned.target.wanted.definition.referred_collections()?;
-                let is_needed =
-                    |it: &&ArchivePlan| !it.target.exists() && targets.contains(&it.target.name);
+                let is_needed = |it: &&ArchivePlan| {
+                    !it.target.collection_exists() && targets.contains(&it.target.name)
+                };
                 waiting.extend(group.iter().filter(is_needed));
             }
         }
@@ -305,8 +316,8 @@ pub(super) fn possible_cost(planned: &ArchivePlan) -> Result<Option<String>> {
     };
     planned
         .target
-        .computing(archive.last_definition())
-        .words("would compute", objects)
+        .vector_computation(archive.last_definition())
+        .describe("would compute", objects)
 }
 
 /// The first collection that the schema refers to and that `is_missing`.
@@ -358,11 +369,18 @@ fn serious_difference(wanted: &Definition, found: &Definition) -> Result<Option<
     } else if vector_names(wanted)? != vector_names(found)? {
         "its vectors have other names than in the archive"
     } else if wanted.vectorizers()? != found.vectorizers()?
-        || !NewModel::outdated(&NewModel::all(wanted, wanted, Some(found), false)?).is_empty()
+        || !VectorModelChange::outdated_vector_names(&VectorModelChange::find_all(
+            wanted,
+            wanted,
+            Some(found),
+            false,
+        )?)
+        .is_empty()
     {
         "it has another vectorizer or model than in the archive"
     } else {
-        let completed = Additions::of(wanted, found)?.in_addition_to(found)?;
+        let completed =
+            MissingProperties::between_schemas(wanted, found)?.added_to_schema(found)?;
         let mut all = definition_holds(wanted, &completed)?.into_iter();
         let serious = all.find(SettingDifference::changes_results_for_good);
         return Ok(serious.map(|it| format!("it differs from the archive: {it}")));

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::receiver::{Aliases, Made, Shared, Stage, TargetFacts};
+use crate::commands::receiver::{
+    CommonTargetFacts, PreparedCollection, SkippedAliases, Stage, TargetFacts,
+};
 use crate::commands::restore::precheck::SelectedPart;
-use crate::commands::session::facts::learned_by;
+use crate::commands::session::facts::require_stage_result;
 use crate::engine;
 use crate::error::Result;
 use crate::journal::Note;
@@ -28,7 +30,7 @@ impl engine::Learned for RestoreFacts {
 /// The results of the stages for one collection.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct MemberFacts {
-    pub created: Option<(SelectedPart, Made)>,
+    pub created: Option<(SelectedPart, PreparedCollection)>,
     counted: Option<u64>,
     /// The tenants that hold fewer objects than the archive, with the difference.
     #[serde(default)]
@@ -40,9 +42,9 @@ pub(super) struct MemberFacts {
     #[serde(default)]
     pub dangling: u64,
 
-    pub aliases: Option<Aliases>,
+    pub aliases: Option<SkippedAliases>,
     #[serde(flatten)]
-    pub shared: Shared,
+    pub shared: CommonTargetFacts,
     #[serde(default)]
     pub deleted: Deleted,
     /// The number of objects in the restored tenants beyond those of the archive.
@@ -64,7 +66,7 @@ pub(super) struct Deleted {
 impl MemberFacts {
     /// The part of the archive that is restored.
     pub fn taken(&self) -> Result<&SelectedPart> {
-        learned_by(Stage::Create, self.created.as_ref()).map(|(taken, _)| taken)
+        require_stage_result(Stage::Create, self.created.as_ref()).map(|(taken, _)| taken)
     }
 
     /// The number of objects to write in each tenant; empty if it is not known.
@@ -80,7 +82,9 @@ impl MemberFacts {
     /// The tenants that should be active and are not among these. They were deactivated or deleted.
     pub fn uncounted(&self, counts: &BTreeMap<Tenant, u64>) -> Result<BTreeSet<Tenant>> {
         let filled = self.taken()?.tenants.iter().filter(|(_, count)| *count > 0);
-        let expected = filled.map(|(tenant, _)| tenant).chain(&self.made()?.active);
+        let expected = filled
+            .map(|(tenant, _)| tenant)
+            .chain(&self.creation_result()?.active);
         Ok(expected
             .filter(|it| !counts.contains_key(it))
             .cloned()
@@ -125,25 +129,25 @@ impl MemberFacts {
 
     /// The number of objects in the collection after all were written.
     pub fn counted(&self) -> Result<u64> {
-        learned_by(Stage::Count, self.counted.as_ref()).copied()
+        require_stage_result(Stage::Count, self.counted.as_ref()).copied()
     }
 
     /// The aliases that were not created.
-    pub fn aliases(&self) -> Result<&Aliases> {
-        learned_by(Stage::Settle, self.aliases.as_ref())
+    pub fn aliases(&self) -> Result<&SkippedAliases> {
+        require_stage_result(Stage::Settle, self.aliases.as_ref())
     }
 }
 
 impl TargetFacts for MemberFacts {
-    fn made(&self) -> Result<&Made> {
-        learned_by(Stage::Create, self.created.as_ref()).map(|(_, made)| made)
+    fn creation_result(&self) -> Result<&PreparedCollection> {
+        require_stage_result(Stage::Create, self.created.as_ref()).map(|(_, made)| made)
     }
 
-    fn shared(&self) -> &Shared {
+    fn shared(&self) -> &CommonTargetFacts {
         &self.shared
     }
 
-    fn shared_mut(&mut self) -> &mut Shared {
+    fn shared_mut(&mut self) -> &mut CommonTargetFacts {
         &mut self.shared
     }
 }
@@ -158,9 +162,9 @@ mod tests {
         let facts = MemberFacts::default();
         let missing = [
             facts.taken().err(),
-            facts.made().err(),
+            facts.creation_result().err(),
             facts.counted().err(),
-            facts.shared.judge(true, &mut Vec::new()).err(),
+            facts.shared.verdict_with_notes(true, &mut Vec::new()).err(),
             facts.aliases().err(),
         ];
         for error in missing {

@@ -6,7 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::archive::Archive;
-use crate::commands::receiver::{TargetPlan, bad_reference, incompatible, lost_blobs, to_server};
+use crate::commands::receiver::{
+    TargetPlan, adapt_schema_to_server_version, blob_hash_warning, find_invalid_reference,
+    incompatible_error,
+};
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::everything::{awaited_target, is_decision, possible_cost};
 use crate::commands::restore::group::Group;
@@ -74,14 +77,17 @@ impl<'a> Forecaster<'a> {
         let group = Group::of(&self.session, &requests)?;
         for mut planned in group.plans(&requests, &self.client, self.version, nothing)? {
             if let Some(live) = live {
-                planned.target.fitted = to_server(live, self.version)?;
+                planned.target.fitted = adapt_schema_to_server_version(live, self.version)?;
             }
-            planned.target.check_server(&self.session, true).await?;
+            planned
+                .target
+                .check_server_supports_schema(&self.session, true)
+                .await?;
             let named = |text| (planned.target.name.to_string(), text);
             self.forecast
                 .costs
                 .extend(possible_cost(&planned)?.map(named));
-            let omitted = lost_blobs(&planned.target.fitted.definition)?;
+            let omitted = blob_hash_warning(&planned.target.fitted.definition)?;
             self.forecast.omissions.extend(omitted.map(named));
             self.targets.push(planned.target);
         }
@@ -103,14 +109,14 @@ impl<'a> Forecaster<'a> {
                     .insert(name.to_string(), target.to_string());
             } else if awaited_target(definition, |it| !planned.contains(it))?.is_none()
                 && let Some((target, why)) =
-                    bad_reference(&self.session, &self.client, definition, &all).await?
+                    find_invalid_reference(&self.session, &self.client, definition, &all).await?
             {
                 let hint = format!(
                     "back up `{name}` and `{target}` together, or restore with --skip-references"
                 );
                 self.forecast
                     .refusals
-                    .insert(name.to_string(), incompatible(why, hint));
+                    .insert(name.to_string(), incompatible_error(why, hint));
             }
         }
         Ok(self.forecast)

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::archive::Archive;
-use crate::commands::receiver::check_references;
+use crate::commands::receiver::check_referenced_collections;
 use crate::commands::restore::request::{Part, identity};
 use crate::commands::restore::rollback::check_archive;
 use crate::commands::restore::tenant_move::moved;
@@ -63,23 +63,26 @@ impl Group {
             if request.reading.tenant_for_all.is_some() {
                 definition = with_tenants(definition)?;
             }
-            let mut wanted = request.reshape.apply(&definition, &name, &renames)?;
+            let mut wanted = request
+                .reshape
+                .derive_target_schema(&definition, &name, &renames)?;
             if request.skip_references {
                 wanted.definition = without_references(&wanted.definition)?;
             }
             let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
             if lacks_definition && let Some(schema) = &request.reshape.schema {
-                let is_renamed = !request.reshape.by_name().is_empty();
+                let is_renamed = !request.reshape.property_patches().is_empty();
                 request.subset.check_properties(if is_renamed {
                     schema
                 } else {
                     &wanted.definition
                 })?;
             }
-            wanted.definition =
-                request
-                    .reshape
-                    .narrow(&request.subset, &definition, wanted.definition)?;
+            wanted.definition = request.reshape.keep_selected_properties(
+                &request.subset,
+                &definition,
+                wanted.definition,
+            )?;
             parts.push(Part {
                 archive,
                 name,
@@ -125,7 +128,9 @@ impl RestoreOperation<'_> {
     /// through others, by their places. They have to wait where other archives of the same command cannot be read.
     pub async fn without_targets(&self) -> Result<Vec<(usize, Error)>> {
         let (mut group, mut found) = (self.look().await?, Vec::new());
-        while let Err(error) = check_references(self.session, &super::targets(&group)).await {
+        while let Err(error) =
+            check_referenced_collections(self.session, &super::targets(&group)).await
+        {
             let Some(member) = error.member() else {
                 return Err(error);
             };

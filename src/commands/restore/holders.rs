@@ -19,10 +19,10 @@ use crate::commands::inventory::points::{
     Gap, GapCause, HOLDERS, HolderCheck, HolderSearch, TenantSources,
 };
 use crate::commands::inventory::{Stock, left_out};
-use crate::commands::live::lookup::absolute;
-use crate::commands::receiver::{NewModel, vector_names};
+use crate::commands::live::lookup::absolute_path;
+use crate::commands::receiver::{VectorModelChange, vector_names};
 use crate::commands::request::RestoreOptions;
-use crate::commands::session::{Session, apart};
+use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
 use crate::job::Member;
@@ -93,7 +93,7 @@ impl RestoreOperation<'_> {
         }
         if !searches.is_empty() {
             let session = self.session.clone();
-            let searched = apart(move || search_all(&session, searches)).await?;
+            let searched = run_on_blocking_thread(move || search_all(&session, searches)).await?;
             found.extend(searched.into_iter().map(|it| (it.0, Some(it.1))));
         }
         if found.is_empty() {
@@ -159,7 +159,7 @@ impl RestoreOperation<'_> {
         let request = &self.requests[member];
         let name = &self.group.parts[member].name;
         let archive = self.group.stored[member].clone();
-        let server = self.session.at(&self.client);
+        let server = self.session.server_handle(&self.client);
         let there = server.collection(name).await?;
         let mut wanted = request.left_out_of(&archive);
         let mut on_server = BTreeSet::new();
@@ -175,7 +175,11 @@ impl RestoreOperation<'_> {
             let started_over = earlier.and_then(|it| read(it).ok()?);
             let mut agreed = BTreeSet::from_iter(request.tenants.iter().map(String::as_str));
             agreed.extend(started_over.iter().flat_map(TenantSources::supplied));
-            let existing = self.session.at(&self.client).tenants(name).await?;
+            let existing = self
+                .session
+                .server_handle(&self.client)
+                .tenants(name)
+                .await?;
             let existing = existing
                 .into_iter()
                 .filter(|it| !agreed.contains(&*it.name));
@@ -228,7 +232,7 @@ fn search_all(session: &Session, searches: Vec<PendingSearch>) -> Result<Vec<(us
             let wanted = search
                 .wanted
                 .into_iter()
-                .map(|it| (TenantHash::of(&it), it));
+                .map(|it| (TenantHash::from_name(&it), it));
             let (mut sources, parts) =
                 holder_search(session, &stock, &search.archive, search.check)
                     .run(&wanted.collect())?;
@@ -279,7 +283,9 @@ fn misfit(holder: &Definition, newest: &Definition) -> Result<Option<String>> {
     {
         return Ok(Some(format!("{} is gone", words(gone))));
     }
-    let changed = NewModel::outdated(&NewModel::all(holder, newest, None, false)?);
+    let changed = VectorModelChange::outdated_vector_names(&VectorModelChange::find_all(
+        holder, newest, None, false,
+    )?);
     Ok(changed
         .first()
         .map(|it| format!("{} has another model", words(it))))
@@ -309,7 +315,7 @@ impl ArchivePlan {
         if self.request.tenant_sources.is_some() {
             let folder = self.archive.place().0;
             let paths = self.archive.holder_names().into_iter();
-            let paths = paths.map(|it| absolute(&folder.path(it)));
+            let paths = paths.map(|it| absolute_path(&folder.path(it)));
             let paths = Vec::from_iter(paths.flatten()).join("\n");
             HOLDERS.of_member(self.target.member).set(state, &paths);
         }

@@ -13,7 +13,7 @@ use crate::commands::listing::versions::Versions;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{
-    ContentHasher, Sinks, Supplier, Target, TargetFacts, Wording, refuse_conflicts,
+    ContentHasher, SinkFactory, Supplier, Target, TargetFacts, Wording, conflict_error,
 };
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::facts::MemberFacts;
@@ -29,7 +29,7 @@ use crate::sync::erased;
 use crate::weaviate::{Requirements, with_names};
 
 /// One collection of a restore.
-pub(super) struct Member<'a> {
+pub(super) struct CollectionRestore<'a> {
     pub session: &'a Session,
     pub request: RestoreOptions,
     pub archive: Arc<Archive>,
@@ -44,7 +44,7 @@ pub(super) struct Member<'a> {
     pub target: Target<'a>,
 }
 
-impl Member<'_> {
+impl CollectionRestore<'_> {
     /// Checks the archive. Refuses objects that the collection would change or lose.
     pub async fn inspect(&self) -> Result<SelectedPart> {
         let precheck = Precheck {
@@ -74,7 +74,7 @@ impl Member<'_> {
         if !self.has_objects() {
             source = source.without_objects();
         }
-        self.target.confirm_grpc().await?;
+        self.target.confirm_grpc_reaches_same_server().await?;
         Ok(source.only(self.selection(facts)?))
     }
 
@@ -83,7 +83,7 @@ impl Member<'_> {
         Versions::open(&self.target.folder.versions_path(self.number)?)
     }
 
-    pub fn sinks<'s>(&'s self, facts: &'s MemberFacts) -> Result<Sinks<'s>> {
+    pub fn sinks<'s>(&'s self, facts: &'s MemberFacts) -> Result<SinkFactory<'s>> {
         let (target, taken) = (&self.target, facts.taken()?);
         // The objects in the archive refer to the old names.
         let archived = with_names(&target.definition, &target.renames.reversed())?;
@@ -91,15 +91,18 @@ impl Member<'_> {
         let equal = equal_path(&target.folder, self.number, &self.archive)?;
         // Of a repeated id, the survey compares the first object, and the job writes the last one.
         let knows_equal = taken.repeated == 0 && equal.exists();
-        Ok(Sinks {
+        Ok(SinkFactory {
             target,
             known_equal: knows_equal.then_some(equal),
-            made: &facts.made()?.definition,
+            made: &facts.creation_result()?.definition,
             references: target.definition.reference_names()?,
             requirements: Requirements::default(),
             hasher: ContentHasher {
                 hidden_vectors: taken.selection.left_out.clone(),
-                ..ContentHasher::without(shape, taken.selection.left_out_properties.clone())
+                ..ContentHasher::ignoring_properties(
+                    shape,
+                    taken.selection.left_out_properties.clone(),
+                )
             },
             is_stored_as_read: self.archive.is_ours() && self.request.reshape.is_empty(),
             has_repeated_ids: taken.repeated > 0,
@@ -134,7 +137,7 @@ impl Member<'_> {
         if count == 0 {
             return Ok(());
         }
-        let error = refuse_conflicts(&self.target.name, Wording::RESTORE, count, first.as_ref());
+        let error = conflict_error(&self.target.name, Wording::RESTORE, count, first.as_ref());
         Err(error.with_nothing_written())
     }
 
@@ -146,22 +149,22 @@ impl Member<'_> {
             if target.definition.has_tenants()? {
                 return Ok(None);
             }
-            target.count_what_is_left().await.map(Some)
+            target.record_final_counts().await.map(Some)
         };
         let ((), early) = target
             .client
             .ask_both(target.guard.check(), erased(early))
             .await?;
-        replicas::keep(self.session, &target.client, &target.folder)?;
-        let mut inactive = Vec::from_iter(target.inactive_tenants().await?);
+        replicas::record_missing_replicas(self.session, &target.client, &target.folder)?;
+        let mut inactive = Vec::from_iter(target.deactivate_and_list_inactive_tenants().await?);
         if !self.has_objects() {
             inactive.clear();
         }
         let mut counts = BTreeMap::from_iter(match early {
             Some(counts) => counts,
-            None => target.count_what_is_left().await?,
+            None => target.record_final_counts().await?,
         });
-        counts.extend(target.count_inactive(&inactive).await?);
+        counts.extend(target.count_objects_in_inactive_tenants(&inactive).await?);
         lookup::warn_of_slow_counts(self.session, &target.client);
         let restored = archived_tenants(&self.archive, &facts.taken()?.selection)?;
         let mut uncounted = facts.uncounted(&counts)?;
@@ -189,20 +192,22 @@ impl Member<'_> {
     }
 
     async fn compare(&self, facts: &MemberFacts) -> Result<Comparison> {
-        let (target, to_activate) = (&self.target, Some(self.target.to_activate().await?));
+        let (target, to_activate) = (&self.target, Some(self.target.tenants_to_activate().await?));
         let mut rejected = reconcile::read_rejected(&self.target.folder, self.number)?;
-        if self.target.absent()?.count > 0 {
-            self.target.add_absent_to(&mut rejected).await?;
+        if self.target.absent_objects()?.count > 0 {
+            self.target
+                .add_missing_object_keys_to(&mut rejected)
+                .await?;
         }
         let mut selection = self.selection(facts)?;
         if !self.request.replace {
             selection
                 .left_out_properties
-                .extend(target.unwritten(facts.made()?)?);
+                .extend(target.properties_not_written(facts.creation_result()?)?);
         }
-        let unread = &target.inactive.untouched() | &facts.shared.deleted_tenants;
+        let unread = &target.inactive.existing_without_writes() | &facts.shared.deleted_tenants;
         if !unread.is_empty() {
-            selection.tenants = Some(&self.filled(facts)? - &unread);
+            selection.tenants = Some(&self.tenants_with_objects(facts)? - &unread);
         }
         let part = RestoredPart {
             archive: Archive::clone(&self.archive),
@@ -213,7 +218,7 @@ impl Member<'_> {
             name: &self.target.name,
             rejected,
             merged: self.request.merge,
-            keeps: target.rules.keeps_existing(),
+            keeps: target.rules.may_keep_existing(),
         };
         let compared = diff::verify_restore_activating(self.session, part, to_activate).await;
         compared.map_err(diff::of_target)

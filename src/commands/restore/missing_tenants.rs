@@ -8,13 +8,13 @@ use std::collections::BTreeSet;
 use super::ArchivePlan;
 use super::drill::is_scratch;
 use super::holders::holder_search;
-use super::member::Member;
+use super::member::CollectionRestore;
 use crate::archive::Archive;
 use crate::catalog::TenantHash;
 use crate::commands::inventory::points::{AwaitedTenants, GapCause, HolderCheck, TenantRestore};
 use crate::commands::inventory::{SAME_SERVER, Stock};
 use crate::commands::request::RestoreOptions;
-use crate::commands::session::{Session, apart};
+use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::some_of;
 use crate::error::Result;
 use crate::job::Verdict;
@@ -57,7 +57,7 @@ impl RestoreOptions {
     }
 }
 
-impl Member<'_> {
+impl CollectionRestore<'_> {
     /// The selected tenants that are missing because the archive is restored without its holders.
     fn not_searched(&self) -> BTreeSet<String> {
         match self.request.tenant_sources {
@@ -81,7 +81,7 @@ impl Member<'_> {
     /// Says where the inactive tenants come from, and which do not come back. `group` has all collections of the job.
     pub(super) fn judge_inactive_tenants(
         &self,
-        group: &[Member<'_>],
+        group: &[CollectionRestore<'_>],
         notes: &mut Vec<String>,
     ) -> Result<Verdict> {
         if self.request.retry.is_some() {
@@ -113,7 +113,7 @@ impl Member<'_> {
                 true => "to add them once their archives can be used",
                 false => "to add them from older archives",
             };
-            let adding = self.command(group, Member::addable, TenantRestore::ADDING)?;
+            let adding = self.command(group, CollectionRestore::addable, TenantRestore::ADDING)?;
             notes.extend(adding.map(|command| format!("{when}, run {command}")));
             let mode = match self.request.replace {
                 true => " --replace --verify".to_owned(),
@@ -122,7 +122,8 @@ impl Member<'_> {
                     self.request.on_conflict
                 ),
             };
-            let on_server = |it: &Member<'_>| it.in_gaps(|cause| *cause == GapCause::OnServer);
+            let on_server =
+                |it: &CollectionRestore<'_>| it.in_gaps(|cause| *cause == GapCause::OnServer);
             let consent = self.command(group, on_server, &mode)?;
             notes.extend(consent.map(|command| {
                 format!("to restore the existing tenants from their older archives all the same, name them: {command}")
@@ -134,8 +135,8 @@ impl Member<'_> {
     /// The command that restores the `tenants` of this collection, unless an earlier one of the `group` prints it.
     fn command<'m>(
         &self,
-        group: &[Member<'m>],
-        tenants: impl Fn(&Member<'m>) -> BTreeSet<String>,
+        group: &[CollectionRestore<'m>],
+        tenants: impl Fn(&CollectionRestore<'m>) -> BTreeSet<String>,
         mode: &str,
     ) -> Result<Option<String>> {
         let wanted = BTreeSet::from_iter(group.iter().flat_map(&tenants));
@@ -163,7 +164,7 @@ pub(super) async fn warn_of_missing_tenants(
     let mut lacking = Vec::new();
     for planned in group {
         let (archive, target) = (&planned.stored, &planned.target);
-        let Collection::Found(found) = &target.there else {
+        let Collection::Found(found) = &target.current_collection else {
             continue;
         };
         if !archive.is_ours()
@@ -175,7 +176,11 @@ pub(super) async fn warn_of_missing_tenants(
         }
         let mut absent = planned.request.left_out_of(archive);
         if !absent.is_empty() {
-            for existing in session.at(&target.client).tenants(&target.name).await? {
+            for existing in session
+                .server_handle(&target.client)
+                .tenants(&target.name)
+                .await?
+            {
                 absent.remove(&existing.name);
             }
         }
@@ -195,7 +200,8 @@ pub(super) async fn warn_of_missing_tenants(
         first.request.flags_of_part()
     );
     let own = session.clone();
-    let warnings = apart(move || warnings_of(&own, &address, &lacking, &flags)).await?;
+    let warnings =
+        run_on_blocking_thread(move || warnings_of(&own, &address, &lacking, &flags)).await?;
     warnings.iter().for_each(|it| session.warn(it));
     Ok(!warnings.is_empty())
 }
@@ -233,7 +239,7 @@ fn warnings_of(
         let wanted = it
             .absent
             .iter()
-            .map(|name| (TenantHash::of(name), name.clone()));
+            .map(|name| (TenantHash::from_name(name), name.clone()));
         let search = holder_search(session, &stock, &it.archive, HolderCheck::Outline);
         let (sources, _) = search.run(&wanted.collect())?;
         let gaps = sources
@@ -241,7 +247,8 @@ fn warnings_of(
             .iter()
             .filter(|gap| !matches!(gap.cause, GapCause::Outdated(_)));
         warnings.extend(gaps.map(|gap| format!("`{}`: {}", it.target, gap.sentence())));
-        let tenants = BTreeSet::from_iter(sources.supplied().into_iter().map(TenantHash::of));
+        let tenants =
+            BTreeSet::from_iter(sources.supplied().into_iter().map(TenantHash::from_name));
         let place = stock.place_of(&it.archive).filter(|_| !tenants.is_empty());
         awaited.extend(place.map(|place| AwaitedTenants {
             place,

@@ -47,15 +47,20 @@ use super::earlier::{Earlier, Fate};
 use super::inventory::reading::ArchivesInUse;
 use super::live::identity::check_address;
 use super::live::lookup;
-use super::receiver::{self, Additions, NewModel, Rules, Target, Wording, subject_of, to_server};
+use super::receiver::{
+    self, MissingProperties, Target, TargetRules, VectorModelChange, Wording,
+    adapt_schema_to_server_version, display_names_of_group,
+};
 use super::request::{RestoreOptions, Work};
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
-use super::session::{Claimed, Outcome, Running, Session};
+use super::session::{ClaimedJob, Outcome, Running, Session};
 use crate::archive::{Archive, Contents, Selection};
 use crate::commands::compare::diff::RestoredPart;
 use crate::commands::inventory::reading;
-use crate::commands::receiver::{Receiver, TargetPlan, check_cost, check_references};
+use crate::commands::receiver::{
+    Receiver, TargetPlan, check_referenced_collections, refuse_unconfirmed_vectorization,
+};
 use crate::error::{Restart, Result};
 use crate::job::{self, Identity};
 use crate::journal::{JobFolder, Obligation, State};
@@ -64,7 +69,7 @@ use crate::sync::Mutex;
 use crate::weaviate::{Client, Collection, Role};
 pub(crate) use damage::{has_waiting_restore, use_other_archives};
 use group::Group;
-use member::Member;
+use member::CollectionRestore;
 use plan::plan;
 use precheck::{Precheck, contents, selection};
 pub(super) use questions::{cost_questions, merge_questions};
@@ -98,8 +103,8 @@ impl RestoreOptions {
     }
 
     /// What is allowed in the target collection. Not every property may be in the archive.
-    fn rules(&self, archive: &Archive) -> Rules {
-        Rules {
+    fn rules(&self, archive: &Archive) -> TargetRules {
+        TargetRules {
             words: if self.switch_alias.is_some() {
                 Wording::SWITCH
             } else {
@@ -204,7 +209,7 @@ impl ArchivePlan {
         let writes = request.moves_objects(&self.archive);
         let deletes = self.survey.as_ref().is_some_and(|it| it.extra > 0);
         self.target
-            .check(session, &request.tenants, writes, deletes)
+            .check_server_and_permissions(session, &request.tenants, writes, deletes)
             .await?;
         if !self.is_known_readable {
             let (policy, look) = (session.context().policy, || {
@@ -215,7 +220,7 @@ impl ArchivePlan {
         if writes && self.target.rules.is_narrowed && !earlier.is_some_and(Earlier::continues) {
             Box::pin(omissions::check(session, self)).await?;
         }
-        check_cost(questions::cost(session, self, earlier).await?)
+        refuse_unconfirmed_vectorization(questions::cost(session, self, earlier).await?)
     }
 
     /// This part of the archive, for a comparison with the collection.
@@ -256,7 +261,7 @@ impl ArchivePlan {
         // The job reports an archive that cannot be read, and continues with the others.
         if writes
             && (!archive.is_ours() || request.subset.selects_objects())
-            && let Ok(contents) = precheck.contents(target.merged_into()).await
+            && let Ok(contents) = precheck.contents(target.schema_to_merge_into()).await
         {
             all = contents.tenants.keys().cloned().collect();
         }
@@ -327,7 +332,7 @@ pub(super) fn restore<'a>(
         // The answer changes how the files are read, and so the identity of the job.
         if driver.confirm.is_some_and(|it| it.can_ask()) && !session.is_dry_run {
             let questions = operation.flat_questions().await?;
-            driver.ask(&questions).await?;
+            driver.ask_for_confirmation(&questions).await?;
             if !questions.is_empty() {
                 let mut requests = operation.requests;
                 for request in &mut requests {
@@ -338,10 +343,10 @@ pub(super) fn restore<'a>(
         }
         operation.driver = Some(driver);
         operation.adopt_waiting_job()?;
-        if !driver.is_by_id {
+        if !driver.is_resumed_by_id {
             operation.check_no_other_archive()?;
         }
-        let outcome = driver.drive(&mut operation).await;
+        let outcome = driver.plan_and_run(&mut operation).await;
         let outcome = outcome.map_err(|error| {
             let error = operation.requests.iter().fold(error, |error, request| {
                 rollback::complete_hint(request, error)
@@ -400,7 +405,7 @@ impl<'a> RestoreOperation<'a> {
         Ok(RestoreOperation {
             server: server.clone(),
             group: Group::of(session, &requests)?,
-            client: server.client(Role::Target)?,
+            client: server.new_client(Role::Target)?,
             session,
             requests,
             in_use: None,
@@ -426,7 +431,7 @@ impl<'a> RestoreOperation<'a> {
             Ok(found)
         });
         let (version, found) =
-            lookup::version_and_grpc_beside(self.session, client, find_all).await?;
+            lookup::connect_rest_and_grpc_while(self.session, client, find_all).await?;
         group.plans(&self.requests, client, &version, found)
     }
 }
@@ -445,11 +450,11 @@ impl Group {
         for (member, ((request, part), (there, readable))) in (0..).zip(parts.zip(found)) {
             let part = part.completed(request, &there)?;
             let request = &request.for_shown_tenants(&part.archive);
-            let mut fitted = to_server(&part.wanted.definition, version)?;
+            let mut fitted = adapt_schema_to_server_version(&part.wanted.definition, version)?;
             if let (Collection::Found(found), true) = (&there, request.replace) {
                 // An import may have added properties, and the server cannot remove one.
-                let later = Additions::of(found, &fitted.definition)?;
-                fitted.definition = later.in_addition_to(&fitted.definition)?;
+                let later = MissingProperties::between_schemas(found, &fitted.definition)?;
+                fitted.definition = later.added_to_schema(&fitted.definition)?;
             }
             all.push(ArchivePlan {
                 request: request.clone(),
@@ -469,7 +474,7 @@ impl Group {
                     cautions: Vec::new(),
                     member,
                     fitted,
-                    there,
+                    current_collection: there,
                 },
                 archive: part.archive,
                 stored: self.stored[member as usize].clone(),
@@ -490,13 +495,21 @@ impl RestoreOperation<'_> {
     ) -> Result<()> {
         let mut is_confirmed = true;
         for planned in group.iter().filter(|it| it.request.replace) {
-            is_confirmed =
-                is_confirmed && planned.target.is_confirmed(self.session, earlier).await?;
+            is_confirmed = is_confirmed
+                && planned
+                    .target
+                    .is_merge_already_confirmed(self.session, earlier)
+                    .await?;
         }
         if is_confirmed || earlier.is_some_and(Earlier::is_refused) {
             return Ok(());
         }
-        let new_job = || Some((self.driver?.new_job(self.work()), self.key().clone()));
+        let new_job = || {
+            Some((
+                self.driver?.new_job(self.options_to_record()),
+                self.job_key().clone(),
+            ))
+        };
         for planned in group.iter_mut().filter(|it| it.request.replace) {
             let taken = Box::pin(planned.take_survey(self.session, earlier, new_job())).await;
             taken.map_err(|error| error.of_member(planned.target.member))?;
@@ -508,26 +521,27 @@ impl RestoreOperation<'_> {
 impl Operation for RestoreOperation<'_> {
     type Plan = Vec<ArchivePlan>;
 
-    fn key(&self) -> &Identity {
+    fn job_key(&self) -> &Identity {
         &self.group.identity
     }
 
-    fn check_addresses(&self, job: &State) -> Result<()> {
+    fn check_same_servers(&self, job: &State) -> Result<()> {
         check_address(self.session, job, &self.client)
     }
 
-    async fn has_lost_targets(&self, job: &State) -> Result<bool> {
-        Ok(!self.is_retry() && receiver::has_lost_targets(self.session, &self.client, job).await?)
+    async fn are_written_targets_gone(&self, job: &State) -> Result<bool> {
+        Ok(!self.is_retry()
+            && receiver::are_all_written_targets_gone(self.session, &self.client, job).await?)
     }
 
-    async fn restart_questions(&self, earlier: &Earlier) -> Result<Vec<Question>> {
+    async fn questions_before_restart(&self, earlier: &Earlier) -> Result<Vec<Question>> {
         self.check_may_restart(earlier)?;
-        receiver::restart_questions(self.session, &self.client, earlier).await
+        receiver::questions_before_restart(self.session, &self.client, earlier).await
     }
 
-    async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+    async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
         replace::activation::put_back(self.session, &self.client, earlier).await?;
-        receiver::put_back(self.session, &self.client, earlier).await
+        receiver::undo_temporary_changes(self.session, &self.client, earlier).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<ArchivePlan>> {
@@ -544,13 +558,17 @@ impl Operation for RestoreOperation<'_> {
                 planned.target.filled = Box::pin(planned.filled(self.session)).await?;
             }
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
-            Box::pin(receiver::plan_tenants(self.session, targets)).await?;
+            Box::pin(receiver::plan_tenant_activations(self.session, targets)).await?;
         }
         self.take_surveys(&mut group, earlier).await?;
         Ok(group)
     }
 
-    async fn repeat(&self, group: &Vec<ArchivePlan>, finished: &State) -> Result<Option<Outcome>> {
+    async fn outcome_if_already_done(
+        &self,
+        group: &Vec<ArchivePlan>,
+        finished: &State,
+    ) -> Result<Option<Outcome>> {
         // Rejects may be sent any number of times, and a collection may need the same archive again. A restore of
         // everything has left out what is done.
         if self.is_retry()
@@ -565,15 +583,15 @@ impl Operation for RestoreOperation<'_> {
     }
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
-        receiver::check_earlier(self.session, &self.client, earlier).await?;
+        receiver::refuse_earlier_job_if_targets_in_use(self.session, &self.client, earlier).await?;
         for planned in at_work(group) {
-            let shown = dry_run::dry_run(self.session, self.key(), planned, earlier).await;
+            let shown = dry_run::dry_run(self.session, self.job_key(), planned, earlier).await;
             shown.map_err(|error| error.of_member(planned.target.member))?;
         }
-        check_references(self.session, &targets(group)).await
+        check_referenced_collections(self.session, &targets(group)).await
     }
 
-    async fn questions(
+    async fn questions_to_confirm(
         &self,
         group: &Vec<ArchivePlan>,
         earlier: Option<&Earlier>,
@@ -589,7 +607,7 @@ impl Operation for RestoreOperation<'_> {
         Ok(all)
     }
 
-    fn accept(&mut self, group: &mut Vec<ArchivePlan>, risk: &Risk) {
+    fn accept_risk(&mut self, group: &mut Vec<ArchivePlan>, risk: &Risk) {
         let planned = group.iter_mut().map(|planned| &mut planned.request);
         for request in planned.chain(&mut self.requests) {
             request.revectorize |= matches!(risk, Risk::Cost(_));
@@ -599,26 +617,34 @@ impl Operation for RestoreOperation<'_> {
             planned
                 .target
                 .cautions
-                .retain(|it| it.topic != NewModel::TOPIC);
+                .retain(|it| it.topic != VectorModelChange::TOPIC);
         }
     }
 
-    async fn check(&mut self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
+    async fn show_and_check_plan(
+        &mut self,
+        group: &Vec<ArchivePlan>,
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
         let session = self.session;
         let archives = group.iter().map(|planned| &planned.archive);
         let in_use = self
             .in_use
             .insert(ArchivesInUse::of_restore(&self.group.identity, archives)?);
         in_use.warnings.iter().for_each(|why| session.warn(why));
-        receiver::check_earlier(session, &self.client, earlier).await?;
+        receiver::refuse_earlier_job_if_targets_in_use(session, &self.client, earlier).await?;
         for planned in at_work(group) {
             session.show_plan(&plan(planned));
             planned.check(session, earlier).await?;
         }
-        check_references(session, &targets(group)).await
+        check_referenced_collections(session, &targets(group)).await
     }
 
-    async fn recognise(&self, group: &Vec<ArchivePlan>, earlier: &Earlier) -> Result<Fate> {
+    async fn decide_fate_of_earlier_job(
+        &self,
+        group: &Vec<ArchivePlan>,
+        earlier: &Earlier,
+    ) -> Result<Fate> {
         let mut fate = Fate::Continues;
         for planned in at_work(group) {
             if let replaced @ Fate::Replaced(_) =
@@ -635,7 +661,7 @@ impl Operation for RestoreOperation<'_> {
         Ok(fate)
     }
 
-    async fn make_room(
+    async fn prepare_for_new_job(
         &self,
         group: &mut Vec<ArchivePlan>,
         earlier: Option<&Earlier>,
@@ -647,8 +673,9 @@ impl Operation for RestoreOperation<'_> {
                 .iter_mut()
                 .for_each(|planned| drop(planned.contents.take()));
         }
-        let lacks_survey =
-            |it: &ArchivePlan| it.request.replace && it.survey.is_none() && it.target.exists();
+        let lacks_survey = |it: &ArchivePlan| {
+            it.request.replace && it.survey.is_none() && it.target.collection_exists()
+        };
         if let Some(earlier) = earlier.filter(|_| group.iter().any(lacks_survey)) {
             return Err(earlier
                 .needs_confirmation()
@@ -656,36 +683,47 @@ impl Operation for RestoreOperation<'_> {
         }
         let open = group.iter_mut().filter(|it| it.request.has_work());
         let targets = open.map(|it| &mut it.target).collect();
-        receiver::make_room(self.session, &self.client, targets, earlier).await
+        receiver::prepare_targets_for_writing(self.session, &self.client, targets, earlier).await
     }
 
-    fn work(&self) -> Work {
+    fn options_to_record(&self) -> Work {
         Work::Restore(self.requests.clone())
     }
 
-    async fn begin(&self, group: &mut Vec<ArchivePlan>, new: NewJob<'_>) -> Result<Claimed> {
+    async fn create_job(
+        &self,
+        group: &mut Vec<ArchivePlan>,
+        new: NewJob<'_>,
+    ) -> Result<ClaimedJob> {
         let requests = &self.requests;
-        let copied = Copied::of(self.session, self.key(), group).await?;
+        let copied = Copied::of(self.session, self.job_key(), group).await?;
         // A backup is a job of its own. Its resume continues with the restore.
         let driver = Driver {
-            step_of: Some(self.work()),
+            enclosing_work: Some(self.options_to_record()),
             access: None,
             ..new.driver.clone()
         };
         let mut starts = Vec::new();
         for planned in &*group {
             starts.extend(
-                Box::pin(Start::prepare(&driver, &self.server, self.key(), planned)).await?,
+                Box::pin(Start::prepare(
+                    &driver,
+                    &self.server,
+                    self.job_key(),
+                    planned,
+                ))
+                .await?,
             );
         }
-        let note_targets = receiver::notes_of_new_job(self.session, targets(group)).await?;
+        let note_targets =
+            receiver::state_initializer_for_new_job(self.session, targets(group)).await?;
         group.iter().for_each(ArchivePlan::mark_tenants_as_awaited);
         let fill = |folder: &JobFolder| {
             starts.iter().try_for_each(|start| start.save(folder))?;
             group.iter().try_for_each(|it| it.save_holders(folder))?;
             copied.iter().try_for_each(|copied| copied.save(folder))
         };
-        new.create(self.key().clone(), fill, |state| {
+        new.create(self.job_key().clone(), fill, |state| {
             if requests.iter().any(|request| request.verify) {
                 stage::WANTED.set(state);
             }
@@ -705,18 +743,18 @@ impl Operation for RestoreOperation<'_> {
         })
     }
 
-    async fn run(&mut self, group: Vec<ArchivePlan>, claimed: Claimed) -> Result<Outcome> {
+    async fn run_job(&mut self, group: Vec<ArchivePlan>, claimed: ClaimedJob) -> Result<Outcome> {
         let session = self.session;
         let names: Vec<&str> = at_work(&group)
             .map(|planned| planned.target.name.as_str())
             .collect();
-        let subject = subject_of(&names);
+        let subject = display_names_of_group(&names);
         let verb = verb(session, group, &claimed)?;
         let job = WithAccess {
             verb: &verb,
             access: self.driver.and_then(|it| it.access),
         };
-        let error = match session.run_part(&job, claimed, &subject).await {
+        let error = match session.run_whole_or_part(&job, claimed, &subject).await {
             Ok(None) => return Ok(Outcome::default()),
             Ok(Some(summary)) => return verb.complete_report(&summary).map(|()| summary.into()),
             Err(error) => error,
@@ -728,14 +766,14 @@ impl Operation for RestoreOperation<'_> {
         {
             session.warn(&format!("the report is missing: {failed}"));
         }
-        Err(verb.receiver.give_up(error).await)
+        Err(verb.receiver.end_failed_attempt(error).await)
     }
 }
 
 fn verb<'a>(
     session: &'a Session,
     mut group: Vec<ArchivePlan>,
-    claimed: &Claimed,
+    claimed: &ClaimedJob,
 ) -> Result<Restore<'a>> {
     group.retain(|planned| planned.request.has_work());
     // A job that continues may have searched again, because it had not used its holders yet.
@@ -751,7 +789,7 @@ fn verb<'a>(
     let members = group
         .into_iter()
         .zip(targets)
-        .map(|(planned, target)| Member {
+        .map(|(planned, target)| CollectionRestore {
             session,
             request: planned.request,
             archive: Arc::new(planned.archive),

@@ -9,10 +9,13 @@ use crate::weaviate::Collection;
 /// What existing objects lose because a merge replaces them by rows with fewer columns.
 pub(super) fn erased(planned: &ArchivePlan) -> Option<String> {
     let (request, archive) = (&planned.request, &planned.archive);
-    let (columns, Collection::Found(there)) = (archive.columns()?, &planned.target.there) else {
+    let (columns, Collection::Found(there)) =
+        (archive.columns()?, &planned.target.current_collection)
+    else {
         return None;
     };
-    let replaces = planned.target.rules.replaces() && !planned.target.rules.is_narrowed;
+    let replaces =
+        planned.target.rules.may_overwrite_existing() && !planned.target.rules.is_narrowed;
     let is_merged = request.merge && request.retry.is_none() && request.moves_objects(archive);
     if !(replaces && is_merged && archive.foreign()?.lacks_definition) {
         return None;
@@ -34,13 +37,15 @@ pub(super) fn erased(planned: &ArchivePlan) -> Option<String> {
 /// Refuses a merge of some properties that would erase others, or vectors.
 pub(super) async fn check(session: &Session, planned: &ArchivePlan) -> Result<()> {
     let (target, precheck) = (&planned.target, planned.precheck(session));
-    let Some(there) = target.merged_into() else {
+    let Some(there) = target.schema_to_merge_into() else {
         return Ok(());
     };
     let contents = precheck.contents(Some(there)).await?;
     let lacking = precheck.vectors_of_target(contents, Some(there))?;
     let source = Some(planned.archive.source().only(planned.selection.clone()));
-    target.check_erases_nothing(session, source, lacking).await
+    target
+        .check_partial_merge_erases_nothing(session, source, lacking)
+        .await
 }
 
 /// One sentence for each column that only the name of a folder has, such as `year=2024` of a partitioned table.

@@ -11,7 +11,7 @@ use crate::commands::inventory::{ChosenArchives, warn_of_losses_before};
 use crate::commands::receiver::Reshape;
 use crate::commands::request::{LeftOut, RestoreOptions};
 use crate::commands::session::server::Server;
-use crate::commands::session::{Session, apart};
+use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::model::{CollectionName, Definition, Renames};
@@ -284,7 +284,7 @@ impl OpenedArchives {
             Vec::from_iter(ours.map(|it| it.archive.clone())),
             session.clone(),
         );
-        apart(move || {
+        run_on_blocking_thread(move || {
             warn_of_losses_before(&session, &paths);
             Ok(())
         })
@@ -340,7 +340,7 @@ fn share_patch(requests: &mut [RestoreOptions]) -> Result<()> {
         let schema = request.reshape.schema.as_ref().unwrap_or(archived).clone();
         Some((&mut request.reshape, schema))
     });
-    Reshape::share_patch(group.collect())
+    Reshape::divide_patch_among_collections(group.collect())
 }
 
 /// Lets the definitions of `--schema` refer to the new names of the group.

@@ -13,11 +13,11 @@ pub(super) fn plan(planned: &ArchivePlan) -> Plan {
 
 /// The possible conflicts, as far as they are known without a comparison.
 pub(super) fn conflicts(planned: &ArchivePlan) -> &'static str {
-    let is_merged = planned.target.merged_into().is_some();
+    let is_merged = planned.target.schema_to_merge_into().is_some();
     if is_merged && !planned.request.moves_objects(&planned.archive) {
         return "none: no objects are restored";
     }
-    planned.target.conflicts()
+    planned.target.describe_possible_conflicts()
 }
 
 /// `selected` is the number of objects that match the selection, if they were counted.
@@ -34,7 +34,7 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
         ),
     });
     let header = archive.header();
-    planned.target.describe_place(&mut plan);
+    planned.target.describe_server_and_existence(&mut plan);
     plan.field(
         "archive of",
         format!(
@@ -50,8 +50,8 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
         plan.words("column", column);
     }
     let subset = &request.subset;
-    subset.describe(&mut plan, planned.expected(), selected);
-    planned.target.describe_definition(&mut plan);
+    subset.add_to_plan(&mut plan, planned.expected(), selected);
+    planned.target.describe_schema(&mut plan);
     plan.typed("tenants", tenants(request, planned), tenant_count(planned));
     if let Some(sources) = &request.tenant_sources {
         if let Some(summary) = sources.summary() {
@@ -98,9 +98,12 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
         plan.words("erased", erased);
     }
     for caution in &planned.target.cautions {
-        caution.describe(&mut plan);
+        caution.add_to_plan(&mut plan);
     }
-    plan.field("protocol", lookup::protocol(&planned.target.client));
+    plan.field(
+        "protocol",
+        lookup::write_protocol_name(&planned.target.client),
+    );
     plan
 }
 

@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use crate::commands::earlier::Earlier;
 use crate::commands::inventory::{Shrinkage, minute, quoted};
 use crate::commands::live::lookup;
-use crate::commands::receiver::{NewModel, cost_question, incompatible, reads_references};
+use crate::commands::receiver::{
+    VectorModelChange, incompatible_error, is_ref2vec_module, vectorization_cost_question,
+};
 use crate::commands::restore::plan::plan;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
@@ -29,11 +31,14 @@ pub(in crate::commands) async fn merge_questions(
     {
         let existing = &planned.target;
         if planned.survey.is_some()
-            || !existing.is_confirmed(session, earlier).await? && existing.has_data(session).await?
+            || !existing
+                .is_merge_already_confirmed(session, earlier)
+                .await?
+                && existing.may_hold_objects(session).await?
         {
             let mut plan = plan(planned);
             if planned.survey.as_ref().is_some_and(|it| it.extra > 0) {
-                lookup::describe_referring(
+                lookup::describe_referring_collections(
                     session,
                     &planned.target.client,
                     &planned.target.name,
@@ -41,7 +46,7 @@ pub(in crate::commands) async fn merge_questions(
                 )
                 .await?;
             }
-            questions.push(Risk::DataLoss(planned.target.name.clone()).of(plan));
+            questions.push(Risk::DataLoss(planned.target.name.clone()).into_question(plan));
         }
     }
     Ok(questions)
@@ -61,17 +66,17 @@ pub(super) fn empty_question(group: &[ArchivePlan], earlier: Option<&Earlier>) -
         }
     }
     let is_open = !flags.is_empty() && !earlier.is_some_and(Earlier::continues);
-    is_open.then(|| Risk::EmptyArchives(flags).of(plan))
+    is_open.then(|| Risk::EmptyArchives(flags).into_question(plan))
 }
 
 /// One question for each collection that applications will no longer see.
 pub(super) fn switch_questions(group: &[ArchivePlan], earlier: Option<&Earlier>) -> Vec<Question> {
     // A new name that is taken is refused without a question.
-    let possible = group
-        .iter()
-        .filter(|it| earlier.is_some() || matches!(it.target.there, Collection::Missing));
+    let possible = group.iter().filter(|it| {
+        earlier.is_some() || matches!(it.target.current_collection, Collection::Missing)
+    });
     possible
-        .filter_map(|it| Some(Risk::DataLoss(it.target.aliased.clone()?).of(plan(it))))
+        .filter_map(|it| Some(Risk::DataLoss(it.target.aliased.clone()?).into_question(plan(it))))
         .collect()
 }
 
@@ -84,7 +89,7 @@ pub(in crate::commands) async fn cost_questions(
     let mut questions = Vec::new();
     for planned in group {
         if let Some(cost) = cost(session, planned, earlier).await? {
-            questions.push(cost_question(plan(planned), cost));
+            questions.push(vectorization_cost_question(plan(planned), cost));
         }
     }
     Ok(questions)
@@ -97,12 +102,12 @@ pub(super) async fn cost(
     earlier: Option<&Earlier>,
 ) -> Result<Option<String>> {
     let request = &planned.request;
-    let there = planned.target.merged_into();
+    let there = planned.target.schema_to_merge_into();
     // The server uses the modules of the target collection, whatever the archive says.
     let mut modules = there
         .unwrap_or(&planned.target.fitted.definition)
         .vectorizers()?;
-    modules.retain(|(_, module)| !reads_references(module));
+    modules.retain(|(_, module)| !is_ref2vec_module(module));
     let is_confirmed = request.revectorize || earlier.is_some_and(Earlier::continues);
     if modules.is_empty() || is_confirmed || !request.moves_objects(&planned.archive) {
         return Ok(None);
@@ -110,10 +115,12 @@ pub(super) async fn cost(
     let precheck = planned.precheck(session);
     let contents = precheck.contents(there).await;
     let contents = contents.map_err(|error| error.of_member(planned.target.member))?;
-    let source = request.reshape.renamed(planned.archive.last_definition())?;
-    let computing = planned.target.computing(&source);
+    let source = request
+        .reshape
+        .schema_with_new_property_names(planned.archive.last_definition())?;
+    let computing = planned.target.vector_computation(&source);
     let cost = |outdated| {
-        computing.words("would compute", |names| {
+        computing.describe("would compute", |names| {
             contents.to_be_computed(names, &outdated)
         })
     };
@@ -121,7 +128,9 @@ pub(super) async fn cost(
         return Ok(None);
     }
     // A yes counts as --revectorize, which also replaces the vectors of an old model.
-    cost(NewModel::outdated(&precheck.new_models(there)?))
+    cost(VectorModelChange::outdated_vector_names(
+        &precheck.new_models(there)?,
+    ))
 }
 
 /// The objects without `properties`, unless the user has said what their members are.
@@ -143,7 +152,7 @@ pub(super) fn check_flat(planned: &ArchivePlan) -> Result<()> {
         Some((hint, false)) => format!("{flat}; {hint}"),
         None => flat.to_owned(),
     };
-    Err(incompatible(objects, hint))
+    Err(incompatible_error(objects, hint))
 }
 
 impl RestoreOperation<'_> {
@@ -162,7 +171,7 @@ impl RestoreOperation<'_> {
                 "{}: their other members are restored as properties",
                 flat_objects(planned)?
             );
-            Some(Risk::FlatObjects(text).of(plan(planned)))
+            Some(Risk::FlatObjects(text).into_question(plan(planned)))
         };
         Ok(self.look().await?.iter().filter_map(question).collect())
     }

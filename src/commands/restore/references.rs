@@ -5,9 +5,9 @@
 
 use crate::archive::ArchiveSource;
 use crate::commands::listing::reconcile;
-use crate::commands::receiver::{FirstPass, SecondPassOf};
+use crate::commands::receiver::{FirstPassOutcome, SecondPassMember};
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::restore::member::Member;
+use crate::commands::restore::member::CollectionRestore;
 use crate::error::Result;
 use crate::job::{Bounds, Cursor, Intent, Job, Lane, Pass, Written};
 use crate::model::Key;
@@ -19,17 +19,17 @@ pub(super) struct ReferenceSource {
     lanes: Vec<Bounds>,
 }
 
-impl Member<'_> {
+impl CollectionRestore<'_> {
     pub(super) fn second_pass<'s>(
         &'s self,
         job: &Job,
         facts: &'s MemberFacts,
-    ) -> Result<SecondPassOf<'s, ReferenceSource>> {
+    ) -> Result<SecondPassMember<'s, ReferenceSource>> {
         let is_own = |lane: &&Lane| lane.pass == Pass::Objects && lane.member == self.number;
         let lanes = job.lanes.iter().filter(is_own);
         let lanes = Vec::from_iter(lanes.map(|lane| WrittenLane::of(job, lane)));
         let rejected = reconcile::read_rejected(&self.target.folder, self.number)?;
-        Ok(SecondPassOf {
+        Ok(SecondPassMember {
             sinks: self.sinks(facts)?,
             source: ReferenceSource {
                 source: self.archive.source().only(self.selection(facts)?),
@@ -38,11 +38,14 @@ impl Member<'_> {
             first_pass: Box::new(move |lane, page| {
                 let written = lanes.iter().find(|it| it.bounds == lane.bounds);
                 let outcome = |(at, key)| {
-                    FirstPass::of(written.is_some_and(|it| it.has(at)), rejected.contains(key))
+                    FirstPassOutcome::from_flags(
+                        written.is_some_and(|it| it.has(at)),
+                        rejected.contains(key),
+                    )
                 };
                 Ok((lane.objects..).zip(&page.keys).map(outcome).collect())
             }),
-            overwrites: self.target.rules.replaces(),
+            overwrites: self.target.rules.may_overwrite_existing(),
         })
     }
 }

@@ -4,34 +4,34 @@ use crate::archive::Archive;
 use crate::commands::compare::verify::stage;
 use crate::commands::live::identity::replicas;
 use crate::commands::receiver::{
-    FoundConflicts, STAYS_DELETED, Supplier, TargetFacts, dangling_note,
+    FoundConflicts, STAYS_DELETED, Supplier, TargetFacts, dangling_references_note,
 };
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::restore::member::Member;
+use crate::commands::restore::member::CollectionRestore;
 use crate::commands::restore::precheck::selection::selection;
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::commands::session::rejects;
-use crate::commands::session::report::{self, Account};
+use crate::commands::session::report::{self, ArchiveDetails};
 use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::job::{Tally, Verdict};
 use crate::model::Tenant;
 
-impl Member<'_> {
+impl CollectionRestore<'_> {
     /// Adds the findings to `notes` and returns the verdict.
     pub(super) fn judge(
         &self,
         (tally, references): (Tally, Tally),
         conflicts: FoundConflicts,
         facts: &MemberFacts,
-        group: &[Member<'_>],
+        group: &[CollectionRestore<'_>],
         notes: &mut Vec<String>,
     ) -> Result<Verdict> {
         let mut verdict = self.judge_counts(tally, facts, notes)?;
         verdict = verdict.max(self.judge_absent(notes)?);
-        notes.extend(dangling_note(facts.dangling));
+        notes.extend(dangling_references_note(facts.dangling));
         if references.rejected > facts.dangling {
-            let what = match self.target.rules.replaces() {
+            let what = match self.target.rules.may_overwrite_existing() {
                 true => "not written, or without their references:",
                 false => "references not written: those of",
             };
@@ -44,19 +44,26 @@ impl Member<'_> {
             }
             verdict = verdict.max(Verdict::Incomplete);
         }
-        notes.extend(self.request.subset.sentences(tally.accepted));
+        notes.extend(self.request.subset.report_sentences(tally.accepted));
         let distinct = facts.taken()?.distinct_ids;
-        if let Some(missing) = self.request.subset.missing_ids(tally, distinct) {
+        if let Some(missing) = self.request.subset.missing_ids_sentence(tally, distinct) {
             notes.push(missing);
             verdict = verdict.max(Verdict::Incomplete);
         }
         notes.extend(self.remarks()?);
         notes.extend(self.missing_training(facts)?);
-        let expired = self.target.rules.expired(facts.taken()?.expired);
+        let expired = self
+            .target
+            .rules
+            .expired_objects_warning(facts.taken()?.expired);
         notes.extend(expired.map(|it| it.text));
-        notes.extend(conflicts.sentence());
+        notes.extend(conflicts.summary_sentence());
         verdict = verdict.max(self.judge_others(tally, conflicts, facts, notes));
-        let has_vectorizer = !facts.made()?.definition.vectorizers()?.is_empty();
+        let has_vectorizer = !facts
+            .creation_result()?
+            .definition
+            .vectorizers()?
+            .is_empty();
         if self.request.revectorize && has_vectorizer && conflicts.equal > 0 {
             let objects = counted(conflicts.equal, "equal object");
             notes.push(format!("no vectors were computed for {objects}; to get new ones, restore under another --name"));
@@ -72,9 +79,16 @@ impl Member<'_> {
             notes.push(left_out);
             verdict = verdict.max(Verdict::Incomplete);
         }
-        verdict = verdict.max(replicas::note(&self.target.folder, notes)?);
-        verdict = verdict.max(self.target.judge_searches(notes)?);
-        verdict = verdict.max(facts.shared.judge(self.is_to_be_verified()?, notes)?);
+        verdict = verdict.max(replicas::verdict_on_missing_replicas(
+            &self.target.folder,
+            notes,
+        )?);
+        verdict = verdict.max(self.target.search_verdict_with_notes(notes)?);
+        verdict = verdict.max(
+            facts
+                .shared
+                .verdict_with_notes(self.is_to_be_verified()?, notes)?,
+        );
         verdict = verdict.max(self.judge_switch(facts, notes)?);
         let with_tenants = verdict.max(self.judge_inactive_tenants(group, notes)?);
         self.note_own_verdict(verdict, with_tenants)?;
@@ -100,7 +114,7 @@ impl Member<'_> {
 
     /// Names the objects that have vanished during the job.
     fn judge_absent(&self, notes: &mut Vec<String>) -> Result<Verdict> {
-        let (absent, request) = (self.target.absent()?, &self.request);
+        let (absent, request) = (self.target.absent_objects()?, &self.request);
         if absent.count == 0 {
             return Ok(Verdict::Complete);
         }
@@ -166,9 +180,9 @@ impl Member<'_> {
         notes: &mut Vec<String>,
     ) -> Result<Verdict> {
         let (accepted, rejected) = (tally.accepted, tally.rejected);
-        let (taken, made, after) = (facts.taken()?, facts.made()?, facts.counted()?);
+        let (taken, made, after) = (facts.taken()?, facts.creation_result()?, facts.counted()?);
         let was_empty = made.before == 0 && made.inactive.is_empty();
-        let absent = self.target.absent()?.count;
+        let absent = self.target.absent_objects()?.count;
         let stored = accepted.saturating_sub(taken.repeated + absent);
         let mut verdict = Verdict::Complete;
         if rejected > 0 {
@@ -221,12 +235,12 @@ impl Member<'_> {
 
     /// Why objects of this collection were rejected, or their references; one sentence for each reason.
     fn reasons(&self) -> Result<Vec<String>> {
-        let reasons = rejects::by_reason(&self.target.folder, Some(self.number))?;
-        let mut sentences: Vec<String> = reasons.iter().map(|some| some.sentence()).collect();
+        let reasons = rejects::read_grouped_by_reason(&self.target.folder, Some(self.number))?;
+        let mut sentences: Vec<String> = reasons.iter().map(|some| some.to_sentence()).collect();
         // That command would bring deleted objects back.
         let has_deleted = sentences.iter().any(|it| it.contains(STAYS_DELETED));
         if !has_deleted
-            && self.target.rules.keeps_existing()
+            && self.target.rules.may_keep_existing()
             && self.request.retry.is_none()
             && self.has_references()
         {
@@ -244,7 +258,7 @@ impl Member<'_> {
             // The earlier job has reported everything else.
             return Ok(Vec::new());
         }
-        let mut remarks = self.target.remarks()?;
+        let mut remarks = self.target.remarks_for_report()?;
         let unreadable = self
             .archive
             .trailer()
@@ -264,8 +278,8 @@ impl Member<'_> {
         let folder = &self.target.folder;
         stage::complete_report(folder)?;
         let selection = selection(&self.request, &self.archive, &self.target.definition)?;
-        let account = Account::of(&self.archive, &selection, notes.to_vec());
-        report::complete(folder, &account)
+        let account = ArchiveDetails::from_archive(&self.archive, &selection, notes.to_vec());
+        report::add_archive_details(folder, &account)
     }
 
     /// What was not restored although the server refused nothing, one sentence each.
@@ -275,7 +289,7 @@ impl Member<'_> {
             return Ok(left_out);
         }
         left_out.extend(self.archive.doubt().map(str::to_owned));
-        left_out.extend(facts.aliases()?.sentences());
+        left_out.extend(facts.aliases()?.explanations());
         Ok(left_out)
     }
 }

@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::archive::{Archive, ColumnOptions, Selection};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
-use crate::commands::receiver::{Wanted, check_distances, incompatible};
+use crate::commands::receiver::{WantedSchema, check_all_distance_metrics, incompatible_error};
 use crate::commands::request::{Everything, RestoreOptions, Retry};
 use crate::commands::restore::precheck::tenants::foreign_tenants;
 use crate::error::{Error, Kind, Result};
@@ -30,7 +30,7 @@ pub(super) struct Part {
     pub archive: Archive,
     /// The name of its target collection.
     pub name: CollectionName,
-    pub wanted: Wanted,
+    pub wanted: WantedSchema,
 }
 
 impl Part {
@@ -39,23 +39,23 @@ impl Part {
     pub fn completed(&self, request: &RestoreOptions, there: &Collection) -> Result<Part> {
         let mut part = self.clone();
         let (archived, reshape) = (self.archive.last_definition(), &request.reshape);
-        reshape.complete(archived, &mut part.wanted)?;
+        reshape.apply_implied_changes(archived, &mut part.wanted)?;
         let (wanted, coerce_dates) = (&part.wanted.definition, request.reading.coerce_dates);
         if !self.archive.is_ours() || reshape.schema.is_some() {
-            check_distances(wanted)?;
+            check_all_distance_metrics(wanted)?;
         }
         if self.archive.is_ours() {
-            reshape.check_references(archived, wanted)?;
+            reshape.check_references_stay_references(archived, wanted)?;
         }
         // The columns of another program's file are read by the definition that the user gives.
         let source = match &reshape.schema {
             Some(schema) if !self.archive.is_ours() => &with_properties_of(archived, schema)?,
             _ => archived,
         };
-        let conversion = reshape.conversion(source, wanted, coerce_dates)?;
+        let conversion = reshape.derive_object_conversion(source, wanted, coerce_dates)?;
         part.wanted
             .cautions
-            .extend(reshape.describe(source, conversion.as_deref())?);
+            .extend(reshape.describe_conversion(source, conversion.as_deref())?);
         part.archive = part.archive.converted(conversion);
         let Some(foreign) = self.archive.foreign() else {
             return Ok(part);
@@ -71,7 +71,7 @@ impl Part {
         let Collection::Found(definition) = there else {
             let path = request.archive.display();
             let message = format!("`{path}` has objects and no schema of their collection");
-            return Err(incompatible(
+            return Err(incompatible_error(
                 message,
                 "pass the schema with --schema <FILE>",
             ));
@@ -100,7 +100,7 @@ impl Part {
             part.archive = part.archive.moved(moved.clone());
         }
         request.subset.check_properties(&definition)?;
-        part.wanted.definition = request.subset.narrow(definition)?;
+        part.wanted.definition = request.subset.keep_selected_properties(definition)?;
         Ok(part)
     }
 }
@@ -191,7 +191,7 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
     let mut hashes = Vec::new();
     let mut definitions = Vec::new();
     for (request, part) in requests.iter().zip(parts) {
-        sources.push(lookup::absolute(&request.archive)?);
+        sources.push(lookup::absolute_path(&request.archive)?);
         hashes.push(part.archive.hash());
         definitions.push(part.wanted.definition.text());
     }
@@ -243,7 +243,7 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
         true => (false, ConflictPolicy::default()),
         false => (*merge, *on_conflict),
     };
-    Ok(subset.identify(Identity {
+    Ok(subset.add_to_job_identity(Identity {
         settings,
         tenants: tenants.clone(),
         with_vectors: !*skip_vectors,

@@ -6,11 +6,13 @@
 use crate::archive::Archive;
 use crate::commands::earlier::Earlier;
 use crate::commands::listing::reconcile;
-use crate::commands::live::identity::{Marks, Same, ask, check_address, is_vouched_for};
+use crate::commands::live::identity::{
+    Marks, Same, check_address, identify_collection, is_vouched_for,
+};
 use crate::commands::request::Retry;
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions, at_work};
 use crate::commands::session::Session;
-use crate::commands::session::notes::SERVER_TIME;
+use crate::commands::session::notes::SERVER_START_TIME;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Identity, JobId, JobKind};
@@ -100,7 +102,7 @@ fn restrict(
     let is_merge = state.spec.identity.merge;
     // In a collection that the earlier job has created, every other object is newer.
     let began = match is_merge {
-        true => SERVER_TIME.of(state)?,
+        true => SERVER_START_TIME.of(state)?,
         false => None,
     };
     for (member, request) in (0..).zip(requests) {
@@ -164,7 +166,7 @@ pub(super) async fn recognise(
     let mut marks = Marks::read(folder, state, name)?;
     // The definition may have been corrected so that the server accepts the objects.
     (marks.definition, marks.left) = (None, None);
-    let same = ask(&session.context().policy, client, name, &marks).await?;
+    let same = identify_collection(&session.context().policy, client, name, &marks).await?;
     let refused = |why: &str| {
         let what = format!(
             "the rejected objects of job {} cannot be sent: {why}",
@@ -215,7 +217,7 @@ impl Copied {
         Ok(Some(Copied {
             rejects: rejects_of(&folder, &state)?,
             marks,
-            since: SERVER_TIME.of(&state)?.filter(|_| retry.is_merge),
+            since: SERVER_START_TIME.of(&state)?.filter(|_| retry.is_merge),
         }))
     }
 
@@ -226,7 +228,7 @@ impl Copied {
 
     pub fn note(&self, state: &mut State) {
         if let Some(since) = &self.since {
-            SERVER_TIME.set(state, since);
+            SERVER_START_TIME.set(state, since);
         }
     }
 }

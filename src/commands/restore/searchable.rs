@@ -9,9 +9,9 @@ use crate::commands::listing::pages::Pages;
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::identity::replicas;
-use crate::commands::receiver::{Supplier, TargetFacts, Writer};
+use crate::commands::receiver::{IndexStageJob, Supplier, TargetFacts};
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::restore::member::Member;
+use crate::commands::restore::member::CollectionRestore;
 use crate::commands::session::Running;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Job;
@@ -21,20 +21,20 @@ use crate::weaviate::Quantizers;
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
-impl Member<'_> {
+impl CollectionRestore<'_> {
     /// What the archive says about the quantizers of its collection.
     fn source_training(&self) -> Result<Training> {
         let (archive, is_selection) = (&self.archive, self.target.rules.is_selection);
         let likeness = self
             .target
-            .likeness(archive.last_definition(), is_selection)?;
+            .training_likeness_to_source(archive.last_definition(), is_selection)?;
         let recorded = archive.trailer().map(|it| Training::among(&it.notes));
         let mut recorded = recorded.unwrap_or_default();
         if let Some(moved) = archive.tenant_move() {
             let state = recorded.is_trained(&moved.from);
             recorded = Training::of([(moved.to.clone(), state)].into());
         }
-        Ok(likeness.apply(recorded))
+        Ok(likeness.adapt_source_training(recorded))
     }
 
     /// Says that a collection which an application has created is not compressed like the archived one.
@@ -42,7 +42,7 @@ impl Member<'_> {
         if !self.request.fills || Quantizers::of(&self.target.definition)?.is_none() {
             return Ok(None);
         }
-        let (source, mut tenants) = (self.source_training()?, self.filled(facts)?);
+        let (source, mut tenants) = (self.source_training()?, self.tenants_with_objects(facts)?);
         tenants.insert(Tenant::NONE);
         let was_trained = tenants
             .iter()
@@ -52,21 +52,22 @@ impl Member<'_> {
 
     pub(super) fn first_pass(&self, job: &Job, facts: &MemberFacts) -> Result<impl Sink + use<>> {
         let (sinks, totals) = (self.sinks(facts)?, facts.objects_by_tenant()?);
-        let sink = sinks.first_pass(job, Some(facts.taken()?.expected), self.has_references())?;
+        let sink =
+            sinks.first_pass_sink(job, Some(facts.taken()?.expected), self.has_references())?;
         let (sink, source) = (
-            sink.listing_in(self.stored_keys()?),
+            sink.recording_accepted_keys_in(self.stored_keys()?),
             self.source_training()?,
         );
         let source = Box::new(move || Ok(source.clone()));
         Ok(self
             .target
-            .training(sink, job, sinks.made, source, totals)?
-            .expecting(totals))
+            .wrap_sink_with_training(sink, job, sinks.made, source, totals)?
+            .with_expected_counts(totals))
     }
 
     /// Returns once every replica has the objects, and searches find them.
     pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
-        if !self.has_objects() || self.target.is_searched() {
+        if !self.has_objects() || self.target.has_run_index_stage() {
             return Ok(());
         }
         let (target, keys) = (&self.target, OnceCell::new());
@@ -78,15 +79,15 @@ impl Member<'_> {
         };
         if target.has_replicas() {
             target.guard.check().await?;
-            replicas::keep(self.session, &target.client, &target.folder)?;
+            replicas::record_missing_replicas(self.session, &target.client, &target.folder)?;
             target
-                .spread_all(restored.written().await?.between(None, None))
+                .replicate_all_written(restored.written_keys().await?.between(None, None))
                 .await?;
         }
         let tenants = match &self.request.retry {
             Some(retry) => retry.objects.iter().map(|key| key.tenant.clone()).collect(),
             None => BTreeSet::from_iter(
-                self.tenants(facts)?
+                self.tenants_to_create(facts)?
                     .iter()
                     .map(|it| Tenant::named(&it.name)),
             ),
@@ -96,7 +97,10 @@ impl Member<'_> {
 
     /// If the count is lower than what is known explains, finds the objects that are missing.
     pub(super) async fn explain_shortfall(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
-        let (tally, absent) = (job.tally_of(self.number), self.target.absent()?.count);
+        let (tally, absent) = (
+            job.tally_of(self.number),
+            self.target.absent_objects()?.count,
+        );
         let in_tenants: u64 = facts.shortfalls.iter().map(|it| it.1).sum();
         let is_short = in_tenants > tally.rejected + absent
             || facts.counted()? + facts.taken()?.repeated + absent < tally.accepted;
@@ -109,13 +113,16 @@ impl Member<'_> {
             accepted: tally.accepted,
             keys: OnceCell::new(),
         };
-        let (made, written) = (&facts.made()?.definition, restored.written().await?);
-        self.target.find_absent(made, written).await
+        let (made, written) = (
+            &facts.creation_result()?.definition,
+            restored.written_keys().await?,
+        );
+        self.target.record_missing_objects(made, written).await
     }
 }
 
 struct Restored<'a> {
-    member: &'a Member<'a>,
+    member: &'a CollectionRestore<'a>,
     facts: &'a MemberFacts,
     accepted: u64,
     keys: OnceCell<Versions>,
@@ -141,16 +148,16 @@ impl Restored<'_> {
     }
 }
 
-impl Writer for Restored<'_> {
-    fn written(&self) -> Running<'_, &Versions> {
+impl IndexStageJob for Restored<'_> {
+    fn written_keys(&self) -> Running<'_, &Versions> {
         Box::pin(self.keys.get_or_try_init(|| self.read_keys()))
     }
 
-    fn training(&self) -> Result<Option<Training>> {
+    fn source_training_state(&self) -> Result<Option<Training>> {
         self.member.source_training().map(Some)
     }
 
-    fn write_again<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
+    fn write_again_from_source<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
         Box::pin(async move {
             let (member, policy) = (self.member, self.member.session.context().policy);
             let source = member.archive.source().only(Selection {
@@ -158,7 +165,7 @@ impl Writer for Restored<'_> {
                 ..member.selection(self.facts)?
             });
             let sinks = member.sinks(self.facts)?;
-            let (objects, references) = (sinks.objects()?, sinks.references()?);
+            let (objects, references) = (sinks.object_sink()?, sinks.reference_sink()?);
             // All objects come first, because they may refer to each other.
             let mut passes = vec![None];
             passes.extend(member.has_references().then_some(Some(&references)));
@@ -171,7 +178,7 @@ impl Writer for Restored<'_> {
                     }
                     let left = member
                         .target
-                        .write(&policy, (&objects, references), &page)
+                        .write_objects_and_references(&policy, (&objects, references), &page)
                         .await?;
                     if let Some(reject) = left.refused.iter().chain(&left.unlinked).next() {
                         // So the next run finds it missing, and does not take it for complete.

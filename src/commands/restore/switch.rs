@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::live::obligations::definition::active;
+use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::change;
 use crate::commands::live::tenants::presence::visible_tenants;
-use crate::commands::receiver::{Caution, put_by_hand};
+use crate::commands::receiver::{Caution, curl_put_command};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::restore::member::Member;
+use crate::commands::restore::member::CollectionRestore;
 use crate::commands::session::Session;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
@@ -27,11 +27,11 @@ impl ArchivePlan {
             return Ok(());
         };
         let archived = &self.archive.header().collection;
-        let mut known = target.plan_switch(session, alias, archived).await?;
+        let mut known = target.plan_alias_switch(session, alias, archived).await?;
         let (client, name) = (&target.client, &target.name);
         let refusal =
             |kind, message: String| Error::new(kind, message).with_kept("nothing was changed");
-        let is_visible = target.is_aliased() && !target.exists();
+        let is_visible = target.is_alias_already_switched() && !target.collection_exists();
         if is_visible || alias == name.as_str() {
             let message =
                 format!("applications that use `{alias}` would see `{name}` before it is complete");
@@ -82,9 +82,12 @@ impl ArchivePlan {
     }
 }
 
-impl Member<'_> {
+impl CollectionRestore<'_> {
     fn previous(&self) -> Result<Option<CollectionName>> {
-        let noted = self.target.switch()?.and_then(|it| it.previous);
+        let noted = self
+            .target
+            .recorded_alias_switch()?
+            .and_then(|it| it.previous);
         noted.as_deref().map(CollectionName::parse).transpose()
     }
 
@@ -93,17 +96,19 @@ impl Member<'_> {
         let (Some(old), target) = (self.previous()?, &self.target) else {
             return Ok(());
         };
-        let used = BTreeSet::from_iter(active(&visible_tenants(&target.client, &old).await?));
+        let used = BTreeSet::from_iter(active_tenants_among(
+            &visible_tenants(&target.client, &old).await?,
+        ));
         let mut own = visible_tenants(&target.client, &target.name).await?;
         own.retain(|it| it.status == TenantStatus::Cold);
         let due = &BTreeSet::from_iter(own.iter().map(|it| Tenant::named(&it.name))) & &used;
         if due.is_empty() {
             return Ok(());
         }
-        change::set(
+        change::set_tenant_states(
             &target.client,
             &target.name,
-            &change::states(&due, TenantStatus::Hot),
+            &change::states_with_status(&due, TenantStatus::Hot),
         )
         .await?;
         // A tenant that can be counted is loaded.
@@ -125,7 +130,7 @@ impl Member<'_> {
             return Ok(Verdict::Complete);
         };
         let command = |name: &CollectionName| {
-            put_by_hand(
+            curl_put_command(
                 &self.target.client,
                 &format!("aliases/{alias}"),
                 &serde_json::json!({"class": name.as_str()}),

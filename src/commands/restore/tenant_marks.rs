@@ -6,20 +6,20 @@
 use std::collections::BTreeSet;
 
 use super::ArchivePlan;
-use super::member::Member;
+use super::member::CollectionRestore;
 use super::missing_tenants::some_names;
 use super::precheck::selection::archived_tenants;
 use crate::archive::Archive;
 use crate::catalog::TenantHash;
 use crate::commands::inventory::points::{GapCause, link_restored_tenants, note_restored_tenants};
 use crate::commands::request::RestoreOptions;
-use crate::commands::session::apart;
+use crate::commands::session::run_on_blocking_thread;
 use crate::error::Result;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::TenantStatus;
 
 fn hashes<'a>(names: impl IntoIterator<Item = &'a str>) -> BTreeSet<TenantHash> {
-    names.into_iter().map(TenantHash::of).collect()
+    names.into_iter().map(TenantHash::from_name).collect()
 }
 
 impl RestoreOptions {
@@ -60,7 +60,7 @@ impl ArchivePlan {
     }
 }
 
-impl Member<'_> {
+impl CollectionRestore<'_> {
     /// Records which tenants this restore has brought back, and which it has left missing.
     pub(super) async fn mark_restored_tenants(&self) -> Result<()> {
         let (request, archive) = (&self.request, &self.archive);
@@ -87,14 +87,16 @@ impl Member<'_> {
             return Ok(());
         }
         let (session, own) = (self.session.clone(), archive.clone());
-        let linked = apart(move || link_restored_tenants(&session, &own, &restored_hashes)).await;
+        let linked =
+            run_on_blocking_thread(move || link_restored_tenants(&session, &own, &restored_hashes))
+                .await;
         let advice = "a backup that skips inactive tenants does not save";
         let remedy = "make the next backup with --activate-tenants";
         match linked {
             Ok(outdated) if outdated.is_empty() => {}
             Ok(outdated) => {
                 let names = restored.iter().map(Tenant::to_string);
-                let names = names.filter(|it| outdated.contains(&TenantHash::of(it)));
+                let names = names.filter(|it| outdated.contains(&TenantHash::from_name(it)));
                 let names = some_names(&names.collect());
                 self.session.warn(&format!(
                     "{advice} what was restored into {names}; {remedy}"

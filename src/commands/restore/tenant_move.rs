@@ -2,7 +2,7 @@
 
 use crate::archive::Archive;
 use crate::commands::live::lookup;
-use crate::commands::receiver::incompatible;
+use crate::commands::receiver::incompatible_error;
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::precheck::selection::archived_tenants;
 use crate::error::Result;
@@ -15,7 +15,7 @@ pub(super) fn moved(request: &RestoreOptions, archive: Archive) -> Result<Archiv
         archive.last_definition(),
         request.reading.tenant_for_all.as_deref(),
     );
-    if name.is_none() && !request.reshape.removes_tenants() {
+    if name.is_none() && !request.reshape.disables_multi_tenancy() {
         return Ok(archive);
     }
     // The objects of another program's file may lack the tenants that its definition has, and the reverse.
@@ -31,7 +31,7 @@ pub(super) fn moved(request: &RestoreOptions, archive: Archive) -> Result<Archiv
     }
     let moved = TenantMove::of(definition, &request.tenants, name)?;
     let names = archive.tenants().iter().map(|tenant| tenant.name.as_str());
-    lookup::matching(
+    lookup::matching_tenants(
         &request.tenants,
         names,
         archive.header().collection.as_str(),
@@ -42,7 +42,7 @@ pub(super) fn moved(request: &RestoreOptions, archive: Archive) -> Result<Archiv
             "the archive lacks the objects of tenant `{}`, which was not active",
             moved.from
         );
-        return Err(incompatible(
+        return Err(incompatible_error(
             message,
             "choose another archive from `elysiactl backups ls`; with --latest, the tenant is searched in the older archives",
         ));

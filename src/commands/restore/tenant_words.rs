@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 
 use super::opening::OpenedArchives;
 use crate::archive::Archive;
-use crate::catalog::{Holding, TenantHash};
+use crate::catalog::{CatalogArchive, TenantHash};
 use crate::commands::inventory::points::point_words;
 use crate::commands::inventory::{SAME_SERVER, Stock, minute, quoted};
 use crate::commands::listing::pages::Pages;
 use crate::commands::request::{LeftOut, RestoreOptions};
-use crate::commands::session::{Session, apart};
+use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -72,7 +72,7 @@ impl OpenedArchives {
         if !is_continued && !misfits.is_empty() {
             let own = session.clone();
             let search = move || Ok((in_older_archives(&own, &misfits)?, misfits));
-            let (mut older, searched) = apart(search).await?;
+            let (mut older, searched) = run_on_blocking_thread(search).await?;
             misfits = searched;
             let mut words = misfits.iter().flat_map(|it| &it.words);
             if let Some(word) = words.find(|it| !fitting.contains(*it)) {
@@ -160,7 +160,7 @@ fn in_older_archives(session: &Session, misfits: &[Misfit]) -> Result<Vec<InOlde
     for misfit in chosen {
         let earlier = stock
             .place_of(&misfit.archive)
-            .map(|at| stock.holdings.searched_before(at));
+            .map(|at| stock.holdings.earlier_holder_candidates(at));
         let mut words = misfit.words.clone();
         for holding in earlier
             .iter()
@@ -184,7 +184,7 @@ fn in_older_archives(session: &Session, misfits: &[Misfit]) -> Result<Vec<InOlde
                     .tenants
                     .held
                     .as_ref()
-                    .is_some_and(|it| it.contains_key(&TenantHash::of(word))),
+                    .is_some_and(|it| it.contains_key(&TenantHash::from_name(word))),
             };
             found.extend(
                 words
@@ -196,8 +196,8 @@ fn in_older_archives(session: &Session, misfits: &[Misfit]) -> Result<Vec<InOlde
     Ok(found)
 }
 
-fn is_known_to_lack(holding: &Holding, word: &str) -> bool {
-    !word.contains(['*', '?']) && !holding.tenants.may_hold(&TenantHash::of(word))
+fn is_known_to_lack(holding: &CatalogArchive, word: &str) -> bool {
+    !word.contains(['*', '?']) && !holding.tenants.may_hold(&TenantHash::from_name(word))
 }
 
 fn tenants_read_by(archive: &Archive) -> Vec<String> {
@@ -207,7 +207,7 @@ fn tenants_read_by(archive: &Archive) -> Vec<String> {
 }
 
 impl Misfit {
-    fn found_in(&self, older: &Holding, word: String) -> InOlderArchive {
+    fn found_in(&self, older: &CatalogArchive, word: String) -> InOlderArchive {
         let (name, file) = (self.archive.header().collection.as_str(), &older.entry.file);
         let message = format!(
             "the archive `{}` has no tenant `{word}`, but the older `{file}` of {} has it",

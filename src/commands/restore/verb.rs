@@ -10,19 +10,19 @@ use crate::commands::compare::verify::stage;
 use crate::commands::inventory::points::archive_words;
 use crate::commands::inventory::quoted;
 use crate::commands::receiver::{
-    Finished, FoundConflicts, Receiver, Stage, Supplier, Target, TargetFacts, create_all,
-    second_pass_ends,
+    FinishedTarget, FoundConflicts, Receiver, Stage, Supplier, Target, TargetFacts,
+    create_or_check_targets, second_pass_source_and_sink,
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::dangling::find_dangling;
 use crate::commands::restore::facts::{DAMAGED, MemberFacts, RestoreFacts};
-use crate::commands::restore::member::Member;
+use crate::commands::restore::member::CollectionRestore;
 use crate::commands::restore::precheck::selection::is_offloaded;
 use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
 use crate::commands::restore::replace::deletion::delete_surplus;
-use crate::commands::session::notes::{DELETED_OBJECTS, REPLACING_OBJECTS, SERVER_TIME};
+use crate::commands::session::notes::{DELETED_OBJECTS, REPLACING_OBJECTS, SERVER_START_TIME};
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
-use crate::commands::session::shares::lanes_to_plan;
+use crate::commands::session::shares::lane_and_share_counts_to_plan;
 use crate::commands::session::{Running, add_to_report};
 use crate::engine::{Ends, FarSource, Verb};
 use crate::error::{Error, Result};
@@ -34,7 +34,7 @@ use crate::weaviate::{TenantState, TenantStatus};
 
 /// The collections that one job restores.
 pub(super) struct Restore<'a> {
-    pub receiver: Receiver<'a, Member<'a>>,
+    pub receiver: Receiver<'a, CollectionRestore<'a>>,
     /// The results for each collection, for the report.
     pub judged: Mutex<Vec<Value>>,
 
@@ -50,7 +50,7 @@ impl Restore<'_> {
             self.receiver.members.iter().any(|it| is(&it.request))
         };
         let verifies = stage::WANTED.is_in(&self.receiver.folder.state()?);
-        Ok(self.receiver.stages(&[
+        Ok(self.receiver.stages_before_and_after_passes(&[
             (Stage::Delete, any(|it| it.replace)),
             (Stage::Count, true),
             (Stage::Verify, verifies && any(|it| !it.skip_data)),
@@ -63,7 +63,7 @@ impl Restore<'_> {
         self.note_time().await?;
         let (mut all, mut targets, mut expected) = (Vec::new(), Vec::new(), 0);
         for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
-            if facts.made().is_ok() {
+            if facts.creation_result().is_ok() {
                 expected += facts.taken()?.expected;
             } else if !job.set_aside.contains_key(&member.number) {
                 let taken = member.inspect().await;
@@ -77,14 +77,14 @@ impl Restore<'_> {
         self.receiver
             .folder
             .update_state(|state| state.total = Some(expected))?;
-        for ((facts, taken), made) in all.into_iter().zip(create_all(targets).await?) {
+        for ((facts, taken), made) in all.into_iter().zip(create_or_check_targets(targets).await?) {
             facts.created = Some((taken, made));
         }
         Ok(())
     }
 
     /// Records whether the check of an archive has found damage: the job may then take another archive.
-    fn note_damage(&self, member: &Member<'_>, error: Option<&Error>) -> Result<()> {
+    fn note_damage(&self, member: &CollectionRestore<'_>, error: Option<&Error>) -> Result<()> {
         let note = DAMAGED.of_member(member.number);
         let is_damaged = error.is_some_and(Error::can_be_salvaged);
         if is_damaged {
@@ -108,12 +108,12 @@ impl Restore<'_> {
         else {
             return Ok(());
         };
-        if !SERVER_TIME.is_in(&self.receiver.folder.state()?)
+        if !SERVER_START_TIME.is_in(&self.receiver.folder.state()?)
             && let Some(time) = member.target.client.server_time().await?
         {
             self.receiver
                 .folder
-                .update_state(|state| SERVER_TIME.set(state, &time))?;
+                .update_state(|state| SERVER_START_TIME.set(state, &time))?;
         }
         Ok(())
     }
@@ -134,7 +134,7 @@ impl Restore<'_> {
                 .get(&member.number)
                 .filter(|_| !facts.shared.is_released);
             let mut notes = Vec::from_iter(error.cloned());
-            let conflicts = FoundConflicts::of(job, member.number);
+            let conflicts = FoundConflicts::from_receipts(job, member.number);
             let verdict = error
                 .is_none()
                 .then(|| member.judge((tally, references), conflicts, facts, group, &mut notes))
@@ -147,10 +147,10 @@ impl Restore<'_> {
                 "accepted": tally.accepted,
                 "rejected": tally.rejected,
                 "references_rejected": references.rejected,
-                "digests": facts.shared.digests(),
+                "digests": facts.shared.verified_digests(),
                 "notes": notes,
             }));
-            finished.extend(verdict.map(|verdict| Finished {
+            finished.extend(verdict.map(|verdict| FinishedTarget {
                 name,
                 verdict,
                 notes,
@@ -173,7 +173,7 @@ impl Restore<'_> {
         let (policy, mut has_begun) = (self.receiver.session.context().policy, false);
         for member in &self.receiver.members {
             is_due &= member.target.is_searchable()?;
-            has_begun |= member.target.is_switched(&policy).await?;
+            has_begun |= member.target.is_alias_switched(&policy).await?;
         }
         if is_due && !has_begun {
             for member in &self.receiver.members {
@@ -186,7 +186,7 @@ impl Restore<'_> {
                 if is_due {
                     member.target.switch_alias(&policy).await?;
                 }
-                facts.is_switched = Some(is_due || member.target.is_switched(&policy).await?);
+                facts.is_switched = Some(is_due || member.target.is_alias_switched(&policy).await?);
             }
         }
         Ok(())
@@ -198,7 +198,7 @@ impl Restore<'_> {
         for failed in judged.iter_mut().filter(|it| it["exit_code"].is_null()) {
             failed["exit_code"] = error.kind().exit_code().into();
         }
-        report::write_unfinished(&self.receiver.folder, error, judged.into())
+        report::write_report_of_unfinished_job(&self.receiver.folder, error, judged.into())
     }
 
     /// Adds the results for the archives and their collections to the report.
@@ -217,7 +217,7 @@ impl Restore<'_> {
 }
 
 /// In a group, an error about one collection stops only those that refer to it.
-fn of(member: &Member<'_>, error: Error) -> Error {
+fn of(member: &CollectionRestore<'_>, error: Error) -> Error {
     error.of_member(member.number)
 }
 
@@ -242,7 +242,7 @@ impl Verb for Restore<'_> {
     }
 
     fn dependents(&self, member: job::Member) -> Vec<job::Member> {
-        self.receiver.dependents(member)
+        self.receiver.members_referring_to(member)
     }
 
     async fn run(&self, stage: Stage, job: &Job, mut facts: RestoreFacts) -> Result<RestoreFacts> {
@@ -268,7 +268,7 @@ impl Verb for Restore<'_> {
             | Stage::Settle
             | Stage::SwitchAlias
             | Stage::Release
-            | Stage::Sync => receiver.run_each(stage, job, due).await?,
+            | Stage::Sync => receiver.run_stage_for_each_member(stage, job, due).await?,
         }
         if stage == Stage::Release {
             self.judge(job, &facts)?;
@@ -289,7 +289,9 @@ impl Verb for Restore<'_> {
                 expected += facts.taken()?.expected;
                 all.push(member.second_pass(job, facts)?);
             }
-            return Ok(second_pass_ends(all).await?.expecting(Some(expected)));
+            return Ok(second_pass_source_and_sink(all)
+                .await?
+                .expecting(Some(expected)));
         }
         let (state, mut of_shares) = (self.receiver.folder.state()?, None::<Vec<_>>);
         for (member, facts) in open {
@@ -298,7 +300,9 @@ impl Verb for Restore<'_> {
                 source.map_err(|it| of(member, it))?,
                 facts.taken()?.expected,
             );
-            if let Some((lanes, _)) = lanes_to_plan(&state, &member.session.tuning, objects)? {
+            if let Some((lanes, _)) =
+                lane_and_share_counts_to_plan(&state, &member.session.tuning, objects)?
+            {
                 let lanes = source.even_lanes(lanes).into_iter();
                 let lanes = lanes.map(|range| (member.number, range));
                 of_shares.get_or_insert_default().extend(lanes);
@@ -335,9 +339,9 @@ impl Verb for Restore<'_> {
     async fn make_room(&self, job: &Job, facts: &RestoreFacts) -> Result<bool> {
         let delete = Box::pin(async {
             let mut gone = 0;
-            for (member, facts) in self.receiver.open(job, &facts.members) {
+            for (member, facts) in self.receiver.unfinished_members(job, &facts.members) {
                 if member.request.replace {
-                    let made = &facts.made()?.definition;
+                    let made = &facts.creation_result()?.definition;
                     gone += delete_surplus(&member.target, made, member.number)
                         .await?
                         .gone;
@@ -354,7 +358,7 @@ impl Verb for Restore<'_> {
     }
 }
 
-impl Supplier for Member<'_> {
+impl Supplier for CollectionRestore<'_> {
     type Facts = MemberFacts;
 
     fn target(&self) -> &Target<'_> {
@@ -365,7 +369,7 @@ impl Supplier for Member<'_> {
         !self.request.skip_data && self.archive.header().contents != Contents::SchemaOnly
     }
 
-    fn tenants(&self, facts: &MemberFacts) -> Result<Vec<TenantState>> {
+    fn tenants_to_create(&self, facts: &MemberFacts) -> Result<Vec<TenantState>> {
         if !self.target.definition.has_tenants()? || self.request.retry.is_some() {
             return Ok(Vec::new());
         }
@@ -390,7 +394,7 @@ impl Supplier for Member<'_> {
                 if self
                     .target
                     .inactive
-                    .has_created(&Tenant::named(&tenant.name))
+                    .is_created_by_job(&Tenant::named(&tenant.name))
                 {
                     status = TenantStatus::Cold;
                 }
@@ -403,7 +407,7 @@ impl Supplier for Member<'_> {
         Ok(tenants)
     }
 
-    fn filled(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
+    fn tenants_with_objects(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
         self.filled_by(facts.taken()?)
     }
 
@@ -445,7 +449,7 @@ impl Supplier for Member<'_> {
         )
     }
 
-    fn run<'s>(
+    fn run_source_stage<'s>(
         &'s self,
         stage: Stage,
         job: &'s Job,
@@ -457,7 +461,7 @@ impl Supplier for Member<'_> {
             match stage {
                 Stage::CheckConflicts => self.refuse_conflicts(facts).await?,
                 Stage::Delete if request.replace => {
-                    let made = &facts.made()?.definition;
+                    let made = &facts.creation_result()?.definition;
                     facts.deleted = Box::pin(delete_surplus(target, made, self.number)).await?;
                     target.folder.update_state(|state| {
                         DELETED_OBJECTS
@@ -480,7 +484,7 @@ impl Supplier for Member<'_> {
                 Stage::Settle => {
                     Box::pin(self.mark_restored_tenants()).await?;
                     let aliases = request.created_aliases(&self.archive);
-                    facts.aliases = Some(target.make_aliases(&aliases).await?);
+                    facts.aliases = Some(target.create_missing_aliases(&aliases).await?);
                 }
                 Stage::CheckStandbys
                 | Stage::Create

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::commands::live::handle::Handle;
-use crate::commands::live::identity::{Doubt, Marks, Same, ask, spread_witnesses};
+use crate::commands::live::identity::{
+    IdentityDoubt, Marks, Same, identify_collection, witnesses_across_tenants,
+};
 use crate::commands::live::lookup;
 use crate::commands::run::outcomes::is_resumable;
 use crate::commands::session::Session;
@@ -74,13 +76,16 @@ impl Confirmed {
             None => format!(
                 "there was no collection `{name}` when the run started, or it was not loaded"
             ),
-            Some(marks) => match ask(&session.context().policy, client, name, marks).await? {
-                Same::Yes(_) | Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)) => {
-                    return Ok(());
+            Some(marks) => {
+                match identify_collection(&session.context().policy, client, name, marks).await? {
+                    Same::Yes(_)
+                    | Same::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => {
+                        return Ok(());
+                    }
+                    Same::Unknown(doubt) => doubt.to_string(),
+                    Same::No(why) => why,
                 }
-                Same::Unknown(doubt) => doubt.to_string(),
-                Same::No(why) => why,
-            },
+            }
         };
         let hint = format!(
             "run `elysiactl jobs cancel {run}` to end the run; `elysiactl col clear` shows the plan for the current collection"
@@ -100,23 +105,24 @@ async fn marks_of(
     client: &Arc<Client>,
     name: &CollectionName,
 ) -> Result<Option<Marks>> {
-    let Collection::Found(definition) = session.at(client).collection(name).await? else {
+    let Collection::Found(definition) = session.server_handle(client).collection(name).await?
+    else {
         return Ok(None);
     };
     let mut marks = Marks::of_shards(
-        lookup::incarnation(session, client, name, &definition)
+        lookup::wait_for_shard_names(session, client, name, &definition)
             .await?
             .shards,
     );
     if marks.need_witnesses() {
         let mut readable = vec![Tenant::default()];
         if definition.has_tenants()? {
-            let tenants = session.at(client).tenants(name).await?;
+            let tenants = session.server_handle(client).tenants(name).await?;
             let active = tenants.iter().filter(|it| it.status == TenantStatus::Hot);
             readable = active.map(|it| Tenant::named(&it.name)).collect();
         }
         let live = Handle::new(session, client, name, &definition);
-        marks.add(spread_witnesses(&live, &readable).await?);
+        marks.add_witnesses(witnesses_across_tenants(&live, &readable).await?);
     }
     Ok(Some(marks))
 }

@@ -8,11 +8,11 @@ use serde_json::json;
 
 use super::recorded::Recorded;
 use super::{RunState, RunStatus, is_verdict};
-use crate::commands::driver::checkpoint::{guarded, take_over};
+use crate::commands::driver::checkpoint::{server_with_lease_check, take_over_log};
 use crate::commands::driver::partitioned::Shares;
 use crate::commands::earlier::first_release;
 use crate::commands::request::{RestoreOptions, Work};
-use crate::commands::session::notes::{RUN, age};
+use crate::commands::session::notes::{RUN, time_since};
 use crate::commands::session::server::{Server, Servers};
 use crate::commands::session::shares::{RUN_ID, SHARES};
 use crate::commands::session::{Running, Session};
@@ -300,7 +300,14 @@ pub(crate) fn cancel<'a>(
             }
             JobKind::Clear => clear::cancel(session, server, folder).await,
             JobKind::Copy => {
-                copy::cancel(session, servers.source()?, server, folder, remove_target).await
+                copy::cancel(
+                    session,
+                    servers.source_of_copy()?,
+                    server,
+                    folder,
+                    remove_target,
+                )
+                .await
             }
         }
     })
@@ -312,14 +319,17 @@ async fn stop_elsewhere(session: &Session, server: &Server, id: &JobId) -> Resul
     let Some((checkpoint, log)) = checkpoint.and_then(|it| Some((it, it.log_of_job(id)?))) else {
         return Ok(None);
     };
-    let (server, job) = (guarded(session, server)?, state_of_job(&session.state, id)?);
+    let (server, job) = (
+        server_with_lease_check(session, server)?,
+        state_of_job(&session.state, id)?,
+    );
     if job.is_done && session.state.obligations_of(id)?.is_empty() {
         return Ok(None);
     }
-    if let Some(shares) = Shares::of(checkpoint, &job)? {
-        shares.cancel(session, &server).await?;
+    if let Some(shares) = Shares::of_job(checkpoint, &job)? {
+        shares.cancel_unfinished(session, &server).await?;
     }
-    take_over(session, checkpoint, &log).await
+    take_over_log(session, checkpoint, &log).await
 }
 
 /// Ends a run whose jobs are cancelled. A run with another unfinished job, or one that is done, stays.
@@ -362,7 +372,7 @@ pub fn prune_jobs(state: &StateDir, older_than: Duration, is_dry_run: bool) -> R
     let (all, mut kept_runs) = (state.jobs()?, Vec::new());
     for run in RunState::all(state)? {
         let is_open = run.status(&all) == RunStatus::Unfinished || state.is_run_locked(&run.id)?;
-        if is_open || age(run.started) < older_than {
+        if is_open || time_since(run.started) < older_than {
             kept_runs.push(run);
         } else if !is_dry_run {
             state.open_run(&run.id)?.remove()?;
@@ -394,7 +404,7 @@ fn prune_job(
     is_dry_run: bool,
 ) -> Result<bool> {
     let job = listed.state?;
-    if !job.is_done || listed.is_running || age(job.started_at()?) < older_than {
+    if !job.is_done || listed.is_running || time_since(job.started_at()?) < older_than {
         return Ok(false);
     }
     let id = &listed.id;

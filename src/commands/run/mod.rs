@@ -78,7 +78,7 @@ impl Caller {
             let session = request.limits.applied_to(&self.session);
             let driver = Driver {
                 confirm: Some(&*self.confirm),
-                is_by_id: !matches!(named, NamedBy::Options),
+                is_resumed_by_id: !matches!(named, NamedBy::Options),
                 ..Driver::new(&session, request)
             };
             let mut outcomes = Outcomes::default();
@@ -88,7 +88,7 @@ impl Caller {
             let ran = async {
                 if session.state.checkpoint().is_some() {
                     request.check_for_checkpoint()?;
-                    checkpoint::protect(&session, request)?;
+                    checkpoint::protect_like_archives(&session, request)?;
                 }
                 match &request.partition {
                     Some(_) if session.is_dry_run => {
@@ -105,7 +105,7 @@ impl Caller {
             };
             if let Err(error) = ran.await {
                 let subject = request.work.kind().to_string();
-                let error = checkpoint::explain(&session, error);
+                let error = checkpoint::replace_error_by_takeover(&session, error);
                 outcomes.add(&*session.reporter, &subject, Err(error));
             }
 
@@ -121,7 +121,7 @@ impl Caller {
     ) -> Result<()> {
         let (session, request) = (driver.session, driver.request);
         let limited = |server: &Server| {
-            let mut server = checkpoint::guarded(session, server)?;
+            let mut server = checkpoint::server_with_lease_check(session, server)?;
             server.connection.allow_degraded |= request.limits.allow_degraded;
             server.replicas = request.limits.replicas.clone();
             Ok::<_, Error>(server)
@@ -136,7 +136,8 @@ impl Caller {
             Work::Restore(all) if all.is_empty() && !request.left_out.is_empty() => return Ok(()),
             Work::Restore(all) => restore::restore(driver, server, all).await?,
             Work::Copy(all) => {
-                let (source, mut target) = (limited(self.servers.source()?)?, server.clone());
+                let (source, mut target) =
+                    (limited(self.servers.source_of_copy()?)?, server.clone());
                 let is_same = source.connection.url == target.connection.url;
                 target.replicas = source
                     .replicas
@@ -218,7 +219,7 @@ impl Caller {
             .len()
             .min(request.limits.parallel_collections.get() as usize);
         let (open, names) = (run.as_ref(), &names);
-        let servers = &Vec::from_iter((0..slots).map(|_| server.for_jobs_in_turn()));
+        let servers = &Vec::from_iter((0..slots).map(|_| server.reusing_connections()));
         let start = |slot: usize, number: usize| async move {
             let session = &self.session_of(session, slot, slots);
             let driver = Driver {
@@ -242,8 +243,9 @@ impl Caller {
                 Some(run) => run.has_lost_the_server().await,
                 None => false,
             };
-            let outcome = outcome.map_err(|error| checkpoint::explain(session, error));
-            let is_last = is_last || checkpoint::fenced(session).is_some();
+            let outcome =
+                outcome.map_err(|error| checkpoint::replace_error_by_takeover(session, error));
+            let is_last = is_last || checkpoint::lost_ownership_error(session).is_some();
             let has_vanished =
                 vanished::has_vanished(&driver, server, names[number], &outcome).await;
             (slot, number, outcome, is_last, has_vanished)
@@ -340,8 +342,8 @@ async fn run_member(
                 group: group.cloned().collect(),
                 ..all[number].clone()
             };
-            let is_whole_request =
-                driver.is_by_id && driver.run.is_none() || driver.request.partition.is_some();
+            let is_whole_request = driver.is_resumed_by_id && driver.run.is_none()
+                || driver.request.partition.is_some();
             let follow = if is_whole_request {
                 Follow::Never
             } else {

@@ -23,7 +23,7 @@ use crate::commands::request::{BackupOptions, ClearMethod, ClearOptions, Request
 use crate::commands::run::confirmed::Confirmed;
 use crate::commands::run::outcomes::{Outcomes, is_resumable};
 use crate::commands::run::state::{RunState, RunStatus, is_verdict};
-use crate::commands::session::notes::age;
+use crate::commands::session::notes::time_since;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Outcome, Session, Unfinished, with_resume_hint};
 use crate::error::{Error, Kind, Result};
@@ -53,7 +53,7 @@ impl<'a> Run<'a> {
         named: Option<&RunState>,
     ) -> Result<Self> {
         let (session, request) = (driver.session, driver.request);
-        let client = server.client(Role::Target)?;
+        let client = server.new_client(Role::Target)?;
         let address = client.address().to_owned();
         let (key, options) = (key(request, &address)?, request.work.hash_of_options()?);
         let key = match named {
@@ -67,7 +67,7 @@ impl<'a> Run<'a> {
                 let folder = session.state.open_run(&run.id)?;
                 // A collection that was cleared is not cleared again for the same request.
                 let is_current =
-                    run.kind == JobKind::Clear || age(run.started) <= session.resume_within;
+                    run.kind == JobKind::Clear || time_since(run.started) <= session.resume_within;
                 Some((folder, run.clone())).filter(|_| is_current)
             }
             None => to_continue(driver, &key, &options)?,
@@ -145,7 +145,8 @@ impl<'a> Run<'a> {
     fn remove_earlier(&self, code: u8, jobs: &[Listed]) -> Result<()> {
         let all = last_runs(self.session, &self.state.key)?.into_iter();
         for run in all.filter(|run| run.id != self.state.id) {
-            let is_replaced = is_verdict(code) || age(run.started) > self.session.resume_within;
+            let is_replaced =
+                is_verdict(code) || time_since(run.started) > self.session.resume_within;
             // Every process reads all runs of its checkpoint, so that keeps only the last one.
             let is_kept =
                 run.status(jobs) == RunStatus::Done && self.session.state.checkpoint().is_none();
@@ -191,7 +192,7 @@ impl<'a> Run<'a> {
                 Work::Clear(all) => is_cleared(driver, &all[number], job)?,
                 Work::Drill(_) => job.exit_code == Some(0),
                 // A typed command may be about holes that are newer than the job.
-                Work::Repair(_) => driver.is_by_id && job.exit_code == Some(0),
+                Work::Repair(_) => driver.is_resumed_by_id && job.exit_code == Some(0),
                 Work::Restore(_) | Work::Copy(_) => false,
             };
             let Some(exit_code) = job.exit_code.filter(|_| still_holds) else {
@@ -246,7 +247,7 @@ impl<'a> Run<'a> {
         }
         outcomes.run = Some(self.state.id.clone());
         self.state.exit_code = Some(code);
-        self.state.lasted = Some(age(self.state.started));
+        self.state.lasted = Some(time_since(self.state.started));
         self.state
             .collections
             .retain(|it| !outcomes.vanished.contains(it));
@@ -271,10 +272,13 @@ async fn hold_checkpoint(
         let last = last_runs(session, key)?.pop();
         let is_other = last.is_some_and(|run| run.options != *options);
         if is_other || driver.unfinished == Unfinished::Refuse {
-            return Err(checkpoint::in_use("the run of this command", &holder));
+            return Err(checkpoint::job_in_use_error(
+                "the run of this command",
+                &holder,
+            ));
         }
     }
-    checkpoint::take_over(session, checkpoint, &log).await
+    checkpoint::take_over_log(session, checkpoint, &log).await
 }
 
 /// The runs with this key, oldest first. Of those that have reached their end, none before one that has succeeded or
@@ -292,7 +296,7 @@ fn last_runs(session: &Session, key: &str) -> Result<Vec<RunState>> {
     })?;
     let settled = jobs.run_index.settled_with(key)?;
     for run in settled.iter().filter_map(read).filter(|run| run.key == key) {
-        let is_last = run.exit_code == Some(0) || age(run.started) > session.resume_within;
+        let is_last = run.exit_code == Some(0) || time_since(run.started) > session.resume_within;
         runs.push(run);
         if is_last {
             break;
@@ -315,12 +319,13 @@ fn to_continue(
         let is_wanted =
             driver.unfinished == Unfinished::Resume && run.options == options && !run.is_outdated();
         match session.state.open_run(&run.id) {
-            Ok(folder) if is_wanted && age(run.started) <= session.resume_within => {
+            Ok(folder) if is_wanted && time_since(run.started) <= session.resume_within => {
                 return Ok(Some((folder, run)));
             }
             Ok(_) => {}
             // A run that has hung since an earlier night must not stop this one.
-            Err(error) if error.kind() == Kind::Locked && !is_recent(session, age(run.started)) => {
+            Err(error)
+                if error.kind() == Kind::Locked && !is_recent(session, time_since(run.started)) => {
             }
             Err(error) => return Err(error),
         }
@@ -344,8 +349,8 @@ fn archive_name(job: &State) -> Option<&str> {
 /// What is equal for every run of the same command, whichever collections its patterns match.
 fn key(request: &Request, address: &str) -> Result<String> {
     let destination = match &request.work {
-        Work::Backup(all) => all.first().map(|it| lookup::absolute(&it.destination)),
-        Work::Drill(all) => all.first().map(|it| lookup::absolute(&it.destination)),
+        Work::Backup(all) => all.first().map(|it| lookup::absolute_path(&it.destination)),
+        Work::Drill(all) => all.first().map(|it| lookup::absolute_path(&it.destination)),
         _ => None,
     };
     let names = request.selector.is_none().then(|| request.work.members());
@@ -398,7 +403,7 @@ fn is_backed_up(session: &Session, options: &BackupOptions, job: &State) -> Resu
     Ok(job.exit_code == Some(0)
         && job.spec.identity == backup::identity(options)?
         && (!options.verify || stage::WANTED.is_in(job))
-        && is_recent(session, age(job.started_at()?))
+        && is_recent(session, time_since(job.started_at()?))
         // If the destination cannot be reached, the new backup reports it.
         && archive_name(job).is_some_and(|name| exists(name).unwrap_or(false)))
 }
@@ -409,7 +414,7 @@ fn is_cleared(driver: &Driver<'_>, options: &ClearOptions, job: &State) -> Resul
     let is_same = methods
         .iter()
         .any(|method| clear::identity(options, *method) == job.spec.identity);
-    let is_recent = is_recent(driver.session, age(job.started_at()?));
+    let is_recent = is_recent(driver.session, time_since(job.started_at()?));
     Ok(job.exit_code.is_some_and(is_verdict)
-        && (driver.is_by_id || is_same && is_recent && !options.delete_schema))
+        && (driver.is_resumed_by_id || is_same && is_recent && !options.delete_schema))
 }

@@ -8,7 +8,7 @@ use super::{NamedBy, RunState, RunStatus};
 use crate::commands::live::identity;
 use crate::commands::request::{self, Limits, Needs, Request, Work};
 use crate::commands::run::released_jobs::work_of;
-use crate::commands::session::notes::age;
+use crate::commands::session::notes::time_since;
 use crate::commands::{backup, copy, restore};
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind};
@@ -85,7 +85,7 @@ impl Recorded {
             .with_hint("run the first command again with --resume")
         })?;
         // A confirmation in advance does not hold for what the collections contain days later.
-        request.is_forced &= age(run.started) <= request.limits.resume_within;
+        request.is_forced &= time_since(run.started) <= request.limits.resume_within;
         Ok(Recorded {
             needs: request.work.needs(),
             request,
@@ -122,7 +122,8 @@ impl Recorded {
                     .for_each(|it| restore::with_noted_wishes(it, job));
                 restore::with_own_rejects(jobs, job, all)?;
                 if all.iter().any(|it| it.replace) {
-                    request.is_forced &= age(job.started_at()?) <= request.limits.resume_within;
+                    request.is_forced &=
+                        time_since(job.started_at()?) <= request.limits.resume_within;
                 }
             }
             Work::Copy(all) => (0..)
@@ -130,7 +131,7 @@ impl Recorded {
                 .try_for_each(|(member, it)| copy::with_noted_wishes(it, member, job))?,
             Work::Drill(_) | Work::Repair(_) => {}
             Work::Clear(_) => {
-                request.is_forced &= age(job.started_at()?) <= request.limits.resume_within
+                request.is_forced &= time_since(job.started_at()?) <= request.limits.resume_within
             }
         }
         let (mut needs, identity) = (request.work.needs(), &job.spec.identity);

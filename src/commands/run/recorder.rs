@@ -20,7 +20,7 @@ pub(super) fn catalogue(session: &Session, work: &Work, new: &NewArchives) {
     let Work::Backup(all) = work else {
         return;
     };
-    let session = session.hurried();
+    let session = session.with_short_retries();
     for options in BTreeMap::from_iter(all.iter().map(|it| (&it.destination, it))).values() {
         let storage = options.storage_among(&session, &new.places);
         if let Err(error) = storage.and_then(|it| new.catalogue(&*it)) {
@@ -95,7 +95,7 @@ impl<'a> Recorder<'a> {
         let session = if exit_code == 0 {
             session.clone()
         } else {
-            session.hurried()
+            session.with_short_retries()
         };
         let Err(error) = self.save(&session, outcomes, rules) else {
             return Ok(());

@@ -12,7 +12,7 @@ use crate::commands::inventory::{
 use crate::commands::request::BackupOptions;
 use crate::commands::run::outcomes::Outcomes;
 use crate::commands::run::state::RunState;
-use crate::commands::session::{Session, apart};
+use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
 use crate::job::JobKind;
 
@@ -23,7 +23,7 @@ pub(super) fn mark_repeats(session: &Session, run: &RunState) -> Result<()> {
     for job in run.members(&jobs).filter(|job| job.exit_code == Some(0)) {
         let is_repeat = !counted.insert(job.collection()) || run.repeats_after.is_some();
         if run.kind == JobKind::Backup && is_repeat {
-            put_beside_archive(job, catalog::REPEATED, run.id.as_str().as_bytes())?;
+            put_beside_archive(job, catalog::REPEATED_SUFFIX, run.id.as_str().as_bytes())?;
         }
     }
     Ok(())
@@ -70,7 +70,7 @@ async fn plan_and_prune(
     session: Session,
     request: PruneRequest,
 ) -> Result<(PrunePlan, PrunedArchives)> {
-    apart(move || {
+    run_on_blocking_thread(move || {
         let plan = plan_prune(&session, &request, Timestamp::now())?;
         let pruned = prune(&session, &request, &plan, Timestamp::now())?;
         Ok((plan, pruned))

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::backup::alias::typed_name;
 use crate::commands::run::outcomes::is_resumable;
-use crate::commands::session::notes::{RUN, age};
+use crate::commands::session::notes::{RUN, time_since};
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind, Verdict};
 use crate::journal::{Listed, Reached, RunFolder, State, StateDir};
@@ -120,12 +120,12 @@ impl RunState {
             && self
                 .exit_code
                 .is_some_and(|code| code != 0 && !is_resumable(code))
-            && age(self.started) > RESTARTS_WITHIN
+            && time_since(self.started) > RESTARTS_WITHIN
     }
 
     /// If a command that starts now restarts this outdated run: the time since the start of the first run of the loop.
     pub(super) fn age_of_loop(&self) -> Option<Duration> {
-        let age = age(self.started);
+        let age = time_since(self.started);
         let is_restart = self.is_outdated() && age.saturating_sub(self.lasted?) <= RESTARTS_WITHIN;
         is_restart.then(|| age.saturating_add(self.repeats_after.unwrap_or_default()))
     }

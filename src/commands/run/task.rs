@@ -9,13 +9,15 @@ use std::time::Duration;
 use super::{Caller, NamedBy, Outcomes};
 use crate::commands::backup;
 use crate::commands::driver::Driver;
-use crate::commands::driver::checkpoint::{guarded, outwait, take_over};
-use crate::commands::driver::partitioned::{Shares, log_of_whole};
+use crate::commands::driver::checkpoint::{
+    server_with_lease_check, take_over_log, wait_for_previous_owner,
+};
+use crate::commands::driver::partitioned::{Shares, whole_job_log_name};
 use crate::commands::live::identity::check_address;
 use crate::commands::request::{Partition, Request, Task, Work};
 use crate::commands::session::notes::ARCHIVE;
 use crate::commands::session::shares::{PLANNED, SHARE_DONE, SHARES};
-use crate::commands::session::{Outcome, Session, Unfinished, earlier_outcome};
+use crate::commands::session::{Outcome, Session, Unfinished, outcome_of_finished_job};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -86,7 +88,7 @@ impl<'a> TaskOfJob<'a> {
     pub async fn run(&self, outcomes: &mut Outcomes) -> Result<()> {
         let (session, task) = (self.session(), self.partition.task);
         outcomes.is_step = true;
-        guarded(session, &self.caller.servers.main)?;
+        server_with_lease_check(session, &self.caller.servers.main)?;
         let whole = self.planned().await?;
         if whole.is_done {
             return match task {
@@ -94,18 +96,19 @@ impl<'a> TaskOfJob<'a> {
                 Task::Rest | Task::Finish => self.repeat_result(&whole, outcomes),
             };
         }
-        let shares = Shares::of(self.checkpoint, &whole)?.ok_or_else(|| self.vanished())?;
-        let (seed, mut missing) = (shares.seed(), shares.missing()?);
+        let shares = Shares::of_job(self.checkpoint, &whole)?.ok_or_else(|| self.vanished())?;
+        let (seed, mut missing) = (shares.snapshot_whole_job(), shares.unfinished_indexes()?);
         let mut own = missing.clone();
         own.retain(|index| task == Task::Share(*index) || task == Task::Rest);
         for index in &own {
-            let is_running = || Ok::<_, Error>(shares.record(*index)?.and_then(|it| it.holder()));
+            let is_running =
+                || Ok::<_, Error>(shares.read_share_record(*index)?.and_then(|it| it.holder()));
             if task != Task::Rest || is_running()?.is_none() {
                 self.do_share(&shares, *index, &seed).await?;
             }
         }
         if !own.is_empty() {
-            missing = shares.missing()?;
+            missing = shares.unfinished_indexes()?;
         }
         outcomes.shares = Some((shares.count, missing.clone()));
         match task {
@@ -137,7 +140,7 @@ impl<'a> TaskOfJob<'a> {
     /// Says what the first missing shares are doing, or why they have stopped.
     fn say_why(&self, shares: &Shares<'_>, missing: &[u32]) -> Result<()> {
         for index in missing.iter().take(SHARES_EXPLAINED) {
-            let Some(share) = shares.record(*index)? else {
+            let Some(share) = shares.read_share_record(*index)? else {
                 continue;
             };
             self.note(&match (share.holder(), &share.state.stopped) {
@@ -160,7 +163,7 @@ impl<'a> TaskOfJob<'a> {
 
     /// Waits until the whole job `is_ready`, or until this process holds it. `doing` is what is left to do.
     async fn await_whole(&self, is_ready: fn(&State) -> bool, doing: &str) -> Result<Whole> {
-        let (session, log) = (self.session(), log_of_whole(&self.partition.run_id));
+        let (session, log) = (self.session(), whole_job_log_name(&self.partition.run_id));
         let (mut pause, mut has_said) = (Duration::from_millis(100), false);
         loop {
             self.checkpoint.focus(&log)?;
@@ -170,7 +173,11 @@ impl<'a> TaskOfJob<'a> {
                 None => {}
             }
             match self.checkpoint.hold_if_free(&log)? {
-                Ok(hold) => return outwait(session, &hold).await.map(|()| Whole::Held(hold)),
+                Ok(hold) => {
+                    return wait_for_previous_owner(session, &hold)
+                        .await
+                        .map(|()| Whole::Held(hold));
+                }
                 Err(Some(holder)) if !std::mem::replace(&mut has_said, true) => {
                     self.note(&format!("waiting for {holder}, which {doing}"));
                 }
@@ -201,9 +208,9 @@ impl<'a> TaskOfJob<'a> {
         check_address(
             session,
             job,
-            &*self.caller.servers.main.client(Role::Source)?,
+            &*self.caller.servers.main.new_client(Role::Source)?,
         )?;
-        if self.driver.is_by_id {
+        if self.driver.is_resumed_by_id {
             return Ok(());
         }
         let read = |name: &str| session.state.read_about(id, name);
@@ -246,11 +253,11 @@ impl<'a> TaskOfJob<'a> {
     }
 
     async fn do_share(&self, shares: &Shares<'_>, index: u32, seed: &Seed) -> Result<()> {
-        let (session, log) = (self.session(), shares.log(index));
+        let (session, log) = (self.session(), shares.log_name(index));
         self.checkpoint.focus(&log)?;
-        let hold = take_over(session, self.checkpoint, &log).await?;
+        let hold = take_over_log(session, self.checkpoint, &log).await?;
         if self.job()?.is_none() {
-            shares.begin(index, seed)?;
+            shares.begin_share(index, seed)?;
         }
         self.note(&format!("this is share {index} of {}", shares.count));
         // The rate is that of the whole job; the memory is that of this machine.
@@ -281,13 +288,13 @@ impl<'a> TaskOfJob<'a> {
         outcomes.is_step = false;
         self.job()?.ok_or_else(|| self.vanished())?;
         self.note("all shares are committed; this process finishes the job");
-        shares.join(self.session())?;
+        shares.join_into_whole_job(self.session())?;
         let finished = self
             .caller
             .run_jobs(&self.driver, self.named, outcomes)
             .await;
         if self.job()?.is_some_and(|job| job.is_done) {
-            shares.delete_blobs();
+            shares.delete_data_files();
         }
         let explain = |error| with_restart_hint(error, self.partition);
         outcomes.error = outcomes
@@ -301,7 +308,7 @@ impl<'a> TaskOfJob<'a> {
     fn repeat_result(&self, job: &State, outcomes: &mut Outcomes) -> Result<()> {
         let (session, mut archive) = (self.session(), None);
         if let Work::Backup(all) = &self.driver.request.work {
-            let log = log_of_whole(&self.partition.run_id);
+            let log = whole_job_log_name(&self.partition.run_id);
             if let Some((options, name)) = all.first().zip(ARCHIVE.of(job)?) {
                 let storage = options.storage(session)?;
                 // The process that has finished the job may still be writing its report.
@@ -318,7 +325,7 @@ impl<'a> TaskOfJob<'a> {
         self.note(&format!("job {} is finished already", job.job));
         let outcome = Outcome {
             archive,
-            ..earlier_outcome(session, job)?
+            ..outcome_of_finished_job(session, job)?
         };
         outcomes.add(&*session.reporter, job.collection(), Ok(outcome));
         Ok(())

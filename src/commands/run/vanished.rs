@@ -35,10 +35,10 @@ pub(super) async fn has_vanished(
     if !may_be_the_cause || !is_matched || !matches!(driver.request.work, Work::Backup(_)) {
         return false;
     }
-    let Ok(client) = server.client(Role::Source) else {
+    let Ok(client) = server.new_client(Role::Source) else {
         return false;
     };
-    let found = driver.session.at(&client).collection(name);
+    let found = driver.session.server_handle(&client).collection(name);
     matches!(found.await, Ok(Collection::Missing))
 }
 

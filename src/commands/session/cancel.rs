@@ -12,7 +12,7 @@ use crate::journal::{JobFolder, State};
 
 /// Marks all obligations of a job as settled without carrying them out, and then deletes the job with `discard`. A
 /// finished job is not deleted, so that its report is kept.
-pub(in crate::commands) fn forget(
+pub(in crate::commands) fn drop_obligations_and_delete_job(
     folder: Arc<JobFolder>,
     state: &State,
     discard: impl FnOnce(JobFolder) -> Result<()>,
@@ -33,7 +33,7 @@ pub(in crate::commands) fn forget(
 }
 
 /// Deletes the folder of a job, and tells the user that the job is deleted.
-pub(in crate::commands) fn remove(
+pub(in crate::commands) fn delete_job_and_report(
     session: &Session,
     folder: JobFolder,
     state: &State,

@@ -20,9 +20,9 @@ use crate::pipe::{Budget, Sink, Source, Vector, Visit};
 use crate::weaviate::CollectionSink;
 
 /// The limits of the sample from which the size of a job is estimated: at most 100 objects and 4 MiB.
-const SAMPLE: Budget = Budget::of(100, 4 << 20);
+const SAMPLE_LIMITS: Budget = Budget::of(100, 4 << 20);
 /// The limits of the page that is read and timed to estimate how long it takes to read a whole collection.
-const TIMED: Budget = Budget::of(1_000, 4 << 20);
+const TIMED_PAGE_LIMITS: Budget = Budget::of(1_000, 4 << 20);
 
 /// The number of tenants from which the sample for an estimate is read. More tenants would take more requests and
 /// improve the estimate little.
@@ -30,17 +30,17 @@ pub(in crate::commands) const SAMPLED_TENANTS: usize = 3;
 
 /// The estimated number of requests that a job makes besides moving objects, for checks, counts and other stages. It is
 /// about the same in every job.
-const AROUND: u64 = 10;
+const OVERHEAD_REQUESTS: u64 = 10;
 
 /// The format and the compression in which sampled objects are encoded to estimate the size of a job.
 #[derive(Clone, Copy)]
-pub(in crate::commands) struct Spelling {
+pub(in crate::commands) struct SampleEncoding {
     pub format: Format,
     pub codec: Codec,
 }
 
 /// Uncompressed JSON, the encoding for estimating the size of objects that are sent over the network.
-pub(in crate::commands) const JSON: Spelling = Spelling {
+pub(in crate::commands) const UNCOMPRESSED_JSON: SampleEncoding = SampleEncoding {
     format: Format::Json,
     codec: Codec::None,
 };
@@ -57,7 +57,7 @@ struct Sample {
 /// How many requests a kind of job makes for each page of objects and for each tenant. A dry run estimates the total
 /// from these numbers.
 #[derive(Clone, Copy)]
-pub(in crate::commands) struct Cost {
+pub(in crate::commands) struct RequestCost {
     /// The number of requests for each page of objects.
     pub per_page: u64,
     /// The maximum number of objects in a page.
@@ -68,16 +68,16 @@ pub(in crate::commands) struct Cost {
 
 /// Reads a sample from `source`, and adds the estimated size and number of requests to the plan of a job that moves
 /// `objects` objects in `tenants` tenants.
-pub(in crate::commands) async fn describe<S: Source>(
+pub(in crate::commands) async fn add_size_and_requests_to_plan<S: Source>(
     session: &Session,
     plan: &mut Plan,
-    (source, spelling): (&S, Spelling),
+    (source, spelling): (&S, SampleEncoding),
     (objects, tenants): (u64, u64),
-    cost: Cost,
+    cost: RequestCost,
 ) {
     let sample = match objects {
-        0 => Some(Sample::NONE),
-        _ => Sample::take(source, spelling).await.ok(),
+        0 => Some(Sample::EMPTY),
+        _ => Sample::read_from_source(source, spelling).await.ok(),
     };
     let Some(sample) = sample.filter(|sample| sample.objects > 0 || objects == 0) else {
         plan.words("size estimate", "unknown: a sample could not be read");
@@ -85,10 +85,10 @@ pub(in crate::commands) async fn describe<S: Source>(
     };
     let size = match objects {
         0 => "the schema only".to_owned(),
-        _ => sample.size_of(objects),
+        _ => sample.size_estimate_text(objects),
     };
     plan.words("size estimate", size)
-        .member("size_bytes_estimate", sample.bytes_of(objects));
+        .member("size_bytes_estimate", sample.extrapolate_bytes(objects));
     let page = engine::usual_page(
         &session.tuning,
         cost.most_in_page,
@@ -96,14 +96,14 @@ pub(in crate::commands) async fn describe<S: Source>(
         sample.bytes_per_object(),
     );
     let pages = objects.div_ceil(page) * cost.per_page;
-    let requests = pages + tenants.max(1) * cost.per_tenant + AROUND;
+    let requests = pages + tenants.max(1) * cost.per_tenant + OVERHEAD_REQUESTS;
     plan.words("requests", format!("about {}", grouped(requests)))
         .member("requests_estimate", requests);
 }
 
 /// Adds to a plan that its size cannot be estimated, because the objects are in inactive tenants, which the server does
 /// not count.
-pub(in crate::commands) fn describe_uncounted(plan: &mut Plan) {
+pub(in crate::commands) fn add_unknown_size_to_plan(plan: &mut Plan) {
     plan.words(
         "size estimate",
         "unknown: inactive tenants cannot be counted",
@@ -112,15 +112,15 @@ pub(in crate::commands) fn describe_uncounted(plan: &mut Plan) {
 
 /// Estimates how long it takes to read `objects` objects from `source`, by timing the read of one page. The estimate is
 /// about zero if all objects fit in that page.
-pub(in crate::commands) async fn time_to_read<S: Source>(
+pub(in crate::commands) async fn estimate_read_time<S: Source>(
     source: &S,
     objects: u64,
 ) -> Result<Duration> {
-    let page = u64::from(TIMED.objects);
+    let page = u64::from(TIMED_PAGE_LIMITS.objects);
     let lane = Lane::alone(Bounds::ALL_KEYS);
     let began = Instant::now();
     if objects > page {
-        source.fetch(&lane, &lane.cursor, TIMED).await?;
+        source.fetch(&lane, &lane.cursor, TIMED_PAGE_LIMITS).await?;
     }
     let pages = u32::try_from(objects / page).unwrap_or(u32::MAX);
     Ok(began.elapsed().saturating_mul(pages))
@@ -128,8 +128,8 @@ pub(in crate::commands) async fn time_to_read<S: Source>(
 
 /// Adds to a plan for about how long and `when` the job will block writes, and a caution about auto-schema during the
 /// block. The time is in whole seconds, at least one, because an estimate is not more precise.
-pub(in crate::commands) fn describe_block(plan: &mut Plan, time: Duration, when: &str) {
-    let (words, seconds) = about_seconds(time);
+pub(in crate::commands) fn add_write_block_to_plan(plan: &mut Plan, time: Duration, when: &str) {
+    let (words, seconds) = round_up_to_seconds(time);
     plan.words("writes refused", format!("for about {words}, {when}"))
         .member("blocked_seconds_estimate", seconds);
     let caution = "if it is on, a write with a new property during the block \
@@ -138,7 +138,7 @@ pub(in crate::commands) fn describe_block(plan: &mut Plan, time: Duration, when:
 }
 
 /// Rounds an estimated time up to whole seconds, at least one. Returns it as text for the user, and as a number.
-pub(in crate::commands) fn about_seconds(time: Duration) -> (String, u64) {
+pub(in crate::commands) fn round_up_to_seconds(time: Duration) -> (String, u64) {
     let seconds = time.as_secs_f64().ceil().max(1.0) as u64;
     let words = humantime::format_duration(Duration::from_secs(seconds));
     (words.to_string(), seconds)
@@ -146,14 +146,14 @@ pub(in crate::commands) fn about_seconds(time: Duration) -> (String, u64) {
 
 /// Adds the estimated size and number of requests to the plan of a restore, from a sample of the selected objects in
 /// the archive.
-pub(in crate::commands) async fn describe_restore(
+pub(in crate::commands) async fn add_restore_estimate_to_plan(
     session: &Session,
     plan: &mut Plan,
     archive: &Archive,
     selection: &Selection,
     objects: u64,
 ) {
-    let cost = Cost {
+    let cost = RequestCost {
         per_page: 1,
         most_in_page: CollectionSink::MAX_PAGE_OBJECTS,
         per_tenant: 1,
@@ -161,12 +161,19 @@ pub(in crate::commands) async fn describe_restore(
     let all = archive.tenants().len();
     let tenants = selection.tenants.as_ref().map_or(all, BTreeSet::len) as u64;
     let source = archive.source().only(selection.clone());
-    describe(session, plan, (&source, JSON), (objects, tenants), cost).await;
+    add_size_and_requests_to_plan(
+        session,
+        plan,
+        (&source, UNCOMPRESSED_JSON),
+        (objects, tenants),
+        cost,
+    )
+    .await;
 }
 
 impl Sample {
     /// The sample of a source without objects.
-    const NONE: Sample = Sample {
+    const EMPTY: Sample = Sample {
         objects: 0,
         bytes: 0,
         stored: 0,
@@ -174,13 +181,13 @@ impl Sample {
 
     /// Reads and measures a sample of objects from the start of the source's first lane. That start is representative,
     /// because ids are random in most collections.
-    async fn take<S: Source>(source: &S, spelling: Spelling) -> Result<Sample> {
+    async fn read_from_source<S: Source>(source: &S, spelling: SampleEncoding) -> Result<Sample> {
         let Some(bounds) = source.lanes().into_iter().next() else {
-            return Ok(Sample::NONE);
+            return Ok(Sample::EMPTY);
         };
         let lane = Lane::alone(bounds);
-        let page = source.fetch(&lane, &lane.cursor, SAMPLE).await?;
-        let mut lines = spelling.lines();
+        let page = source.fetch(&lane, &lane.cursor, SAMPLE_LIMITS).await?;
+        let mut lines = spelling.line_writer();
         page.objects.walk(&mut lines)?;
         let text = lines.0.text();
         Ok(Sample {
@@ -196,7 +203,7 @@ impl Sample {
     }
 
     /// Extrapolates the compressed size of the sample to `objects` objects, in bytes.
-    fn bytes_of(&self, objects: u64) -> u64 {
+    fn extrapolate_bytes(&self, objects: u64) -> u64 {
         if objects == 0 || objects == self.objects {
             return self.stored;
         }
@@ -206,34 +213,34 @@ impl Sample {
 
     /// The estimated size of `objects` objects as text for the plan. The text names the size of the sample, unless the
     /// sample has all objects.
-    fn size_of(&self, objects: u64) -> String {
+    fn size_estimate_text(&self, objects: u64) -> String {
         if objects <= self.objects {
-            return about(self.stored);
+            return approximate_size_text(self.stored);
         }
         format!(
             "{}, from a sample of {}",
-            about(self.bytes_of(objects)),
+            approximate_size_text(self.extrapolate_bytes(objects)),
             counted(self.objects, "object")
         )
     }
 }
 
-impl Spelling {
+impl SampleEncoding {
     /// Creates a writer that turns objects into text of about the size that they have in this format.
-    fn lines(self) -> Lines {
+    fn line_writer(self) -> SampleLineWriter {
         let (vectors, framing) = match self.format {
             Format::Json => (Vectors::Decimal, Framing::Array),
             // Parquet columns take about as much space as compressed lines.
             Format::Jsonl | Format::Parquet => (Vectors::Base64, Framing::Lines),
         };
-        Lines(LineWriter::new("Collection", vectors, framing))
+        SampleLineWriter(LineWriter::new("Collection", vectors, framing))
     }
 }
 
 /// Writes sampled objects as lines of JSON, as an archive does, so that their size can be measured.
-struct Lines(LineWriter);
+struct SampleLineWriter(LineWriter);
 
-impl Visit for Lines {
+impl Visit for SampleLineWriter {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         self.0.object(key, times)
     }
@@ -253,7 +260,7 @@ impl Visit for Lines {
 
 /// Formats a number of bytes as text such as "about 120 MB", in decimal units and mostly with two significant digits,
 /// because an estimate is not more precise.
-fn about(bytes: u64) -> String {
+fn approximate_size_text(bytes: u64) -> String {
     let units = ["B", "kB", "MB", "GB", "TB", "PB"];
     let mut value = bytes as f64;
     let mut unit = 0;
@@ -271,7 +278,7 @@ fn about(bytes: u64) -> String {
 
 /// Fails if the estimated `time` for which writes to the collection would be blocked exceeds `limit`, the value of
 /// `--block-writes-at-most`.
-pub(in crate::commands) fn check_block(
+pub(in crate::commands) fn check_write_block_within_limit(
     name: &CollectionName,
     time: Duration,
     limit: Duration,
@@ -281,7 +288,7 @@ pub(in crate::commands) fn check_block(
     }
     let message = format!(
         "writes to `{name}` would be refused for about {}; --block-writes-at-most allows {}",
-        about_seconds(time).0,
+        round_up_to_seconds(time).0,
         humantime::format_duration(limit)
     );
     Err(Error::new(Kind::Usage, message)
@@ -306,7 +313,7 @@ mod tests {
             (u64::MAX, "about 18450 PB"),
         ];
         for (bytes, text) in cases {
-            assert_eq!(about(bytes), text);
+            assert_eq!(approximate_size_text(bytes), text);
         }
     }
 
@@ -317,9 +324,9 @@ mod tests {
             bytes: 10_000,
             stored: 4_000,
         };
-        assert_eq!(sample.size_of(100), "about 4.0 kB");
+        assert_eq!(sample.size_estimate_text(100), "about 4.0 kB");
         assert_eq!(
-            sample.size_of(1_000_000),
+            sample.size_estimate_text(1_000_000),
             "about 40 MB, from a sample of 100 objects"
         );
         assert_eq!(sample.bytes_per_object(), 100);

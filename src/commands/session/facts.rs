@@ -8,7 +8,7 @@ use crate::error::{Error, Kind, Restart, Result};
 
 /// Returns `fact`, the result that the finished `stage` has recorded. The journal commits that result together with the
 /// end of the stage, so `None` is reported as a damaged journal.
-pub(crate) fn learned_by<T>(stage: impl Stage, fact: Option<&T>) -> Result<&T> {
+pub(crate) fn require_stage_result<T>(stage: impl Stage, fact: Option<&T>) -> Result<&T> {
     fact.ok_or_else(|| {
         let name = stage.name();
         Error::new(

@@ -32,8 +32,8 @@ use crate::journal::{Claim, JobFolder, Opened, Reached, State, StateDir, StoreKi
 use crate::retry::Policy;
 use notes::PUBLISHED;
 pub(super) use report::add_to_report;
-use shares::{PLANNED, Part, SHARE};
-pub(super) use unfinished::earlier_outcome;
+use shares::{JobPart, PLANNED, SHARE};
+pub(super) use unfinished::outcome_of_finished_job;
 
 /// What to do if an unfinished job with the same source and target exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -111,7 +111,7 @@ impl From<Summary> for Outcome {
 }
 
 /// A job that this process has locked and whose journal it has opened, so that the engine can run it.
-pub(super) struct Claimed {
+pub(super) struct ClaimedJob {
     pub folder: Arc<JobFolder>,
     /// The open journal, and the progress of the job that was recovered from it.
     pub opened: Opened,
@@ -124,11 +124,11 @@ pub(super) struct Claimed {
 pub const FIRST_LOOK: Duration = Duration::from_secs(4);
 
 /// The default of `--resume-within`: the greatest age at which an unfinished backup is still resumed.
-pub(super) const RESUME_WITHIN: Duration = Duration::from_hours(24);
+pub(super) const DEFAULT_RESUME_WITHIN: Duration = Duration::from_hours(24);
 
 /// The default time after which a lease at a backup destination counts as dead if it was not renewed: ten times the
 /// interval of renewals.
-const SILENCE: Duration = Duration::from_mins(5);
+const DEFAULT_LEASE_TIMEOUT: Duration = Duration::from_mins(5);
 
 impl Session {
     /// Creates a session with the default settings, which refuses unfinished jobs and is no dry run.
@@ -137,8 +137,8 @@ impl Session {
             state,
             store: StoreKind::default(),
             unfinished: Unfinished::Refuse,
-            resume_within: RESUME_WITHIN,
-            silence: SILENCE,
+            resume_within: DEFAULT_RESUME_WITHIN,
+            silence: DEFAULT_LEASE_TIMEOUT,
             is_moved: false,
             is_dry_run: false,
             reporter,
@@ -162,7 +162,7 @@ impl Session {
 
     /// Returns a copy of the session that retries only briefly, so that it soon gives up on an object store that does
     /// not answer.
-    pub(super) fn hurried(&self) -> Session {
+    pub(super) fn with_short_retries(&self) -> Session {
         let mut session = self.clone();
         let limits = [self.policy.patience, crate::storage::hurried().patience];
         session.policy.patience = limits.into_iter().flatten().min();
@@ -171,9 +171,9 @@ impl Session {
 
     /// The retry policy for the first contact with a server. Commands that change nothing wait only briefly, because
     /// the address may be wrong; `--wait-for-server` overrides that.
-    pub(super) fn first_contact(&self) -> Policy {
+    pub(super) fn first_contact_policy(&self) -> Policy {
         let policy = &self.policy;
-        let patience = match (policy.wait_for_server, self.look()) {
+        let patience = match (policy.wait_for_server, self.first_contact_time_limit()) {
             (Some(asked), _) => (!asked.is_zero()).then_some(asked),
             (None, Some(look)) => Some(policy.patience.map_or(look, |patience| patience.min(look))),
             (None, None) => policy.patience,
@@ -186,18 +186,22 @@ impl Session {
 
     /// Locks the source and target of `identity` in the state directory, so that no other process runs the same job
     /// while the returned claim is held. A dry run needs no lock and gets `None`.
-    pub(super) fn claim(&self, identity: &Identity) -> Result<Option<Claim>> {
+    pub(super) fn lock_source_and_target(&self, identity: &Identity) -> Result<Option<Claim>> {
         if self.is_dry_run {
             return Ok(None);
         }
-        let what = format!("the {} of {}", identity.noun(), describe(identity));
+        let what = format!(
+            "the {} of {}",
+            identity.noun(),
+            describe_source_and_target(identity)
+        );
         let claim = self.state.claim(&identity.key(), &what);
         claim.map(Some)
     }
 
     /// The short time limit for the first contact with a server, which applies to commands that change nothing. `None`
     /// for other commands, and if `--wait-for-server` is given.
-    pub(super) fn look(&self) -> Option<Duration> {
+    pub(super) fn first_contact_time_limit(&self) -> Option<Duration> {
         let policy = &self.policy;
         let look = policy
             .first_contact
@@ -217,9 +221,12 @@ impl Session {
 
     /// Finds and locks the unfinished job with the same source and target as `identity`, if there is one. The job's
     /// journal is not opened yet.
-    pub(super) fn unfinished(&self, identity: &Identity) -> Result<Option<(JobFolder, State)>> {
+    pub(super) fn lock_unfinished_job(
+        &self,
+        identity: &Identity,
+    ) -> Result<Option<(JobFolder, State)>> {
         for listed in self.state.unsettled_jobs()? {
-            let Some(state) = self.readable(listed.state, &listed.id)? else {
+            let Some(state) = self.ignore_unreadable_state(listed.state, &listed.id)? else {
                 continue;
             };
             if state.is_done || !state.spec.identity.is_about_the_same(identity) {
@@ -237,7 +244,7 @@ impl Session {
 
     /// Turns the failure to read a job's state into a warning and `None`, because nobody can tell what that job is
     /// about. A lack of open files says nothing about the job, so it stays an error.
-    fn readable(&self, state: Result<State>, id: &JobId) -> Result<Option<State>> {
+    fn ignore_unreadable_state(&self, state: Result<State>, id: &JobId) -> Result<Option<State>> {
         match state {
             Err(error) if error.kind() != Kind::Exhausted => {
                 self.warn(&format!("job {id} cannot be read and is ignored: {error}"));
@@ -249,13 +256,13 @@ impl Session {
 
     /// Runs a locked job in the engine to its end, and replaces its journal by its report. An error says what is kept
     /// and how to continue. Fails for a part of a partitioned job, which needs `run_whole_or_part`.
-    pub(super) async fn run<V: Verb>(
+    pub(super) async fn run_job<V: Verb>(
         &self,
         verb: &V,
-        claimed: Claimed,
+        claimed: ClaimedJob,
         subject: &str,
     ) -> Result<Summary> {
-        let summary = self.run_part(verb, claimed, subject).await?;
+        let summary = self.run_whole_or_part(verb, claimed, subject).await?;
         summary.ok_or_else(|| Error::new(Kind::JournalDamaged, "this kind of job has no shares"))
     }
 
@@ -264,20 +271,20 @@ impl Session {
     ///
     /// Returns `None` if the part (the planning or one share) is done but the job is not. The job is then left as after
     /// an interruption, with a flag in its state that says that the part is done.
-    pub(super) async fn run_part<V: Verb>(
+    pub(super) async fn run_whole_or_part<V: Verb>(
         &self,
         verb: &V,
-        claimed: Claimed,
+        claimed: ClaimedJob,
         subject: &str,
     ) -> Result<Option<Summary>> {
-        let Claimed {
+        let ClaimedJob {
             folder,
             opened,
             state,
             is_resumed,
         } = claimed;
         self.warn_of_blocked_writes()?;
-        let part = Part::of(&state)?;
+        let part = JobPart::from_state(&state)?;
         // A new share is a copy of an existing job and so looks resumed. It is reported as resumed only if it has
         // batches.
         let is_resumed = is_resumed && (part.is_none() || opened.job.tally.batches > 0);
@@ -294,7 +301,7 @@ impl Session {
         }
         // The engine's future is boxed, because it is too large for a thread's stack.
         let context = self.context();
-        let is_own = part.map(|part| move |lane| part.has(lane));
+        let is_own = part.map(|part| move |lane| part.owns_lane(lane));
         let own = is_own.as_ref().map(|it| it as _);
         let outcome = Box::pin(engine::run_part(
             verb,
@@ -306,26 +313,27 @@ impl Session {
         match outcome {
             Ok(None) => {
                 self.reporter.notice(Notice::Left(folder.id(), None));
-                folder.update_state(|state| part.iter().for_each(|part| part.end(state)))?;
+                folder.update_state(|state| part.iter().for_each(|part| part.mark_done(state)))?;
                 Ok(None)
             }
             Ok(Some(summary)) => {
                 self.reporter.notice(Notice::Judged(folder.id(), &summary));
                 let kept = "the work is done, but the report of the job may be missing";
-                report::conclude(&folder, &summary).map_err(|error| error.with_kept(kept))?;
+                report::replace_journal_with_report(&folder, &summary)
+                    .map_err(|error| error.with_kept(kept))?;
                 self.reporter.event(&Event::Finished {
                     job: folder.id(),
                     summary: &summary,
                 });
                 Ok(Some(summary))
             }
-            Err(error) => Err(self.explain(error, &folder)),
+            Err(error) => Err(self.add_progress_and_resume_hint(error, &folder)),
         }
     }
 
     /// Deletes a job with `discard` if `error` is a permanent refusal and the job has changed nothing yet. A job that
     /// still has obligations, or whose shares are planned, is kept. Returns the error, which mentions a deletion.
-    pub(super) fn forget_refused(
+    pub(super) fn delete_job_if_refused(
         &self,
         folder: Arc<JobFolder>,
         error: Error,
@@ -337,12 +345,12 @@ impl Session {
         // Batches in which every object was rejected have changed nothing.
         let has_changed = match state.spec.identity.kind {
             JobKind::Restore | JobKind::Copy => {
-                state.tally.accepted > 0 || notes::STORED.is_in(&state)
+                state.tally.accepted > 0 || notes::MAY_HAVE_STORED_OBJECTS.is_in(&state)
             }
             _ => state.tally.batches > 0,
         };
         let is_needed = has_changed || !owed.is_empty() || PLANNED.is_in(&state);
-        if !is_refusal(&error) && !is_forbidden(&error) || is_needed {
+        if !is_permanent_refusal(&error) && !is_forbidden(&error) || is_needed {
             return error;
         }
         let done = match state.spec.identity.kind {
@@ -359,7 +367,7 @@ impl Session {
 
     /// Adds to the error of a stopped job what the job has kept so far and, if a later attempt may succeed, how to
     /// continue it.
-    fn explain(&self, error: Error, folder: &JobFolder) -> Error {
+    fn add_progress_and_resume_hint(&self, error: Error, folder: &JobFolder) -> Error {
         let Ok(state) = folder.state() else {
             return error;
         };
@@ -367,7 +375,7 @@ impl Session {
         // writes.
         let error = match error.kept() {
             Some(_) if !error.denies_writes() || state.tally.accepted == 0 => error,
-            _ => error.with_kept(kept(&state, &state.tally)),
+            _ => error.with_kept(describe_work_done_so_far(&state, &state.tally)),
         };
         match error.kind() {
             Kind::Interrupted | Kind::Exhausted if SHARE.is_in(&state) => {
@@ -387,13 +395,13 @@ pub(super) fn with_resume_hint(error: Error, id: &JobId) -> Error {
 }
 
 /// True if the job is a backup whose finished archive already has its final name.
-pub(super) fn is_published(state: &State) -> bool {
+pub(super) fn is_archive_published(state: &State) -> bool {
     PUBLISHED.is_in(state)
 }
 
 /// True if the error is a permanent refusal by the source or the target, or an incompatibility, so that a later attempt
 /// would fail in the same way.
-pub(super) fn is_refusal(error: &Error) -> bool {
+pub(super) fn is_permanent_refusal(error: &Error) -> bool {
     matches!(
         error.kind(),
         Kind::SourceRefused | Kind::TargetRefused | Kind::Incompatible
@@ -407,7 +415,7 @@ pub(super) fn is_forbidden(error: &Error) -> bool {
 }
 
 /// Names what a job works on for use in a message, usually as "`source` into `target`".
-pub(super) fn describe(identity: &Identity) -> String {
+pub(super) fn describe_source_and_target(identity: &Identity) -> String {
     match identity.kind {
         JobKind::Clear => format!("`{}`", identity.source),
         _ if identity.is_repair() => format!("`{}`", identity.target),
@@ -418,8 +426,8 @@ pub(super) fn describe(identity: &Identity) -> String {
 
 /// Describes for an error message what an unfinished job has done so far, such as the number of objects in the target
 /// collection.
-pub(super) fn kept(state: &State, tally: &Tally) -> String {
-    if is_published(state) {
+pub(super) fn describe_work_done_so_far(state: &State, tally: &Tally) -> String {
+    if is_archive_published(state) {
         let archive = state.archives.first().map_or("", String::as_str);
         return format!("the archive `{archive}` is finished");
     }
@@ -446,7 +454,7 @@ pub(super) fn kept(state: &State, tally: &Tally) -> String {
 
 /// Runs blocking `work`, which may wait for a slow disk or object store, on a thread of its own, so that a signal can
 /// still end the command meanwhile.
-pub(crate) async fn apart<T: Send + 'static>(
+pub(crate) async fn run_on_blocking_thread<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     let done = tokio::task::spawn_blocking(work).await;

@@ -12,19 +12,19 @@ pub(in crate::commands) use crate::journal::RUN;
 use crate::journal::{Flag, Note, State};
 
 /// The note that holds the start of the job by the server's clock, in Unix milliseconds.
-pub(in crate::commands) const SERVER_TIME: Note<i64> = Note::named("server time");
+pub(in crate::commands) const SERVER_START_TIME: Note<i64> = Note::named("server time");
 /// The note that holds the start of the job by the local clock, in Unix milliseconds. The job's state otherwise has
 /// that time only to the second.
-pub(in crate::commands) const OWN_TIME: Note<i64> = Note::named("own time");
+pub(in crate::commands) const LOCAL_START_TIME: Note<i64> = Note::named("own time");
 /// The note that counts how often the job was resumed.
-pub(in crate::commands) const RESUMED: Note<u32> = Note::named("resumed");
+pub(in crate::commands) const RESUME_COUNT: Note<u32> = Note::named("resumed");
 /// Set if the job has replaced an unfinished job, whose writes may be missing from the indexes.
-pub(in crate::commands) const REPLACES: Flag = Flag::named("replaces a job");
+pub(in crate::commands) const REPLACES_A_JOB: Flag = Flag::named("replaces a job");
 /// The note that holds the id of the unfinished job that this job replaces. Both jobs exist for a moment, and after a
 /// crash the note tells which one to delete.
 pub(in crate::commands) const REPLACED_JOB: Note<String> = Note::named("replaced job");
 /// Set if an unfinished batch of the job may have stored objects in a collection that existed before the job.
-pub(in crate::commands) const STORED: Flag = Flag::named("stored objects");
+pub(in crate::commands) const MAY_HAVE_STORED_OBJECTS: Flag = Flag::named("stored objects");
 /// The note that is true if the latest attempt of the job was started with `--no-wait-for-index`.
 pub(in crate::commands) const SKIPS_INDEX_WAIT: Note<bool> = Note::named("skips index wait");
 
@@ -37,8 +37,8 @@ pub(in crate::commands) const PUBLISHED: Flag = Flag::named("published");
 pub(in crate::commands) const ARCHIVE: Note<String> = Note::named("archive");
 
 /// The start of the job in Unix milliseconds: by the server's clock if it is known, otherwise by ours.
-pub(in crate::commands) fn began(state: &State) -> Result<i64> {
-    match SERVER_TIME.of(state)? {
+pub(in crate::commands) fn job_start_millis(state: &State) -> Result<i64> {
+    match SERVER_START_TIME.of(state)? {
         Some(time) => Ok(time),
         None => Ok(state.started_at()?.as_millisecond()),
     }
@@ -46,7 +46,7 @@ pub(in crate::commands) fn began(state: &State) -> Result<i64> {
 
 /// The time that has passed since `started`. A start in the future means that a clock is wrong, and the distance to
 /// that start is returned.
-pub(in crate::commands) fn age(started: Timestamp) -> Duration {
+pub(in crate::commands) fn time_since(started: Timestamp) -> Duration {
     Timestamp::now().duration_since(started).unsigned_abs()
 }
 
@@ -66,7 +66,7 @@ pub(in crate::commands) const CATCH_UP: Flag = Flag::named("catch up");
 pub(in crate::commands) const SYNC: &str = "sync";
 
 /// True if the job is a copy with `--sync`, whose targets are standbys.
-pub(in crate::commands) fn is_sync(state: &State) -> bool {
+pub(in crate::commands) fn is_sync_job(state: &State) -> bool {
     state.spec.identity.setting(SYNC).is_some()
 }
 

@@ -17,19 +17,19 @@ use crate::job::JobId;
 
 /// How long a copy of standard input, or the working folder of a streamed archive, is kept although no job needs it.
 /// Until then, a command that has just started and has no job yet may need it.
-const KEPT: Duration = Duration::from_secs(24 * 3600);
+const UNUSED_FILE_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
 /// Copies an archive from `input` into the state directory. The same archive always gets the same path, so that its job
 /// can be resumed with the same command.
 pub fn receive(session: &Session, input: &mut dyn Read) -> Result<PathBuf> {
-    let folder = folder(session)?;
+    let folder = prepare_pipes_folder(session)?;
     session.state.check_space()?;
     let unfinished = folder.join(format!("copy-{}", JobId::random()));
-    let hash = copy(input, &unfinished).inspect_err(|_| {
+    let hash = copy_to_file_and_hash(input, &unfinished).inspect_err(|_| {
         // The error of the copy is the one to report. A later command deletes a file that stays behind.
         let _ = fs::remove_file(&unfinished);
     })?;
-    let doing = || COPYING.to_owned();
+    let doing = || COPY_FAILED_MESSAGE.to_owned();
     let folder = folder.join(format!("in-{}", &hash.to_hex()[..16]));
     disk::make_folders(&folder).doing(doing)?;
     let path = folder.join("archive");
@@ -39,12 +39,12 @@ pub fn receive(session: &Session, input: &mut dyn Read) -> Result<PathBuf> {
 }
 
 /// The error message for a failure to store the archive from standard input.
-const COPYING: &str = "cannot copy standard input into the state directory";
+const COPY_FAILED_MESSAGE: &str = "cannot copy standard input into the state directory";
 
 /// Copies `input` to a new file at `path`, makes the file durable, and returns the hash of its content. Fails if
 /// `input` is empty.
-fn copy(input: &mut dyn Read, path: &Path) -> Result<blake3::Hash> {
-    let doing = || COPYING.to_owned();
+fn copy_to_file_and_hash(input: &mut dyn Read, path: &Path) -> Result<blake3::Hash> {
+    let doing = || COPY_FAILED_MESSAGE.to_owned();
     let mut copy = disk::new_temporary(path).doing(doing)?;
     let mut hasher = blake3::Hasher::new();
     let mut buffer = vec![0; 1 << 20];
@@ -70,10 +70,10 @@ fn copy(input: &mut dyn Read, path: &Path) -> Result<blake3::Hash> {
 /// The receiver of a streamed archive, such as standard output. The backup is done when the receiver has accepted the
 /// last byte.
 #[derive(Clone)]
-pub struct Delivery(Arc<Deliver>);
+pub struct Delivery(Arc<DeliverFn>);
 
 /// A function that writes the next bytes of a streamed archive to its reader.
-type Deliver = dyn Fn(&[u8]) -> io::Result<()> + Send + Sync;
+type DeliverFn = dyn Fn(&[u8]) -> io::Result<()> + Send + Sync;
 
 impl std::fmt::Debug for Delivery {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -107,7 +107,7 @@ pub fn outgoing(session: &Session) -> Result<PathBuf> {
     if session.is_dry_run {
         return Ok(session.state.pipes().join(name));
     }
-    let folder = folder(session)?.join(name);
+    let folder = prepare_pipes_folder(session)?.join(name);
     disk::make_folders(&folder).doing(|| format!("cannot create `{}`", folder.display()))?;
     Ok(folder)
 }
@@ -115,7 +115,7 @@ pub fn outgoing(session: &Session) -> Result<PathBuf> {
 /// Deletes the folder of an archive from standard input or for standard output, unless an unfinished job still needs
 /// that folder to resume.
 pub fn release(session: &Session, folder: &Path) -> Result<()> {
-    match is_needed(session, folder)? {
+    match is_needed_by_unfinished_job(session, folder)? {
         true => Ok(()),
         false => match fs::remove_dir_all(folder) {
             // Another command with the same archive has already deleted the folder.
@@ -127,15 +127,16 @@ pub fn release(session: &Session, folder: &Path) -> Result<()> {
 
 /// Creates the folder of the state directory that holds the archives from standard input and for standard output, and
 /// returns its path. Also deletes the old entries that killed commands have left there and that no job needs.
-fn folder(session: &Session) -> Result<PathBuf> {
+fn prepare_pipes_folder(session: &Session) -> Result<PathBuf> {
     let folder = session.state.pipes();
     let doing = || format!("cannot create `{}`", folder.display());
     disk::make_folders(&folder).doing(doing)?;
     for entry in fs::read_dir(&folder).doing(doing)?.flatten() {
         let age = entry.metadata().and_then(|about| about.modified());
-        let is_old = age.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > KEPT));
+        let is_old =
+            age.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > UNUSED_FILE_LIFETIME));
         let path = entry.path();
-        if is_old && !is_needed(session, &path)? {
+        if is_old && !is_needed_by_unfinished_job(session, &path)? {
             // An entry that cannot be deleted does no harm.
             let _ = match path.is_dir() {
                 true => fs::remove_dir_all(path),
@@ -148,7 +149,7 @@ fn folder(session: &Session) -> Result<PathBuf> {
 
 /// True if an unfinished job reads or writes the file or folder at `path`, or may do so because its state is
 /// unreadable.
-fn is_needed(session: &Session, path: &Path) -> Result<bool> {
+fn is_needed_by_unfinished_job(session: &Session, path: &Path) -> Result<bool> {
     let path = path.display().to_string();
     let jobs = session.state.unsettled_jobs()?;
     Ok(jobs.iter().any(|job| match &job.state {

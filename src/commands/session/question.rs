@@ -34,7 +34,7 @@ pub enum Risk {
 
 impl Risk {
     /// Makes the question that asks the user to confirm `plan` because of this risk.
-    pub(crate) fn of(self, plan: Plan) -> Question {
+    pub(crate) fn into_question(self, plan: Plan) -> Question {
         Question { plan, risk: self }
     }
 }

@@ -22,7 +22,7 @@ const MAX_REASONS: usize = 20;
 
 /// A group of objects that the server has rejected for the same reason: their number, and one example.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::commands) struct SameReason {
+pub(in crate::commands) struct RejectGroup {
     count: u64,
     /// The id and the error message of the first object in the group, which serves as its example.
     first: (String, String),
@@ -30,10 +30,10 @@ pub(in crate::commands) struct SameReason {
     hint: Option<&'static str>,
 }
 
-impl SameReason {
+impl RejectGroup {
     /// Describes the group of rejected objects in one sentence for the user: their number, an example, the reason and a
     /// hint.
-    pub fn sentence(&self) -> String {
+    pub fn to_sentence(&self) -> String {
         let (id, words) = &self.first;
         let objects = match self.count {
             1 => format!("object {id}"),
@@ -46,7 +46,7 @@ impl SameReason {
     }
 
     /// The group of rejected objects as a JSON object for the job's report.
-    pub fn value(&self) -> Value {
+    pub fn to_report_json(&self) -> Value {
         let (id, words) = &self.first;
         json!({"count": self.count, "reason": words, "such_as": id, "hint": self.hint})
     }
@@ -54,13 +54,13 @@ impl SameReason {
 
 /// Reads the rejected objects of a job from its `rejects.jsonl`, and groups them by reason, the most frequent reason
 /// first. With `only`, just the objects of that collection of the job are counted.
-pub(in crate::commands) fn by_reason(
+pub(in crate::commands) fn read_grouped_by_reason(
     folder: &JobFolder,
     only: Option<Member>,
-) -> Result<Vec<SameReason>> {
+) -> Result<Vec<RejectGroup>> {
     /// The members of a line of `rejects.jsonl` that are needed to group the rejected objects.
     #[derive(Deserialize)]
-    struct Line {
+    struct RejectLine {
         id: String,
         #[serde(default)]
         member: Member,
@@ -74,37 +74,37 @@ pub(in crate::commands) fn by_reason(
         Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(cause) => return Err(Error::new(Kind::Failed, doing()).with_cause(cause)),
     };
-    let mut kinds: BTreeMap<String, SameReason> = BTreeMap::new();
+    let mut kinds: BTreeMap<String, RejectGroup> = BTreeMap::new();
     for line in std::io::BufReader::new(file).lines() {
-        let line: Line = serde_json::from_str(&line.doing(doing)?).map_err(|cause| {
+        let line: RejectLine = serde_json::from_str(&line.doing(doing)?).map_err(|cause| {
             Error::new(Kind::Failed, format!("`{}` is damaged", path.display())).with_cause(cause)
         })?;
         if only.is_none_or(|member| member == line.member) {
-            add(&mut kinds, line.id, line.reason);
+            add_to_reason_group(&mut kinds, line.id, line.reason);
         }
     }
-    Ok(by_frequency(kinds))
+    Ok(sort_by_frequency(kinds))
 }
 
 /// Groups a list of rejected objects by reason, the most frequent reason first.
-pub(in crate::commands) fn grouped(rejects: &[Reject]) -> Vec<SameReason> {
+pub(in crate::commands) fn group_by_reason(rejects: &[Reject]) -> Vec<RejectGroup> {
     let mut kinds = BTreeMap::new();
     for Reject { key, reason } in rejects {
-        add(&mut kinds, key.id.to_string(), reason.clone());
+        add_to_reason_group(&mut kinds, key.id.to_string(), reason.clone());
     }
-    by_frequency(kinds)
+    sort_by_frequency(kinds)
 }
 
 /// Sorts the groups of rejected objects by their size, the largest first.
-fn by_frequency(kinds: BTreeMap<String, SameReason>) -> Vec<SameReason> {
-    let mut kinds: Vec<SameReason> = kinds.into_values().collect();
+fn sort_by_frequency(kinds: BTreeMap<String, RejectGroup>) -> Vec<RejectGroup> {
+    let mut kinds: Vec<RejectGroup> = kinds.into_values().collect();
     kinds.sort_by_key(|some| std::cmp::Reverse(some.count));
     kinds
 }
 
 /// Counts the rejected object `id` in the group for the reason in its error message `words`. Once there are
 /// `MAX_REASONS` groups, an object with a new reason is counted under "other reasons".
-fn add(kinds: &mut BTreeMap<String, SameReason>, id: String, words: String) {
+fn add_to_reason_group(kinds: &mut BTreeMap<String, RejectGroup>, id: String, words: String) {
     let mut reason = reason_of(&words);
     if kinds.len() >= MAX_REASONS && !kinds.contains_key(&reason.words) {
         (reason.words, reason.hint) = (String::new(), None);
@@ -113,7 +113,7 @@ fn add(kinds: &mut BTreeMap<String, SameReason>, id: String, words: String) {
         "" => "other reasons".to_owned(),
         _ => words,
     };
-    let group = kinds.entry(reason.words).or_insert(SameReason {
+    let group = kinds.entry(reason.words).or_insert(RejectGroup {
         count: 0,
         first: (id, words),
         hint: reason.hint,
@@ -130,15 +130,15 @@ mod tests {
         let mut kinds = BTreeMap::new();
         for number in 0..3 {
             let words = format!("tenant not found: \"t{number}\"");
-            add(&mut kinds, number.to_string(), words);
+            add_to_reason_group(&mut kinds, number.to_string(), words);
         }
-        let sentences: Vec<String> = kinds.values().map(SameReason::sentence).collect();
+        let sentences: Vec<String> = kinds.values().map(RejectGroup::to_sentence).collect();
         assert_eq!(
             sentences,
             ["3 objects, such as 0: tenant not found: \"t0\""]
         );
         for number in 0..100 {
-            add(&mut kinds, number.to_string(), format!("reason x{number}"));
+            add_to_reason_group(&mut kinds, number.to_string(), format!("reason x{number}"));
         }
         assert_eq!(kinds.len(), MAX_REASONS + 1);
         assert_eq!(kinds.values().map(|some| some.count).sum::<u64>(), 103);

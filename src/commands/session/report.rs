@@ -10,7 +10,7 @@ use std::io::BufRead;
 use serde_json::{Value, json};
 
 use crate::archive::{Archive, Selection, Trailer};
-use crate::commands::session::rejects::{SameReason, by_reason};
+use crate::commands::session::rejects::{RejectGroup, read_grouped_by_reason};
 use crate::engine::Memory;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{Phase, Summary, Verdict};
@@ -19,10 +19,10 @@ use crate::journal::{JobFolder, State};
 use crate::model::{Tenant, set_member};
 
 /// The number of rejected objects that a job's report lists in full.
-const SHOWN: usize = 10;
+const MAX_LISTED_REJECTS: usize = 10;
 
 /// The facts about one archive that a job adds to its `report.json`.
-pub(in crate::commands) struct Account<'a> {
+pub(in crate::commands) struct ArchiveDetails<'a> {
     /// The archive's table of contents; `None` for a file that another program has written.
     pub trailer: Option<&'a Trailer>,
     /// The checksum over the whole archive.
@@ -35,10 +35,14 @@ pub(in crate::commands) struct Account<'a> {
     pub left_out: Vec<String>,
 }
 
-impl<'a> Account<'a> {
+impl<'a> ArchiveDetails<'a> {
     /// Collects the facts about `archive` for the report of a job that has moved the part `selection` of it.
-    pub fn of(archive: &'a Archive, selection: &'a Selection, left_out: Vec<String>) -> Self {
-        Account {
+    pub fn from_archive(
+        archive: &'a Archive,
+        selection: &'a Selection,
+        left_out: Vec<String>,
+    ) -> Self {
+        ArchiveDetails {
             trailer: archive.trailer(),
             seal: archive.hash(),
             objects: archive.object_count(),
@@ -51,20 +55,20 @@ impl<'a> Account<'a> {
 /// A summary of a job's rejected objects for its report: their number, their number in each tenant, and the first few
 /// in full.
 #[derive(Default)]
-struct Rejects {
+struct RejectSummary {
     count: u64,
     by_tenant: BTreeMap<String, u64>,
     first: Vec<Value>,
 }
 
-impl Rejects {
+impl RejectSummary {
     /// Reads and counts the rejected objects in the job's `rejects.jsonl`. A job without that file has none.
     fn read(folder: &JobFolder) -> Result<Self> {
         let path = folder.path().join("rejects.jsonl");
         let file = match std::fs::File::open(&path) {
             Ok(file) => file,
             Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => {
-                return Ok(Rejects::default());
+                return Ok(RejectSummary::default());
             }
             Err(cause) => {
                 return Err(
@@ -73,21 +77,21 @@ impl Rejects {
                 );
             }
         };
-        let mut rejects = Rejects::default();
+        let mut rejects = RejectSummary::default();
         for line in std::io::BufReader::new(file).lines() {
             let line = line.doing(|| format!("cannot read `{}`", path.display()))?;
-            rejects.add(&line);
+            rejects.add_line(&line);
         }
         Ok(rejects)
     }
 
     /// Counts one line of `rejects.jsonl` as a rejected object, and keeps it in full if it is one of the first few.
-    fn add(&mut self, line: &str) {
+    fn add_line(&mut self, line: &str) {
         let reject: Value = serde_json::from_str(line).unwrap_or_else(|_| line.into());
         self.count += 1;
         let tenant = reject["tenant"].as_str().unwrap_or_default().to_owned();
         *self.by_tenant.entry(tenant).or_default() += 1;
-        if self.first.len() < SHOWN {
+        if self.first.len() < MAX_LISTED_REJECTS {
             self.first.push(reject);
         }
     }
@@ -95,22 +99,29 @@ impl Rejects {
 
 /// Adds the details about an archive to the job's `report.json`: its tenants, the rejected objects, what is not
 /// restored, and the archive's checksums. Does nothing if the job has no report.
-pub(in crate::commands) fn complete(folder: &JobFolder, account: &Account<'_>) -> Result<()> {
+pub(in crate::commands) fn add_archive_details(
+    folder: &JobFolder,
+    account: &ArchiveDetails<'_>,
+) -> Result<()> {
     let Some(text) = folder.report()? else {
         return Ok(());
     };
     let mut report: Value = serde_json::from_str(&text)
         .map_err(|cause| Error::new(Kind::Failed, "the report is damaged").with_cause(cause))?;
-    let rejects = Rejects::read(folder)?;
+    let rejects = RejectSummary::read(folder)?;
     let integrity = account.trailer.map(|trailer| &trailer.integrity);
-    set_member(&mut report, &["tenants"], tenants(account, &rejects))?;
-    let by_reason: Vec<Value> = by_reason(folder, None)?
+    set_member(
+        &mut report,
+        &["tenants"],
+        tenant_counts_json(account, &rejects),
+    )?;
+    let by_reason: Vec<Value> = read_grouped_by_reason(folder, None)?
         .iter()
-        .map(SameReason::value)
+        .map(RejectGroup::to_report_json)
         .collect();
     let told = json!({"count": rejects.count, "first": rejects.first, "by_reason": by_reason});
     set_member(&mut report, &["rejects"], told)?;
-    set_member(&mut report, &["not_restored"], not_restored(account))?;
+    set_member(&mut report, &["not_restored"], not_restored_json(account))?;
     let archive = json!({
         "objects": account.objects,
         "unreadable": integrity.map(|integrity| integrity.rejected),
@@ -123,7 +134,7 @@ pub(in crate::commands) fn complete(folder: &JobFolder, account: &Account<'_>) -
 
 /// The `tenants` member of a job's report: for each selected tenant of the archive, its status, its number of objects,
 /// their digest and the number of rejected objects. Null if the archive lists no tenants.
-fn tenants(account: &Account<'_>, rejects: &Rejects) -> Value {
+fn tenant_counts_json(account: &ArchiveDetails<'_>, rejects: &RejectSummary) -> Value {
     let Some(trailer) = account.trailer else {
         return Value::Null;
     };
@@ -162,7 +173,7 @@ pub(in crate::commands) const TIMES_NOT_RESTORED: &str =
     "creation and update times: the server sets new ones; the archive keeps the old ones";
 
 /// The `not_restored` member of a job's report: a list of sentences on what a restore does not bring back.
-fn not_restored(account: &Account<'_>) -> Value {
+fn not_restored_json(account: &ArchiveDetails<'_>) -> Value {
     let mut lost = vec![json!(TIMES_NOT_RESTORED)];
     lost.extend(account.left_out.iter().map(|left_out| json!(left_out)));
     lost.into()
@@ -170,7 +181,7 @@ fn not_restored(account: &Account<'_>) -> Value {
 
 /// Writes a provisional report for a job over several collections, some of which have failed with `error`. The attempt
 /// that finishes the job replaces that report.
-pub(in crate::commands) fn write_unfinished(
+pub(in crate::commands) fn write_report_of_unfinished_job(
     folder: &JobFolder,
     error: &Error,
     collections: Value,
@@ -181,25 +192,25 @@ pub(in crate::commands) fn write_unfinished(
         tally: state.tally,
         notes: vec![error.message().to_owned()],
     };
-    folder.write_report(&of_job(folder, &state, &summary))?;
+    folder.write_report(&basic_report_text(folder, &state, &summary))?;
     add_to_report(folder, "exit_code", error.kind().exit_code().into())?;
     add_to_report(folder, "collections", collections)
 }
 
 /// Writes the report of a job that is done, and then deletes the job's journal.
-pub(super) fn conclude(folder: &JobFolder, summary: &Summary) -> Result<()> {
+pub(super) fn replace_journal_with_report(folder: &JobFolder, summary: &Summary) -> Result<()> {
     // A clear that re-creates the collection has no batches; only its summary has the counts.
     let state = folder.update_state(|state| state.tally = summary.tally)?;
-    folder.write_report(&of_job(folder, &state, summary))?;
+    folder.write_report(&basic_report_text(folder, &state, summary))?;
     folder.delete_journal()
 }
 
 /// Reads the verdict, the counts and the notes of a finished job from its report. If the job was killed before it wrote
 /// its report, they are read from its journal, and the report is written now.
-pub(in crate::commands) fn summary_of_finished(folder: &JobFolder) -> Result<Summary> {
+pub(in crate::commands) fn read_summary_of_finished_job(folder: &JobFolder) -> Result<Summary> {
     /// The members of `report.json` from which the summary of a finished job is rebuilt.
     #[derive(serde::Deserialize)]
-    struct Report {
+    struct StoredReport {
         exit_code: u8,
         notes: Vec<String>,
     }
@@ -208,9 +219,9 @@ pub(in crate::commands) fn summary_of_finished(folder: &JobFolder) -> Result<Sum
         let Phase::Done(summary) = folder.open_store()?.job.phase else {
             return Err(damaged());
         };
-        return conclude(folder, &summary).map(|()| summary);
+        return replace_journal_with_report(folder, &summary).map(|()| summary);
     };
-    let report: Report =
+    let report: StoredReport =
         serde_json::from_str(&text).map_err(|cause| damaged().with_cause(cause))?;
     let mut verdicts = [Verdict::Complete, Verdict::Incomplete, Verdict::Different].into_iter();
     let verdict = verdicts.find(|it| it.exit_code() == report.exit_code);
@@ -223,7 +234,7 @@ pub(in crate::commands) fn summary_of_finished(folder: &JobFolder) -> Result<Sum
 }
 
 /// The JSON text of the basic report that every kind of job writes. Each command adds its own members afterwards.
-fn of_job(folder: &JobFolder, state: &State, summary: &Summary) -> String {
+fn basic_report_text(folder: &JobFolder, state: &State, summary: &Summary) -> String {
     let mut report = json!({
         "version": 1,
         "job": state.job,

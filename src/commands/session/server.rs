@@ -30,7 +30,7 @@ pub(crate) struct Server {
 impl Server {
     /// Creates a server from bare connection settings. Their origin is unknown, so a job that is resumed by its id
     /// cannot find them again by itself.
-    pub fn at(connection: &Connection) -> Self {
+    pub fn from_connection(connection: &Connection) -> Self {
         Server {
             connection: connection.clone(),
             replicas: Replicas::default(),
@@ -42,7 +42,7 @@ impl Server {
     }
 
     /// Returns a copy of the server whose clients ask `gate` for permission before each write.
-    pub fn with_gate(&self, gate: Gate) -> Self {
+    pub fn with_write_gate(&self, gate: Gate) -> Self {
         Server {
             gate: Some(gate),
             ..self.clone()
@@ -51,7 +51,7 @@ impl Server {
 
     /// Returns a copy of the server for jobs that run one after another: each new client reuses the connections of the
     /// one before it.
-    pub fn for_jobs_in_turn(&self) -> Self {
+    pub fn reusing_connections(&self) -> Self {
         Server {
             last_client: Some(Arc::default()),
             ..self.clone()
@@ -59,7 +59,7 @@ impl Server {
     }
 
     /// Creates a client for this server in the given `role`, such as the source or the target of a job.
-    pub fn client(&self, role: Role) -> Result<Arc<Client>> {
+    pub fn new_client(&self, role: Role) -> Result<Arc<Client>> {
         let mut last = self.last_client.as_ref().map(|it| it.lock());
         let client = Client::after(
             last.as_ref().and_then(|it| it.as_deref()),
@@ -88,7 +88,7 @@ pub(crate) struct Servers {
 
 impl Servers {
     /// The server from which a copy reads. Fails if the command has no source server.
-    pub fn source(&self) -> Result<&Server> {
+    pub fn source_of_copy(&self) -> Result<&Server> {
         let missing = || Error::new(Kind::Usage, "a copy needs the server of its source");
         self.source.as_ref().ok_or_else(missing)
     }

@@ -26,59 +26,59 @@ pub(in crate::commands) const JOINED: Flag = Flag::named("joined");
 
 /// The smallest number of objects for which a share of a partitioned job gets a further lane. A lane with fewer objects
 /// costs more requests than it saves time.
-const LANE_OBJECTS: u64 = 25_000;
+const MIN_OBJECTS_PER_LANE: u64 = 25_000;
 
 /// The greatest number of lanes in one share of a partitioned job, unless the user chooses the number of workers.
-const LANES: u32 = 4;
+const DEFAULT_LANES_PER_SHARE: u32 = 4;
 
 /// The part of a partitioned job that one run of the engine carries out: the planning, or one share.
 #[derive(Clone, Copy)]
-pub(in crate::commands) enum Part {
+pub(in crate::commands) enum JobPart {
     /// Runs the stages before the objects and opens the lanes of all shares, but moves no objects.
     Plan,
     /// Moves the objects in the lanes of share number `index`, out of `count` shares.
     Share { index: u32, count: u32 },
 }
 
-impl Part {
+impl JobPart {
     /// The part of a partitioned job that is to be run, according to the job's state. `None` if the job runs as a
     /// whole, because it is not partitioned or because its shares have already joined.
-    pub fn of(state: &State) -> Result<Option<Self>> {
+    pub fn from_state(state: &State) -> Result<Option<Self>> {
         Ok(match (SHARES.of(state)?, SHARE.of(state)?) {
-            (Some(count), Some(index)) => Some(Part::Share { index, count }),
-            (Some(_), None) if !JOINED.is_in(state) => Some(Part::Plan),
+            (Some(count), Some(index)) => Some(JobPart::Share { index, count }),
+            (Some(_), None) if !JOINED.is_in(state) => Some(JobPart::Plan),
             _ => None,
         })
     }
 
     /// True if this part of a partitioned job moves the objects of `lane`. The planning has no lanes.
-    pub fn has(self, lane: LaneId) -> bool {
+    pub fn owns_lane(self, lane: LaneId) -> bool {
         match self {
-            Part::Plan => false,
-            Part::Share { index, count } => lane.checked_rem(count) == Some(index),
+            JobPart::Plan => false,
+            JobPart::Share { index, count } => lane.checked_rem(count) == Some(index),
         }
     }
 
     /// Records in the job's state that this part of the partitioned job (the planning or a share) is done.
-    pub fn end(self, state: &mut State) {
+    pub fn mark_done(self, state: &mut State) {
         match self {
-            Part::Plan => PLANNED.set(state),
-            Part::Share { .. } => SHARE_DONE.set(state),
+            JobPart::Plan => PLANNED.set(state),
+            JobPart::Share { .. } => SHARE_DONE.set(state),
         }
     }
 }
 
 /// For a partitioned job that is being planned, returns the total number of lanes for its `objects`, and the number of
 /// shares. `None` if the job is not partitioned or is already planned.
-pub(in crate::commands) fn lanes_to_plan(
+pub(in crate::commands) fn lane_and_share_counts_to_plan(
     state: &State,
     tuning: &Tuning,
     objects: u64,
 ) -> Result<Option<(u32, u32)>> {
     let shares = SHARES.of(state)?.filter(|_| !PLANNED.is_in(state));
     Ok(shares.map(|shares| {
-        let most = tuning.workers.unwrap_or(LANES).max(1);
-        let worthwhile = objects / u64::from(shares.max(1)) / LANE_OBJECTS;
+        let most = tuning.workers.unwrap_or(DEFAULT_LANES_PER_SHARE).max(1);
+        let worthwhile = objects / u64::from(shares.max(1)) / MIN_OBJECTS_PER_LANE;
         let each = worthwhile.clamp(1, most.into()) as u32;
         (shares.saturating_mul(each), shares)
     }))

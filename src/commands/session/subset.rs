@@ -40,7 +40,7 @@ impl Subset {
 
     /// Checks the selected properties and the filter against the definition of a collection, and returns the
     /// `Selection` that applies them to pages of objects.
-    pub(crate) fn selection(&self, definition: &Definition) -> Result<Selection> {
+    pub(crate) fn to_checked_selection(&self, definition: &Definition) -> Result<Selection> {
         self.check_properties(definition)?;
         let filter = self.filter.as_ref().map(|text| {
             let filter = Filter::new(text, definition);
@@ -49,13 +49,13 @@ impl Subset {
         Ok(Selection {
             ids: self.ids.clone(),
             filters: filter.transpose()?.into_iter().collect(),
-            properties: self.property_names(),
+            properties: self.selected_property_names(),
             ..Selection::default()
         })
     }
 
     /// The names of the selected properties as a set; `None` if all properties are selected.
-    fn property_names(&self) -> Option<BTreeSet<String>> {
+    fn selected_property_names(&self) -> Option<BTreeSet<String>> {
         let names = self.properties.iter().cloned();
         (!self.properties.is_empty()).then(|| names.collect())
     }
@@ -101,8 +101,8 @@ impl Subset {
 
     /// Returns the definition of a collection with only the properties that `--property` selects, or unchanged if all
     /// are selected.
-    pub(crate) fn narrow(&self, definition: Definition) -> Result<Definition> {
-        match self.property_names() {
+    pub(crate) fn keep_selected_properties(&self, definition: Definition) -> Result<Definition> {
+        match self.selected_property_names() {
             Some(names) => with_properties(&definition, &names),
             None => Ok(definition),
         }
@@ -110,7 +110,7 @@ impl Subset {
 
     /// Adds the filter, the ids and the properties of this selection to the identity of a job, so that a resume must
     /// select the same.
-    pub(crate) fn identify(&self, identity: Identity) -> Identity {
+    pub(crate) fn add_to_job_identity(&self, identity: Identity) -> Identity {
         let Subset {
             filter,
             ids,
@@ -120,7 +120,7 @@ impl Subset {
         } = self;
         let mut settings = identity.settings;
         let ids = ids.as_ref();
-        settings.extend(ids.map(|ids| (Identity::IDS.to_owned(), words_of(ids))));
+        settings.extend(ids.map(|ids| (Identity::IDS.to_owned(), count_and_hash_text(ids))));
         Identity {
             filter: filter.clone(),
             properties: properties.clone(),
@@ -131,14 +131,14 @@ impl Subset {
 
     /// Adds the selection and its number of objects to the plan that the user sees. The job reads `all` objects, and
     /// `selected` is the number of those that match, if they were counted.
-    pub(crate) fn describe(&self, plan: &mut Plan, all: u64, selected: Option<u64>) {
-        self.describe_besides(plan, all, selected, 0);
+    pub(crate) fn add_to_plan(&self, plan: &mut Plan, all: u64, selected: Option<u64>) {
+        self.add_to_plan_with_inactive_tenants(plan, all, selected, 0);
     }
 
     /// Adds the selection and its number of objects to the plan of a job that also handles `uncounted` inactive
     /// tenants, whose objects the server does not count. The job reads `all` other objects, and `selected` is the
     /// number of those that match, if they were counted.
-    pub(crate) fn describe_besides(
+    pub(crate) fn add_to_plan_with_inactive_tenants(
         &self,
         plan: &mut Plan,
         all: u64,
@@ -182,7 +182,7 @@ impl Subset {
 
     /// Sentences for the job's report that say which objects and properties were selected. `found` is the number of
     /// selected objects.
-    pub(crate) fn sentences(&self, found: u64) -> Vec<String> {
+    pub(crate) fn report_sentences(&self, found: u64) -> Vec<String> {
         let ids = self.ids.as_ref().map(|ids| match ids.len() {
             1 => " with the given id".to_owned(),
             count => format!(" with one of the {} given ids", grouped(count as u64)),
@@ -211,7 +211,11 @@ impl Subset {
     /// A sentence for the report that says how many ids of `--ids` have no object; `None` if none is known to be
     /// missing. Where an id can occur more than once, as in several tenants, the number of `objects` does not show
     /// that, so the caller passes the number of `distinct` ids that it has found.
-    pub(crate) fn missing_ids(&self, objects: Tally, distinct: Option<u64>) -> Option<String> {
+    pub(crate) fn missing_ids_sentence(
+        &self,
+        objects: Tally,
+        distinct: Option<u64>,
+    ) -> Option<String> {
         let ids = self.required_ids()?;
         let found = (objects.accepted + objects.rejected).min(distinct.unwrap_or(u64::MAX));
         let missing = (ids.len() as u64).checked_sub(found)?;
@@ -222,12 +226,15 @@ impl Subset {
     }
 
     /// The number and the hash of the selected ids, as the header of an archive records them. Empty without `--ids`.
-    pub(crate) fn ids_words(&self) -> String {
-        self.ids.as_ref().map(words_of).unwrap_or_default()
+    pub(crate) fn ids_count_and_hash(&self) -> String {
+        self.ids
+            .as_ref()
+            .map(count_and_hash_text)
+            .unwrap_or_default()
     }
 }
 
 /// A short text that identifies a set of ids: their number and their hash.
-fn words_of(ids: &IdSet) -> String {
+fn count_and_hash_text(ids: &IdSet) -> String {
     format!("{} ({})", grouped(ids.len() as u64), ids.hash())
 }

@@ -49,7 +49,10 @@ impl Session {
 
 /// The recorded outcome of a finished job, for a command that asks for the same work again. If the job was no success,
 /// warns and repeats the notes of its report.
-pub(in crate::commands) fn earlier_outcome(session: &Session, state: &State) -> Result<Outcome> {
+pub(in crate::commands) fn outcome_of_finished_job(
+    session: &Session,
+    state: &State,
+) -> Result<Outcome> {
     let job = &state.job;
     let exit_code = state.exit_code.ok_or_else(|| {
         let what = format!("job {job} has no recorded exit code");

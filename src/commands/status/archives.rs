@@ -7,35 +7,43 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::finding::{Finding, few, roughly, since};
-use super::scene::Scene;
-use super::{RemedyWords, StatusRequest};
+use super::finding::{Finding, abbreviated_list, format_rough_duration, time_since};
+use super::scene::StatusContext;
+use super::{RemedyFlags, StatusRequest};
 use crate::catalog::{DrillMark, Entry};
 use crate::commands::inventory::{CheckedCollection, Status};
 use crate::count::counted;
 
-impl Scene<'_> {
+impl StatusContext<'_> {
     /// All findings about the backup destination: lost data, missing or old backups, obstacles to a restore, and
     /// drills. A loss is listed before any advice to make a backup, because that backup would save the damaged state.
-    pub fn judge(&self) -> Vec<Finding> {
-        let checked = self.checked();
-        let mut expected = self.expected();
+    pub fn destination_findings(&self) -> Vec<Finding> {
+        let checked = self.freshness_checks_by_name();
+        let mut expected = self.names_needing_backup();
         let (mut all, to_restore) = self.losses_since_backup();
-        all.extend(self.lost_collections());
-        all.extend(self.open_losses());
-        all.extend(self.undecided(&all));
+        all.extend(self.deleted_collection_problems());
+        all.extend(self.unaccepted_loss_problems());
+        all.extend(self.held_back_collection_problems(&all));
         // Awaited tenants come first: their command adds all tenants at once, which may also undo the other losses.
-        all.splice(..0, self.awaited_tenants());
+        all.splice(..0, self.awaited_tenant_problems());
         self.postpone_backups(&mut all);
-        let obstacles = [self.obstacles(&expected), self.abandoned(&expected)].concat();
-        expected.retain(|it| !self.is_unfinished(it) && !to_restore.contains(it));
-        all.extend(self.backups(&checked, &expected));
+        let obstacles = [
+            self.restore_obstacle_findings(&expected),
+            self.unsaved_alias_target_problems(&expected),
+        ]
+        .concat();
+        expected.retain(|it| !self.is_target_of_unfinished_job(it) && !to_restore.contains(it));
+        all.extend(self.backup_freshness_findings(&checked, &expected));
         all.extend(obstacles);
-        let cold = self.cold_archives();
+        let cold = self.cold_storage_problem();
         all.extend(cold.clone());
-        all.extend(self.changed_aliases());
-        all.extend(self.restorable(&cold.map(|it| it.collections).unwrap_or_default()));
-        all.extend(self.forecast());
+        all.extend(self.aliases_changed_since_backup_note());
+        all.extend(
+            self.summarize_restorable_collections(
+                &cold.map(|it| it.collections).unwrap_or_default(),
+            ),
+        );
+        all.extend(self.restore_forecast_findings());
         let mut last: BTreeMap<&str, &DrillMark> = BTreeMap::new();
         for (name, it) in expected
             .iter()
@@ -53,16 +61,19 @@ impl Scene<'_> {
                 .is_some_and(|it| it.freshness.last.is_some())
         };
         let drillable = expected.iter().map(String::as_str).filter(has_archive);
-        all.extend(drills(self.request, &last, &drillable.collect()));
+        all.extend(drill_findings(self.request, &last, &drillable.collect()));
         all
     }
 
     /// The problem, if there is one, that archives which `col restore --all` needs are in cold storage, from where the
     /// object store does not serve them.
-    fn cold_archives(&self) -> Option<Finding> {
+    fn cold_storage_problem(&self) -> Option<Finding> {
         let stock = &self.overview?.stock;
-        let restored = self.restored().into_iter().filter(|it| it.is_restored());
-        let needed = restored.filter_map(|it| Some(self.entry(it.archive?)));
+        let restored = self
+            .collections_to_check_for_restore()
+            .into_iter()
+            .filter(|it| it.is_included_in_restore());
+        let needed = restored.filter_map(|it| Some(self.archive_entry(it.archive?)));
         let needed =
             BTreeMap::from_iter(needed.map(|it| (it.file.as_str(), it.collection.as_str())));
         let cold = stock
@@ -70,25 +81,28 @@ impl Scene<'_> {
             .in_cold_storage(&*stock.storage, &Vec::from_iter(needed.keys().copied()));
         let error = &cold.first()?.1;
         let names = Vec::from_iter(cold.iter().map(|it| needed[it.0]));
-        let message = format!("a restore of {} would fail: {error}", few(&names));
+        let message = format!(
+            "a restore of {} would fail: {error}",
+            abbreviated_list(&names)
+        );
         let remedy = format!(
             "`{} --restart`, and let the lifecycle rule of the bucket spare the newest archives \
              and their bases",
             self.backup_command().replace(" --resume", "")
         );
-        Some(Finding::problem("destination", message, remedy).about(&names))
+        Some(Finding::problem("destination", message, remedy).with_collections(&names))
     }
 
     /// Checks that each of the `expected` collections has a complete, recent and verified archive. Returns one finding
     /// for each kind of fault, one for the collections without a fault, and one if the saved roles and users are
     /// damaged.
-    fn backups(
+    fn backup_freshness_findings(
         &self,
         checked: &BTreeMap<&str, &CheckedCollection>,
         expected: &BTreeSet<String>,
     ) -> Vec<Finding> {
         let command = self.backup_command();
-        let age = roughly(self.request.max_age);
+        let age = format_rough_duration(self.request.max_age);
         const UNKNOWN: &str = "not on the server, and no complete archive";
         const OFFLOADED: &str = "the last backup has failed to read offloaded tenants";
         let too_old = format!("no complete archive from the last {age}");
@@ -97,24 +111,35 @@ impl Scene<'_> {
             let listed = self
                 .overview
                 .map_or(&[][..], |it| &it.stock.listing.archives);
-            self.choice.archives_named(name).into_iter().any(|at| {
-                archives[at].is_usable()
-                    && listed
-                        .get(at)
-                        .is_some_and(|it| it.status() == Status::Verified)
-                    && self.request.is_recent(self.entry(at).timestamp)
-            })
+            self.choice
+                .archives_by_name_or_alias(name)
+                .into_iter()
+                .any(|at| {
+                    archives[at].is_usable_for_restore()
+                        && listed
+                            .get(at)
+                            .is_some_and(|it| it.status() == Status::Verified)
+                        && self
+                            .request
+                            .is_within_max_age(self.archive_entry(at).timestamp)
+                })
         };
         // The collection is on the server again, but a restore would leave it out, because a backup run has found it
         // deleted.
         let is_left_out = |name: &str| {
             self.choice
-                .named(name)
+                .collection_by_name_or_alias(name)
                 .is_some_and(|it| it.absence.is_some())
         };
-        let is_unknown = |name: &str| self.server.is_some_and(|it| !it.has(name));
+        let is_unknown = |name: &str| {
+            self.server
+                .is_some_and(|it| !it.has_collection_or_alias(name))
+        };
         let lacks_offloaded = |name: &str| {
-            let last = self.choice.named(name).and_then(|it| it.newest);
+            let last = self
+                .choice
+                .collection_by_name_or_alias(name)
+                .and_then(|it| it.newest);
             last.is_some_and(|at| archives[at].tenants.lacks_offloaded)
         };
         let fault = |name: &str| match checked.get(name).filter(|it| it.freshness.last.is_some()) {
@@ -131,14 +156,14 @@ impl Scene<'_> {
         for name in expected {
             by_fault.entry(fault(name)).or_default().push(name);
         }
-        let words = &self.request.words;
+        let words = &self.request.remedy_flags;
         let mut all = Vec::new();
         for (fault, names) in by_fault {
             let count = counted(names.len() as u64, "collection");
             let finding = match fault {
                 Some(UNKNOWN) => Finding::problem(
                     "backups",
-                    format!("{UNKNOWN}: {}", few(&names)),
+                    format!("{UNKNOWN}: {}", abbreviated_list(&names)),
                     format!(
                         "check the name; `elysiactl col ls{}{}` lists the collections",
                         words.profile, words.server
@@ -146,7 +171,7 @@ impl Scene<'_> {
                 ),
                 Some(OFFLOADED) => Finding::problem(
                     "backups",
-                    format!("{OFFLOADED}: {}", few(&names)),
+                    format!("{OFFLOADED}: {}", abbreviated_list(&names)),
                     format!(
                         "`{command}`; give scheduled backups --skip-inactive, too, or set \
                          `skip_inactive` in the profile"
@@ -154,7 +179,7 @@ impl Scene<'_> {
                 ),
                 Some(fault) => Finding::problem(
                     "backups",
-                    format!("{fault}: {}", few(&names)),
+                    format!("{fault}: {}", abbreviated_list(&names)),
                     format!("`{command}`"),
                 ),
                 None => Finding::fact(
@@ -162,7 +187,7 @@ impl Scene<'_> {
                     format!("{count} with a verified archive from the last {age}"),
                 ),
             };
-            all.push(finding.about(&names));
+            all.push(finding.with_collections(&names));
         }
         let damage = expected
             .iter()
@@ -176,21 +201,21 @@ impl Scene<'_> {
     /// Sums up what the destination can restore: the collections, their number of objects, their age, and the restore
     /// command. Collections that the restore would stop for are not counted, such as those in `cold`, whose archives
     /// are in cold storage. Notes follow about the archives of other servers, and about files that cannot be opened.
-    fn restorable(&self, cold: &[String]) -> Vec<Finding> {
+    fn summarize_restorable_collections(&self, cold: &[String]) -> Vec<Finding> {
         let forecast = &self.recovery.forecast;
         let archived = self
-            .restored()
+            .collections_to_check_for_restore()
             .into_iter()
-            .filter(|it| it.is_restored() && it.archive.is_some());
+            .filter(|it| it.is_included_in_restore() && it.archive.is_some());
         let (held, restored): (Vec<_>, Vec<_>) = archived.partition(|it| {
-            self.choice.obstacle(it).is_some()
+            self.choice.obstacle_to_restore(it).is_some()
                 || forecast.refusals.contains_key(it.collection)
                 || forecast.lacking_targets.contains_key(it.collection)
                 || cold.iter().any(|name| name == it.collection)
         });
         let last: Vec<&Entry> = restored
             .iter()
-            .filter_map(|it| Some(self.entry(it.archive?)))
+            .filter_map(|it| Some(self.archive_entry(it.archive?)))
             .collect();
         let names = Vec::from_iter(last.iter().map(|it| {
             let is_own =
@@ -202,22 +227,25 @@ impl Scene<'_> {
             Some(oldest) => {
                 let places = restored.iter().filter_map(|it| it.archive);
                 let holdings = self.choice.holdings;
-                let objects = places.clone().map(|at| holdings.objects(at));
+                let objects = places.clone().map(|at| holdings.restore_point_objects(at));
                 let mut objects = counted(objects.fold(0, u64::saturating_add), "object");
-                if !places.into_iter().all(|at| holdings.knows_objects(at)) {
+                if !places
+                    .into_iter()
+                    .all(|at| holdings.is_restore_point_count_known(at))
+                {
                     objects += " and those of the inactive tenants";
                 }
-                let age = roughly(since(oldest));
+                let age = format_rough_duration(time_since(oldest));
                 let message = format!(
                     "`{place}` can restore {}: {objects}, at most {age} old",
-                    few(&names)
+                    abbreviated_list(&names)
                 );
                 Finding {
                     remedy: Some(format!(
                         "after a disaster, run {}",
-                        self.recovery.of_everything()
+                        self.recovery.restore_all_command()
                     )),
-                    ..Finding::fact("destination", message).about(&names)
+                    ..Finding::fact("destination", message).with_collections(&names)
                 }
             }
             None if self.overview.is_none() => {
@@ -242,7 +270,7 @@ impl Scene<'_> {
         if !unreadable.is_empty() {
             let message = format!(
                 "not counted, because they cannot be opened: {}",
-                few(&unreadable)
+                abbreviated_list(&unreadable)
             );
             all.push(Finding::note("destination", message));
         }
@@ -252,7 +280,7 @@ impl Scene<'_> {
 
 /// The findings about drills (test restores) of the `expected` collections: whose last drill has not passed, whose
 /// drill is overdue, and how many have passed. `last` has the record of the last drill of each collection.
-fn drills(
+fn drill_findings(
     request: &StatusRequest,
     last: &BTreeMap<&str, &DrillMark>,
     expected: &BTreeSet<&str>,
@@ -263,22 +291,24 @@ fn drills(
     for &name in expected {
         match (last.get(name), request.max_drill_age) {
             (Some(mark), _) if !mark.is_passed() => failed.push(name),
-            (mark, Some(most)) if mark.is_none_or(|it| since(it.time) > most) => due.push(name),
+            (mark, Some(most)) if mark.is_none_or(|it| time_since(it.time) > most) => {
+                due.push(name)
+            }
             (mark, _) => passed.extend(mark.map(|it| it.time)),
         }
     }
-    let RemedyWords {
+    let RemedyFlags {
         profile,
         from,
         label,
         ..
-    } = &request.words;
+    } = &request.remedy_flags;
     let remedy = format!(
         "`elysiactl backups drill --resume{profile}{from}{label}` with the --url of a spare server"
     );
     let too_old = format!(
         "no drill in the last {}",
-        roughly(request.max_drill_age.unwrap_or_default())
+        format_rough_duration(request.max_drill_age.unwrap_or_default())
     );
     let mut all = Vec::new();
     for (fault, names) in [
@@ -287,14 +317,18 @@ fn drills(
     ] {
         if !names.is_empty() {
             all.push(
-                Finding::problem("drill", format!("{fault}: {}", few(&names)), &remedy)
-                    .about(&names),
+                Finding::problem(
+                    "drill",
+                    format!("{fault}: {}", abbreviated_list(&names)),
+                    &remedy,
+                )
+                .with_collections(&names),
             );
         }
     }
     if let Some(oldest) = passed.iter().min() {
         let count = counted(passed.len() as u64, "collection");
-        let age = roughly(since(*oldest));
+        let age = format_rough_duration(time_since(*oldest));
         all.push(Finding::fact(
             "drill",
             format!("{count} passed, at most {age} ago"),

@@ -12,7 +12,7 @@ use crate::count::grouped;
 use crate::error::Error;
 
 /// The greatest number of names that a message lists before it says "and N more".
-const MOST_NAMED: usize = 3;
+const MAX_LISTED_NAMES: usize = 3;
 
 /// One result of `status` or `config init`: a good fact, a neutral note, or a problem with its remedy. Commands in its
 /// texts are enclosed in backticks.
@@ -68,20 +68,20 @@ impl Finding {
     }
 
     /// Creates a problem from an error. Its remedy is the error's hint, or `remedy` if the error has none.
-    pub fn failure(topic: &'static str, error: &Error, remedy: &str) -> Self {
+    pub fn problem_from_error(topic: &'static str, error: &Error, remedy: &str) -> Self {
         Finding::problem(topic, error.to_string(), error.hint().unwrap_or(remedy))
     }
 
     /// Sets the names of the collections that the finding is about.
-    pub(super) fn about(mut self, collections: &[&str]) -> Self {
+    pub(super) fn with_collections(mut self, collections: &[&str]) -> Self {
         self.collections = collections.iter().map(|it| (*it).to_owned()).collect();
         self
     }
 }
 
 /// Joins names for a message, and shortens a long list to the first few: "A, B, C and 997 more".
-pub(super) fn few(names: &[&str]) -> String {
-    match names.split_at_checked(MOST_NAMED) {
+pub(super) fn abbreviated_list(names: &[&str]) -> String {
+    match names.split_at_checked(MAX_LISTED_NAMES) {
         Some((first, rest @ [_, ..])) => format!(
             "{} and {} more",
             first.join(", "),
@@ -92,7 +92,7 @@ pub(super) fn few(names: &[&str]) -> String {
 }
 
 /// The time that has passed since `time`, or zero if `time` is in the future.
-pub(super) fn since(time: Timestamp) -> Duration {
+pub(super) fn time_since(time: Timestamp) -> Duration {
     Timestamp::now()
         .duration_since(time)
         .try_into()
@@ -100,7 +100,7 @@ pub(super) fn since(time: Timestamp) -> Duration {
 }
 
 /// Formats a duration for a message, rounded down to its largest useful unit, such as `90s`, `26h` or `4d`.
-pub(super) fn roughly(time: Duration) -> String {
+pub(super) fn format_rough_duration(time: Duration) -> String {
     match time.as_secs() {
         seconds @ ..120 => format!("{seconds}s"),
         seconds @ 120..7_200 => format!("{}m", seconds / 60),

@@ -4,17 +4,21 @@
 //! their results into findings: a refusal is a problem, and a cost or an omission is a note.
 
 use super::finding::Finding;
-use super::scene::Scene;
+use super::scene::StatusContext;
 use crate::error::Kind;
 
-impl Scene<'_> {
+impl StatusContext<'_> {
     /// The findings about what `col restore --all` would do with each chosen archive: the collections that it would
     /// refuse, the vectors that the server may have to compute, and the data or inactive tenants that it would leave
     /// out.
-    pub fn forecast(&self) -> Vec<Finding> {
+    pub fn restore_forecast_findings(&self) -> Vec<Finding> {
         let forecast = &self.recovery.forecast;
         let mut findings = Vec::new();
-        for chosen in self.restored().into_iter().filter(|it| it.is_restored()) {
+        for chosen in self
+            .collections_to_check_for_restore()
+            .into_iter()
+            .filter(|it| it.is_included_in_restore())
+        {
             if chosen.archive.is_none() {
                 continue;
             }
@@ -24,16 +28,17 @@ impl Scene<'_> {
                 let backup = format!("`{}`", self.backup_command());
                 let remedy = error.hint().filter(|_| error.kind() != Kind::Difference);
                 findings.push(
-                    Finding::problem("backups", message, remedy.unwrap_or(&backup)).about(&[name]),
+                    Finding::problem("backups", message, remedy.unwrap_or(&backup))
+                        .with_collections(&[name]),
                 );
             }
             let mut notes = Vec::from_iter(forecast.omissions.get(name).cloned());
             notes.extend(forecast.costs.get(name).cloned());
             for note in notes {
                 let message = format!("in a restore of `{name}`, {note}");
-                findings.push(Finding::note("destination", message).about(&[name]));
+                findings.push(Finding::note("destination", message).with_collections(&[name]));
             }
-            findings.extend(self.inactive_tenants(chosen));
+            findings.extend(self.inactive_tenant_findings(chosen));
         }
         findings
     }

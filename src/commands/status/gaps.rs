@@ -6,27 +6,27 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::RemedyWords;
-use super::finding::{Finding, few};
-use super::scene::Scene;
+use super::RemedyFlags;
+use super::finding::{Finding, abbreviated_list};
+use super::scene::StatusContext;
 use crate::catalog::Obstacle;
 use crate::commands::inventory::quoted;
 use crate::error::Error;
 
-impl Scene<'_> {
+impl StatusContext<'_> {
     /// The `col backup` command, without backticks, that makes one backup of the collections in `names`.
-    fn backup_of(&self, names: &[&str]) -> String {
-        let RemedyWords {
+    fn backup_command_for(&self, names: &[&str]) -> String {
+        let RemedyFlags {
             profile,
             server,
             label,
             output,
             ..
-        } = &self.request.words;
+        } = &self.request.remedy_flags;
         format!(
             "elysiactl col backup {}{output}{}{profile}{server}{label}",
             names.join(" "),
-            self.flags_for_offloaded()
+            self.backup_flags_for_offloaded_tenants()
         )
     }
 
@@ -36,21 +36,24 @@ impl Scene<'_> {
     ///
     /// A missing archive of one of the `expected` collections is not reported here, because it has a finding of its
     /// own.
-    pub fn obstacles(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
+    pub fn restore_obstacle_findings(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
         let mut findings = Vec::new();
         let mut targets = BTreeMap::new();
-        for chosen in self.restored() {
+        for chosen in self.collections_to_check_for_restore() {
             let name = chosen.collection;
             let lacking = self.recovery.forecast.lacking_targets.get(name);
-            let lacking = lacking.filter(|it| chosen.is_restored() && !expected.contains(*it));
+            let lacking =
+                lacking.filter(|it| chosen.is_included_in_restore() && !expected.contains(*it));
             targets.extend(lacking.map(|target| (target.as_str(), name)));
-            let (message, remedy) = match self.choice.obstacle(chosen) {
+            let (message, remedy) = match self.choice.obstacle_to_restore(chosen) {
                 Some(Obstacle::Refused(at)) => {
                     let error = self
                         .overview
-                        .and_then(|it| it.stock.error_of(self.entry(at)));
-                    let why = error
-                        .map_or_else(|| format!("`{}`", self.entry(at).file), Error::to_string);
+                        .and_then(|it| it.stock.error_of(self.archive_entry(at)));
+                    let why = error.map_or_else(
+                        || format!("`{}`", self.archive_entry(at).file),
+                        Error::to_string,
+                    );
                     let default_hint = "check the access to it; if a later release has \
                                         written it, upgrade this one";
                     let hint = error.and_then(Error::hint).unwrap_or(default_hint);
@@ -60,11 +63,14 @@ impl Scene<'_> {
                     )
                 }
                 Some(Obstacle::NoArchive)
-                    if !expected.contains(name) && !self.is_unfinished(name) =>
+                    if !expected.contains(name) && !self.is_target_of_unfinished_job(name) =>
                 {
-                    let RemedyWords { profile, from, .. } = &self.request.words;
-                    let remedy = match self.server.is_none_or(|it| it.has(name)) {
-                        true => format!("`{}`", self.backup_of(&[name])),
+                    let RemedyFlags { profile, from, .. } = &self.request.remedy_flags;
+                    let remedy = match self
+                        .server
+                        .is_none_or(|it| it.has_collection_or_alias(name))
+                    {
+                        true => format!("`{}`", self.backup_command_for(&[name])),
                         false if chosen.archives.is_empty() => format!(
                             "if it was deleted on purpose, run `{} --exclude {name}` once",
                             self.backup_command()
@@ -83,44 +89,52 @@ impl Scene<'_> {
                 }
                 _ => continue,
             };
-            findings.push(Finding::problem("backups", message, remedy).about(&[name]));
+            findings.push(Finding::problem("backups", message, remedy).with_collections(&[name]));
         }
         for (target, name) in targets {
             let message = format!(
                 "`{name}` cannot be restored: it refers to `{target}`, which has no archive"
             );
-            let remedy = match self.server.is_none_or(|it| it.has(target)) {
+            let remedy = match self
+                .server
+                .is_none_or(|it| it.has_collection_or_alias(target))
+            {
                 true => format!(
                     "`{}`, and add it to the nightly backup",
-                    self.backup_of(&[target])
+                    self.backup_command_for(&[target])
                 ),
                 false => format!(
                     "create `{target}` again and back it up; or restore `{name}` with \
                      --skip-references"
                 ),
             };
-            findings.push(Finding::problem("backups", message, remedy).about(&[name, target]));
+            findings.push(
+                Finding::problem("backups", message, remedy).with_collections(&[name, target]),
+            );
         }
         for group in &self.choice.mixed {
             let message = format!(
                 "they refer to each other, and are not saved by one run: {}",
-                few(group)
+                abbreviated_list(group)
             );
-            findings.push(Finding::note("backups", message).about(group));
+            findings.push(Finding::note("backups", message).with_collections(group));
         }
         findings
     }
 
     /// The problems about backups that still save an old collection, although its alias now points to another
     /// collection that is not backed up. Applications that use the alias write to the unsaved one.
-    pub fn abandoned(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
+    pub fn unsaved_alias_target_problems(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
         let Some(server) = self.server else {
             return Vec::new();
         };
         let is_saved = |name: &str| {
             let newest = self.choice.collections.get(name).and_then(|it| it.newest);
             expected.contains(name)
-                || newest.is_some_and(|at| self.request.is_recent(self.entry(at).timestamp))
+                || newest.is_some_and(|at| {
+                    self.request
+                        .is_within_max_age(self.archive_entry(at).timestamp)
+                })
         };
         if server
             .aliases
@@ -130,7 +144,7 @@ impl Scene<'_> {
             return Vec::new();
         }
         let archives = &self.choice.holdings.archives;
-        let switched = self.past.switched.iter();
+        let switched = self.history.switched_aliases.iter();
         let mut had = BTreeSet::from_iter(switched.map(|it| (it.0.as_str(), it.1.as_str())));
         for chosen in self.choice.collections.values() {
             let aliases = chosen
@@ -148,17 +162,18 @@ impl Scene<'_> {
             );
             let remedy = format!(
                 "`{}`, and let the nightly backup name {} in the place of `{old}`",
-                self.backup_of(&[alias]),
+                self.backup_command_for(&[alias]),
                 quoted(alias)
             );
-            is_left.then(|| Finding::problem("backups", message, remedy).about(&[old, new]))
+            is_left
+                .then(|| Finding::problem("backups", message, remedy).with_collections(&[old, new]))
         };
         had.into_iter().filter_map(judge).collect()
     }
 
     /// A note that lists the aliases of backed-up collections that were created or switched since the last backup, and
     /// which a restore would therefore not set as they are now. `None` if there are none.
-    pub fn changed_aliases(&self) -> Option<Finding> {
+    pub fn aliases_changed_since_backup_note(&self) -> Option<Finding> {
         let archives = &self.choice.holdings.archives;
         let is_changed = |(alias, target): &(&String, &String)| {
             let archive = self
@@ -172,11 +187,14 @@ impl Scene<'_> {
             }
         };
         let changed = self.server?.aliases.iter().filter(is_changed);
-        let changed = changed.filter(|it| self.server.is_some_and(|server| server.has(it.1)));
+        let changed = changed.filter(|it| {
+            self.server
+                .is_some_and(|server| server.has_collection_or_alias(it.1))
+        });
         let names = Vec::from_iter(changed.map(|it| it.0.as_str()));
         let message = format!(
             "until the next backup, a restore would not set these aliases as they are now: {}",
-            few(&names)
+            abbreviated_list(&names)
         );
         (!names.is_empty()).then(|| Finding::note("backups", message))
     }

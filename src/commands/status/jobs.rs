@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::finding::{Finding, few, roughly, since};
+use super::finding::{Finding, abbreviated_list, format_rough_duration, time_since};
 use super::server::ServerState;
-use super::{RemedyWords, StatusRequest};
+use super::{RemedyFlags, StatusRequest};
 use crate::commands::copy::StandbyLag;
 use crate::commands::inventory::quoted;
 use crate::commands::live::identity::Marks;
@@ -22,18 +22,18 @@ use crate::model::CollectionName;
 /// What `status` has learned from the state directory about one server: the findings about jobs and standbys, and the
 /// collections that jobs have blocked or are still filling.
 #[derive(Default)]
-pub(super) struct LocalState {
+pub(super) struct StateDirFindings {
     pub findings: Vec<Finding>,
     /// The collections of the server that a job has made read-only to block writes.
-    pub blocked: BTreeSet<String>,
+    pub blocked_collections: BTreeSet<String>,
     /// The collections of the server that an unfinished restore or copy writes to.
-    pub written: BTreeSet<String>,
+    pub unfinished_targets: BTreeSet<String>,
 }
 
-impl LocalState {
+impl StateDirFindings {
     /// Adds findings for the unfinished runs and jobs of the server at `address`, for jobs that cannot be read, and for
     /// temporary changes that jobs have not undone. Also notes which collections these jobs block or write to.
-    pub fn read_jobs(
+    pub fn add_job_findings(
         &mut self,
         state: &StateDir,
         address: &str,
@@ -59,13 +59,13 @@ impl LocalState {
                     .next()
                     .map(|it| it.spec.identity.noun());
                 let noun = own.unwrap_or_else(|| run.kind.to_string());
-                self.add_unfinished(&run.id, &noun, &names, is_running);
+                self.add_unfinished_job_finding(&run.id, &noun, &names, is_running);
                 reported.insert(run.id.to_string(), is_running);
             }
         }
         for it in &listed {
             let job = match &it.state {
-                Ok(job) if concerns(job, address) => job,
+                Ok(job) if job_concerns_server(job, address) => job,
                 Err(error) if !it.is_running => {
                     let message = format!("job {} cannot be read: {error}", it.id);
                     self.findings.push(Finding::problem(
@@ -85,9 +85,10 @@ impl LocalState {
                 matches!(identity.kind, JobKind::Restore | JobKind::Copy) && !identity.is_repair();
             let mut lost = None;
             if fills && !job.is_done && job.address.as_deref() == Some(address) {
-                self.written.extend(identity.targets().map(str::to_owned));
+                self.unfinished_targets
+                    .extend(identity.targets().map(str::to_owned));
                 let server = server.filter(|_| !it.is_running && !identity.is_drill());
-                lost = server.and_then(|server| lost_target(state, job, server));
+                lost = server.and_then(|server| find_deleted_target(state, job, server));
             }
             let run = run_of(job).and_then(|id| reported.get(&id).copied());
             if let Some(name) = lost {
@@ -97,9 +98,9 @@ impl LocalState {
                     format!("{noun} {id} is unfinished, and its target `{name}` no longer exists");
                 let remedy = format!("`elysiactl jobs cancel {id}`");
                 self.findings
-                    .push(Finding::problem("jobs", message, remedy).about(&[name]));
+                    .push(Finding::problem("jobs", message, remedy).with_collections(&[name]));
             } else if !job.is_done && run.is_none() {
-                self.add_unfinished(
+                self.add_unfinished_job_finding(
                     &it.id,
                     &job.spec.identity.noun(),
                     &[job.collection()],
@@ -107,7 +108,7 @@ impl LocalState {
                 );
             }
             for obligation in state.obligations_of(&it.id)? {
-                self.add_owed(
+                self.add_obligation_finding(
                     job,
                     &obligation,
                     address,
@@ -124,8 +125,14 @@ impl LocalState {
 
     /// Adds the finding for an unfinished job or run: a fact if it is running, and otherwise a problem that `jobs
     /// resume` solves. `noun` is the kind of work, such as "backup", and `names` are its collections.
-    fn add_unfinished(&mut self, id: &JobId, noun: &str, names: &[&str], is_running: bool) {
-        let what = format!("{noun} {id} of {}", few(names));
+    fn add_unfinished_job_finding(
+        &mut self,
+        id: &JobId,
+        noun: &str,
+        names: &[&str],
+        is_running: bool,
+    ) {
+        let what = format!("{noun} {id} of {}", abbreviated_list(names));
         let finding = if is_running {
             Finding::fact("jobs", format!("{what} is running"))
         } else {
@@ -135,19 +142,25 @@ impl LocalState {
                 format!("`elysiactl jobs resume {id}`"),
             )
         };
-        self.findings.push(finding.about(names));
+        self.findings.push(finding.with_collections(names));
     }
 
     /// Adds the finding for a temporary change that `job` has not undone: blocked writes on the server at `address`, or
     /// tenants that a stopped job has left active. Blocked writes are no problem while the job runs, or if they were
     /// meant to outlast it.
-    fn add_owed(&mut self, job: &State, obligation: &Obligation, address: &str, is_running: bool) {
+    fn add_obligation_finding(
+        &mut self,
+        job: &State,
+        obligation: &Obligation,
+        address: &str,
+        is_running: bool,
+    ) {
         let id = &job.job;
         let (topic, name, message) = match obligation {
             Obligation::BlockedWrites {
                 url, collection, ..
             } if url == address => {
-                self.blocked.insert(collection.clone());
+                self.blocked_collections.insert(collection.clone());
                 ("shards", collection, format!("{obligation} by job {id}"))
             }
             Obligation::WokenTenants {
@@ -155,7 +168,7 @@ impl LocalState {
                 tenants,
                 ..
             } if !is_running && !tenants.is_empty() => {
-                let tenants = few(&Vec::from_iter(tenants.iter().map(String::as_str)));
+                let tenants = abbreviated_list(&Vec::from_iter(tenants.iter().map(String::as_str)));
                 (
                     "tenants",
                     collection,
@@ -170,12 +183,12 @@ impl LocalState {
             let verb = if job.is_done { "cancel" } else { "resume" };
             Finding::problem(topic, message, format!("`elysiactl jobs {verb} {id}`"))
         };
-        self.findings.push(finding.about(&[name]));
+        self.findings.push(finding.with_collections(&[name]));
     }
 
     /// Adds a finding for each standby whose source or target is the server at `address`. It is a problem if the
     /// standby is more than `max_lag` behind, has had no complete sync, or was written to by another program.
-    pub fn read_standbys(
+    pub fn add_standby_findings(
         &mut self,
         state: &StateDir,
         address: &str,
@@ -186,10 +199,10 @@ impl LocalState {
             .iter()
             .filter(|it| it.source_address == address || it.address == address);
         for it in own.filter(|it| !all.iter().any(|other| it.is_reversed_by(other))) {
-            let lag = it.synced.map(since);
+            let lag = it.synced.map(time_since);
             let what = format!("`{}` at {}", it.name, it.address);
             let message = match lag {
-                Some(lag) => format!("{what} is {} behind", roughly(lag)),
+                Some(lag) => format!("{what} is {} behind", format_rough_duration(lag)),
                 None => format!("{what} has had no complete sync"),
             };
             let finding = if it.is_promoted {
@@ -207,10 +220,10 @@ impl LocalState {
                 Finding::problem(
                     "standbys",
                     message,
-                    sync_remedy(it, state, address, &request.words),
+                    lagging_standby_remedy(it, state, address, &request.remedy_flags),
                 )
             };
-            self.findings.push(finding.about(&[&it.name]));
+            self.findings.push(finding.with_collections(&[&it.name]));
         }
         Ok(())
     }
@@ -218,20 +231,24 @@ impl LocalState {
 
 /// Finds a target collection of the unfinished `job` that has been deleted: the job has recorded its identity, but the
 /// server no longer has it. The objects that the job wrote to that collection are gone.
-fn lost_target<'a>(state: &StateDir, job: &'a State, server: &ServerState) -> Option<&'a str> {
+fn find_deleted_target<'a>(
+    state: &StateDir,
+    job: &'a State,
+    server: &ServerState,
+) -> Option<&'a str> {
     let identity = &job.spec.identity;
     let was_seen = |name: &str| {
-        let key = Marks::key(identity, &CollectionName::parse(name).ok()?);
+        let key = Marks::storage_key(identity, &CollectionName::parse(name).ok()?);
         let marks = state.identity_of(&job.job, key.as_deref()).ok()??;
-        Some(Marks::parse(&marks).ok()?.know_anything())
+        Some(Marks::parse(&marks).ok()?.has_any_evidence())
     };
     let mut targets = identity.targets();
-    targets.find(|name| !server.has(name) && was_seen(name) == Some(true))
+    targets.find(|name| !server.has_collection_or_alias(name) && was_seen(name) == Some(true))
 }
 
 /// True if the `status` of the server at `address` should report `job`: the job uses that server, has recorded no
 /// address, or is a drill. A drill runs on a spare server, but tests the backups of the checked one.
-fn concerns(job: &State, address: &str) -> bool {
+fn job_concerns_server(job: &State, address: &str) -> bool {
     job.address.as_ref().is_none_or(|it| it == address)
         || job
             .source_reached
@@ -242,11 +259,11 @@ fn concerns(job: &State, address: &str) -> bool {
 
 /// The remedy for a standby that is too far behind: the `col copy --sync` command that updates it, and the record to
 /// remove if it is no longer a standby. `address` is that of the server that `status` checks.
-fn sync_remedy(
+fn lagging_standby_remedy(
     standby: &StandbyLag,
     state: &StateDir,
     address: &str,
-    words: &RemedyWords,
+    words: &RemedyFlags,
 ) -> String {
     let mut flags = if standby.source_address == address {
         format!("{}{}", words.profile, words.server)

@@ -10,46 +10,54 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
-use super::finding::{Finding, few};
-use super::scene::Scene;
-use crate::catalog::{Absence, Chosen, Entry, Obstacle, is_loss};
+use super::finding::{Finding, abbreviated_list};
+use super::scene::StatusContext;
+use crate::catalog::{Absence, CollectionChoice, Entry, Obstacle, is_half_or_more_lost};
 use crate::commands::inventory::{Shrinkage, accept_command, quoted};
 use crate::count::{counted, grouped};
 use crate::weaviate::definitions_match;
 
 /// A collection that has a usable archive, together with the newest such archive.
-struct Archived<'a> {
+struct ArchivedCollection<'a> {
     /// The name by which the collection is backed up: its own name or an alias.
     name: &'a str,
     /// The collection's archives, and which of them a restore would take.
-    chosen: &'a Chosen<'a>,
+    chosen: &'a CollectionChoice<'a>,
     /// The index of the collection's newest usable archive in the destination's `Holdings`.
     place: usize,
     /// The catalog entry of the collection's newest usable archive, with the object count of its whole restore point.
     last: Entry,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> StatusContext<'a> {
     /// The selected collections that have a usable archive, except those that an unfinished job writes to.
-    fn archived(&self) -> Vec<Archived<'a>> {
-        let with_archive = |(name, chosen): (&'a str, &'a Chosen<'a>)| {
+    fn archived_collections(&self) -> Vec<ArchivedCollection<'a>> {
+        let with_archive = |(name, chosen): (&'a str, &'a CollectionChoice<'a>)| {
             let place = chosen.newest?;
-            Some(Archived {
+            Some(ArchivedCollection {
                 name,
                 chosen,
                 place,
-                last: self.choice.holdings.entry_of_point(place),
+                last: self.choice.holdings.entry_with_restore_point_count(place),
             })
         };
-        let all = self.choice.selected(&self.request.selector).into_iter();
-        let all =
-            all.filter(|it| !self.is_unfinished(it.0) && !self.is_unfinished(it.1.collection));
+        let all = self
+            .choice
+            .selected_collections(&self.request.selector)
+            .into_iter();
+        let all = all.filter(|it| {
+            !self.is_target_of_unfinished_job(it.0)
+                && !self.is_target_of_unfinished_job(it.1.collection)
+        });
         all.filter_map(with_archive).collect()
     }
 
     /// True if the archives of the collection show a loss of half of its objects or more, which nobody has accepted.
-    fn has_shrunk(&self, chosen: &Chosen<'_>) -> bool {
-        matches!(self.choice.obstacle(chosen), Some(Obstacle::Shrunk { .. }))
+    fn has_unaccepted_shrinkage(&self, chosen: &CollectionChoice<'_>) -> bool {
+        matches!(
+            self.choice.obstacle_to_restore(chosen),
+            Some(Obstacle::Shrunk { .. })
+        )
     }
 
     /// Compares the server with the newest archives, and reports the collections that are missing or have lost half of
@@ -58,11 +66,13 @@ impl<'a> Scene<'a> {
         let Some(server) = self.server else {
             return Default::default();
         };
-        let all = self.archived();
-        let named = self.named();
-        let (there, mut missing): (Vec<_>, Vec<_>) = all.iter().partition(|it| server.has(it.name));
+        let all = self.archived_collections();
+        let named = self.explicitly_named_collections();
+        let (there, mut missing): (Vec<_>, Vec<_>) = all
+            .iter()
+            .partition(|it| server.has_collection_or_alias(it.name));
         missing.retain(|it| !matches!(it.chosen.absence, Some(Absence::Replaced { .. })));
-        let count = |it: &Archived<'_>| *server.counts.get(it.name)?.as_ref().ok()?;
+        let count = |it: &ArchivedCollection<'_>| *server.counts.get(it.name)?.as_ref().ok()?;
         let lost = Vec::from_iter(
             missing
                 .iter()
@@ -70,16 +80,19 @@ impl<'a> Scene<'a> {
                 .filter(|it| it.chosen.absence.is_none()),
         );
         let counted_here = BTreeSet::from_iter(there.iter().map(|it| it.chosen.collection));
-        let is_in_the_way = |it: &&Chosen<'_>| {
+        let is_in_the_way = |it: &&CollectionChoice<'_>| {
             it.archive.is_some()
-                && server.has(it.collection)
+                && server.has_collection_or_alias(it.collection)
                 && !counted_here.contains(it.collection)
         };
         // The server looks new or wiped: its archived collections are all missing or empty. One restore of everything
         // is the remedy.
-        let is_server_wiped = self.unfinished.is_empty()
+        let is_server_wiped = self.unfinished_targets.is_empty()
             && !self.request.is_narrowed
-            && !self.restored().iter().any(is_in_the_way)
+            && !self
+                .collections_to_check_for_restore()
+                .iter()
+                .any(is_in_the_way)
             && there.iter().all(|it| count(it) == Some(0))
             && (!lost.is_empty() || there.len() > 1)
             && (there.is_empty() || there.iter().chain(&lost).any(|it| it.last.object_count > 0));
@@ -92,26 +105,26 @@ impl<'a> Scene<'a> {
                 } else {
                     "empty or not on"
                 },
-                few(&names)
+                abbreviated_list(&names)
             );
-            let restore = self.recovery.of_everything();
+            let restore = self.recovery.restore_all_command();
             let backup = self.backup_command();
             let remedy = match there.is_empty() && server.collections.is_empty() {
                 true => restore,
                 false => format!("{restore}; or, if the loss is intended, `{backup}`"),
             };
-            let finding = Finding::problem("shrunk", message, remedy).about(&names);
+            let finding = Finding::problem("shrunk", message, remedy).with_collections(&names);
             return (
                 vec![finding],
                 names.into_iter().map(str::to_owned).collect(),
             );
         }
-        let sum = |all: &[&Archived<'_>]| {
+        let sum = |all: &[&ArchivedCollection<'_>]| {
             all.iter()
                 .map(|it| {
                     self.choice
-                        .before_loss(it.chosen)
-                        .map_or(0, |at| self.choice.holdings.objects(at))
+                        .last_archive_before_loss(it.chosen)
+                        .map_or(0, |at| self.choice.holdings.restore_point_objects(at))
                         .max(it.last.object_count)
                 })
                 .fold(0, u64::saturating_add)
@@ -120,9 +133,10 @@ impl<'a> Scene<'a> {
             .iter()
             .map(|it| count(it).unwrap_or(u64::MAX).min(it.last.object_count));
         let left = left.fold(0, u64::saturating_add);
-        let is_large = there.is_empty() || is_loss(sum(&there).saturating_add(sum(&lost)), left);
+        let is_large =
+            there.is_empty() || is_half_or_more_lost(sum(&there).saturating_add(sum(&lost)), left);
         // A collection that had shrunk before it disappeared gets its commands in the finding about that earlier loss.
-        missing.retain(|it| !self.has_shrunk(it.chosen));
+        missing.retain(|it| !self.has_unaccepted_shrinkage(it.chosen));
         // Applications delete collections routinely. That is a problem only if the request names the collection, or if
         // half of all objects are gone.
         let (wanted, routine): (Vec<_>, Vec<_>) = missing
@@ -130,19 +144,26 @@ impl<'a> Scene<'a> {
             .partition(|it| named.contains(it.name) || is_large && it.chosen.absence.is_none());
         let [wanted, routine] =
             [wanted, routine].map(|all| Vec::from_iter(all.iter().map(|it| it.name)));
-        let message = |names: &[&str]| format!("archived, but not on the server: {}", few(names));
+        let message = |names: &[&str]| {
+            format!(
+                "archived, but not on the server: {}",
+                abbreviated_list(names)
+            )
+        };
         let mut findings = Vec::new();
         if !wanted.is_empty() {
-            let restore = self.recovery.of_names(&wanted);
+            let restore = self.recovery.restore_command_for(&wanted);
             let otherwise = match wanted.iter().any(|it| named.contains(*it)) {
                 true => "take it out of the backups".to_owned(),
                 false => format!("`{}`", self.backup_command()),
             };
             let remedy = format!("{restore}; or, if the deletion is intended, {otherwise}");
-            findings.push(Finding::problem("shrunk", message(&wanted), remedy).about(&wanted));
+            findings.push(
+                Finding::problem("shrunk", message(&wanted), remedy).with_collections(&wanted),
+            );
         }
         if !routine.is_empty() {
-            findings.push(Finding::note("backups", message(&routine)).about(&routine));
+            findings.push(Finding::note("backups", message(&routine)).with_collections(&routine));
         }
         let mut to_restore = BTreeSet::from_iter(wanted.into_iter().map(str::to_owned));
         for it in there {
@@ -151,16 +172,18 @@ impl<'a> Scene<'a> {
             if let Some(Err(error)) = server.counts.get(name) {
                 findings.push(
                     Finding::note("shrunk", format!("`{name}` was not counted: {error}"))
-                        .about(&[name]),
+                        .with_collections(&[name]),
                 );
-            } else if let Some(now) = count(it).filter(|now| is_loss(last.object_count, *now)) {
+            } else if let Some(now) =
+                count(it).filter(|now| is_half_or_more_lost(last.object_count, *now))
+            {
                 let message = format!(
                     "`{name}` has {}, and its last archive {}",
                     counted(now, "object"),
                     grouped(last.object_count)
                 );
-                let loss = self.loss(it.place, now, Timestamp::MAX);
-                findings.push(self.shrunk(
+                let loss = self.count_lost_objects(it.place, now, Timestamp::MAX);
+                findings.push(self.shrunk_collection_problem(
                     name,
                     &loss,
                     message,
@@ -184,80 +207,87 @@ impl<'a> Scene<'a> {
 
     /// The problems about collections that lost half of their objects or more between two archives, where nobody has
     /// accepted the loss.
-    pub fn open_losses(&self) -> Vec<Finding> {
+    pub fn unaccepted_loss_problems(&self) -> Vec<Finding> {
         let Some(overview) = self.overview else {
             return Vec::new();
         };
         let holdings = self.choice.holdings;
         let storage = &*overview.stock.storage;
-        let restored = self.restored();
+        let restored = self.collections_to_check_for_restore();
         let counting = BTreeSet::from_iter(
             restored
                 .iter()
-                .filter(|it| it.is_restored() || self.has_shrunk(it))
+                .filter(|it| it.is_included_in_restore() || self.has_unaccepted_shrinkage(it))
                 .map(|it| it.collection),
         );
         let mut findings = Vec::new();
         let mut seen = BTreeSet::new();
-        for loss in holdings.losses.all() {
+        for loss in holdings.losses.losses_that_keep_archives() {
             let shrinkage = Shrinkage::of(holdings, loss);
             let Shrinkage { later, earlier } = &shrinkage;
             let name = later.alias().unwrap_or(&later.collection);
-            let behind = self.choice.named(name).map(|it| it.collection);
+            let behind = self
+                .choice
+                .collection_by_name_or_alias(name)
+                .map(|it| it.collection);
             if ["", self.choice.server].contains(&later.cluster.as_str())
                 && behind
                     .into_iter()
                     .chain([later.collection.as_str()])
                     .any(|it| counting.contains(it))
-                && !self.is_unfinished(name)
+                && !self.is_target_of_unfinished_job(name)
                 && seen.insert(loss.before)
             {
                 let until = holdings.archives[loss.proof].finished;
                 let [then, now] =
                     [loss.before, loss.proof].map(|at| &holdings.archives[at].tenants);
                 // The tenant counts of one archive say nothing about the tenants that it has left to older archives.
-                let shrunk_by = then.shrinkage_in(now).filter(|_| !earlier.lacks_tenants());
+                let shrunk_by = then
+                    .objects_lost_in_later_archive(now)
+                    .filter(|_| !earlier.lacks_tenants());
                 let left = shrunk_by.map_or(later.object_count, |it| {
                     earlier.object_count.saturating_sub(it)
                 });
-                let loss = self.loss(loss.before, left, until);
-                let chosen = self.choice.named(name);
+                let loss = self.count_lost_objects(loss.before, left, until);
+                let chosen = self.choice.collection_by_name_or_alias(name);
                 let newest = chosen.and_then(|it| it.newest);
-                let newest = newest.map(|at| holdings.entry_of_point(at));
+                let newest = newest.map(|at| holdings.entry_with_restore_point_count(at));
                 let newest = newest.as_ref();
-                if self
-                    .server
-                    .is_some_and(|it| !it.has(name) && !it.has(&later.collection))
-                {
+                if self.server.is_some_and(|it| {
+                    !it.has_collection_or_alias(name)
+                        && !it.has_collection_or_alias(&later.collection)
+                }) {
                     let accept = accept_command(storage, [earlier].into_iter().chain(newest));
-                    let mut remedy =
-                        self.recovery.of_names(&[name]) + " brings it back as it was last saved";
+                    let mut remedy = self.recovery.restore_command_for(&[name])
+                        + " brings it back as it was last saved";
                     if loss.deleted == 0 && earlier.collection == later.collection {
                         remedy += &format!(
                             ", and then {} adds the objects that it had lost",
-                            self.merge_of(loss.before)
+                            self.merge_restore_command(loss.before)
                         );
                     }
                     remedy += &format!("; or, to do without it, run `{accept}`");
                     let message = format!("{shrinkage}; now it is not on the server");
-                    findings.push(Finding::problem("shrunk", message, remedy).about(&[name]));
+                    findings.push(
+                        Finding::problem("shrunk", message, remedy).with_collections(&[name]),
+                    );
                     continue;
                 }
                 let mut accept = format!("`{}`", accept_command(storage, [earlier]));
                 // Once the loss is accepted, a restore takes the newest archive without a warning. If that archive is
                 // still small, a new backup must come first.
                 if loss.unexplained > 0
-                    && newest.is_some_and(|it| is_loss(earlier.object_count, it.object_count))
+                    && newest.is_some_and(|it| {
+                        is_half_or_more_lost(earlier.object_count, it.object_count)
+                    })
                 {
                     accept = format!("`{}`, and {accept}", self.backup_command());
                 }
                 accept += ", which lets retention delete that archive";
-                let regrown = self.regrown(name, &loss, earlier, &accept);
-                findings.push(
-                    regrown.unwrap_or_else(|| {
-                        self.shrunk(name, &loss, shrinkage.to_string(), &accept)
-                    }),
-                );
+                let regrown = self.regrown_collection_problem(name, &loss, earlier, &accept);
+                findings.push(regrown.unwrap_or_else(|| {
+                    self.shrunk_collection_problem(name, &loss, shrinkage.to_string(), &accept)
+                }));
             }
         }
         findings
@@ -266,7 +296,13 @@ impl<'a> Scene<'a> {
     /// The problem for an unaccepted loss whose collection again has at least as many objects as the `earlier` archive;
     /// otherwise `None`. Only the number of objects is known, not whether they are the lost ones. So the remedy still
     /// offers the merge, after the commands in `accept` that end the alarm.
-    fn regrown(&self, name: &str, loss: &Loss, earlier: &Entry, accept: &str) -> Option<Finding> {
+    fn regrown_collection_problem(
+        &self,
+        name: &str,
+        loss: &LossBreakdown,
+        earlier: &Entry,
+        accept: &str,
+    ) -> Option<Finding> {
         let server = self.server?;
         let now = *server.counts.get(name)?.as_ref().ok()?.as_ref()?;
         let behind = server.aliases.get(name).map_or(name, String::as_str);
@@ -277,60 +313,66 @@ impl<'a> Scene<'a> {
             let remedy = format!(
                 "to end this alarm, run {accept}; if the lost objects are not among these, \
                  first run {}",
-                self.merge_of(loss.before)
+                self.merge_restore_command(loss.before)
             );
-            Finding::problem("shrunk", message, remedy).about(&[name])
+            Finding::problem("shrunk", message, remedy).with_collections(&[name])
         })
     }
 
     /// The problems about deleted collections with which half of the server's objects or more were lost, as a backup
     /// run has found. Collections that disappeared together share one finding.
-    pub fn lost_collections(&self) -> Vec<Finding> {
+    pub fn deleted_collection_problems(&self) -> Vec<Finding> {
         let Some(storage) = self.overview.map(|it| &*it.stock.storage) else {
             return Vec::new();
         };
         let mut findings = Vec::new();
         let mut reported = BTreeSet::new();
-        for chosen in self.restored() {
+        for chosen in self.collections_to_check_for_restore() {
             let Some(Obstacle::Deleted(last)) = self
                 .choice
-                .obstacle(chosen)
+                .obstacle_to_restore(chosen)
                 .filter(|_| !reported.contains(chosen.collection))
             else {
                 continue;
             };
             let names = Vec::from_iter(
                 self.choice
-                    .lost_with(last)
+                    .archives_of_collections_deleted_together(last)
                     .into_iter()
-                    .map(|at| self.entry(at).collection.as_str()),
+                    .map(|at| self.archive_entry(at).collection.as_str()),
             );
             reported.extend(names.iter().copied());
             let mut gone = names.clone();
-            gone.retain(|it| self.server.is_none_or(|server| !server.has(it)));
-            if gone.is_empty() || names.iter().any(|it| self.is_unfinished(it)) {
+            gone.retain(|it| {
+                self.server
+                    .is_none_or(|server| !server.has_collection_or_alias(it))
+            });
+            if gone.is_empty() || names.iter().any(|it| self.is_target_of_unfinished_job(it)) {
                 // The collections are back or are being restored, which the next backup will record.
                 continue;
             }
-            let restore = self.recovery.of_names(&gone);
-            let accept = accept_command(storage, [self.entry(last)]);
+            let restore = self.recovery.restore_command_for(&gone);
+            let accept = accept_command(storage, [self.archive_entry(last)]);
             let message = format!(
                 "half of the server's objects or more were lost with {}",
-                few(&names)
+                abbreviated_list(&names)
             );
             let remedy = format!("{restore}; or, if the deletion is intended, `{accept}`");
-            findings.push(Finding::problem("shrunk", message, remedy).about(&names));
+            findings.push(Finding::problem("shrunk", message, remedy).with_collections(&names));
         }
         findings
     }
 
     /// Works out how many objects were lost since the archive at index `before`, given that `left` objects remained at
     /// the time `until`, and how many of them restores with `--replace` have deleted.
-    fn loss(&self, before: usize, left: u64, until: Timestamp) -> Loss {
-        let point = self.choice.holdings.entry_of_point(before);
+    fn count_lost_objects(&self, before: usize, left: u64, until: Timestamp) -> LossBreakdown {
+        let point = self.choice.holdings.entry_with_restore_point_count(before);
         let gone = point.object_count.saturating_sub(left);
-        let deleted = self.past.deleted_of(&point, until).min(gone);
-        Loss {
+        let deleted = self
+            .history
+            .objects_deleted_by_replace(&point, until)
+            .min(gone);
+        LossBreakdown {
             before,
             left,
             deleted,
@@ -340,7 +382,7 @@ impl<'a> Scene<'a> {
 
     /// True if the collection on the server has the same schema as the archive `entry`, or if the server could not be
     /// read. Otherwise a merge may need `--force-schema`, as after an application has created the collection again.
-    fn has_schema_of(&self, entry: &Entry) -> bool {
+    fn live_schema_matches_archive(&self, entry: &Entry) -> bool {
         let Some(live) = self.server.and_then(|it| it.schemas.get(&entry.collection)) else {
             return self.server.is_none();
         };
@@ -352,12 +394,12 @@ impl<'a> Scene<'a> {
 
     /// The `col restore --merge` command, between backticks, that adds the objects of the archive at index `place` and
     /// of its restore point to the existing collection.
-    pub fn merge_of(&self, place: usize) -> String {
-        let entry = self.entry(place);
-        let from = &self.request.words.from;
+    pub fn merge_restore_command(&self, place: usize) -> String {
+        let entry = self.archive_entry(place);
+        let from = &self.request.remedy_flags.from;
         let file = quoted(&entry.file);
-        let flags = self.recovery.flags([entry.collection.as_str()]);
-        let force = if self.has_schema_of(entry) {
+        let flags = self.recovery.restore_flags_for([entry.collection.as_str()]);
+        let force = if self.live_schema_matches_archive(entry) {
             ""
         } else {
             " --force-schema"
@@ -374,12 +416,22 @@ impl<'a> Scene<'a> {
     /// Builds the problem for a collection that has lost objects, and chooses its remedy. `accept` has the commands for
     /// a loss that is intended. No merge is offered if it would only bring back what the operator has removed with
     /// `--replace`, or if it would write to a collection from which the alias has moved away.
-    fn shrunk(&self, name: &str, loss: &Loss, message: String, accept: &str) -> Finding {
-        let before = self.entry(loss.before);
+    fn shrunk_collection_problem(
+        &self,
+        name: &str,
+        loss: &LossBreakdown,
+        message: String,
+        accept: &str,
+    ) -> Finding {
+        let before = self.archive_entry(loss.before);
         let behind = self
             .server
             .and_then(|it| it.aliases.get(name).map(String::as_str));
-        let behind = behind.or_else(|| self.choice.named(name).map(|it| it.collection));
+        let behind = behind.or_else(|| {
+            self.choice
+                .collection_by_name_or_alias(name)
+                .map(|it| it.collection)
+        });
         let remedy = if loss.unexplained == 0 {
             format!("a restore with --replace has removed these objects; run {accept}")
         } else if let Some(other) = behind.filter(|it| *it != before.collection) {
@@ -388,15 +440,15 @@ impl<'a> Scene<'a> {
                 before.collection
             )
         } else {
-            loss.choices(&self.merge_of(loss.before), accept)
+            loss.merge_or_accept_remedy(&self.merge_restore_command(loss.before), accept)
         };
-        Finding::problem("shrunk", message, remedy).about(&[name])
+        Finding::problem("shrunk", message, remedy).with_collections(&[name])
     }
 }
 
 /// What has become of the objects of an archive after a loss: how many remain, how many were deleted on purpose, and
 /// how many are gone without an explanation.
-struct Loss {
+struct LossBreakdown {
     /// The index of the last archive before the loss, in the destination's `Holdings`.
     before: usize,
     /// The number of objects that remained in the collection after the loss.
@@ -407,11 +459,11 @@ struct Loss {
     unexplained: u64,
 }
 
-impl Loss {
+impl LossBreakdown {
     /// The remedy for a loss, which offers two choices and says what each does: the `merge` command that brings the
     /// objects back, and the `accept` command that gives them up. The merge comes first, unless it would mostly undo a
     /// `--replace`.
-    fn choices(&self, merge: &str, accept: &str) -> String {
+    fn merge_or_accept_remedy(&self, merge: &str, accept: &str) -> String {
         let afterwards =
             format!("afterwards, or if the loss is intended, clear this problem with {accept}");
         if self.deleted == 0 {

@@ -30,17 +30,17 @@ use jiff::Timestamp;
 use crate::catalog::{self, Choice, Holdings};
 use crate::commands::backup::check_destination_is_there;
 use crate::commands::inventory::{Overview, is_recent};
-use crate::commands::session::{Session, apart};
+use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
 use crate::model::Selector;
 use crate::weaviate::{Client, Connection, Role};
 pub(crate) use finding::Finding;
-use jobs::LocalState;
-use past::Past;
-use recovery::{Recovery, of_other_server};
-use scene::Scene;
+use jobs::StateDirFindings;
+use past::JobHistory;
+use recovery::{Recovery, empty_replacement_server_problem};
+use scene::StatusContext;
 use server::{LastBackup, ServerState};
-pub(crate) use trial::Trial;
+pub(crate) use trial::BackupTrial;
 
 /// The options of `status`: which destination and collections it checks, and how old a backup, a drill or the last sync
 /// of a standby may be before that is a problem.
@@ -68,12 +68,12 @@ pub(crate) struct StatusRequest {
     /// The longest time that a standby may be behind its source before `status` reports a problem.
     pub max_lag: Duration,
     /// The flags that `status` puts into the commands that it suggests.
-    pub words: RemedyWords,
+    pub remedy_flags: RemedyFlags,
 }
 
 impl StatusRequest {
     /// True if a backup that started at `start` is at most `max_age` old, and is not dated in the future.
-    fn is_recent(&self, start: Timestamp) -> bool {
+    fn is_within_max_age(&self, start: Timestamp) -> bool {
         is_recent(start, self.max_age, Timestamp::now())
     }
 }
@@ -81,7 +81,7 @@ impl StatusRequest {
 /// The command-line flags that `status` puts into the commands it suggests as remedies, so that they reach the same
 /// server and destination. Each text is empty or starts with a space.
 #[derive(Clone)]
-pub(crate) struct RemedyWords {
+pub(crate) struct RemedyFlags {
     /// The flags that select the user's profile and environment file, such as ` --profile prod`.
     pub profile: String,
     /// The flags that connect to the server, such as `--url`, as far as the profile does not supply them.
@@ -102,7 +102,7 @@ pub(crate) struct RemedyWords {
 
 /// Runs the command `status`: reads the server, the destination and the state directory, and returns all findings.
 /// Problems come first, and causes come before their symptoms.
-pub(crate) async fn find_status(
+pub(crate) async fn collect_status_findings(
     session: &Session,
     connection: &Connection,
     request: &StatusRequest,
@@ -118,7 +118,7 @@ pub(crate) async fn find_status(
     let label = cluster.clone();
     let (mut server, overview) = tokio::join!(
         ServerState::read(session, &client),
-        apart(move || Overview::read(
+        run_on_blocking_thread(move || Overview::read(
             &own_session,
             &own_request.from,
             &label,
@@ -126,68 +126,94 @@ pub(crate) async fn find_status(
             own_request.max_age
         )),
     );
-    let mut all = vec![server::describe(&client, &server, &request.words)];
+    let mut all = vec![server::server_health_finding(
+        &client,
+        &server,
+        &request.remedy_flags,
+    )];
     let overview = overview.and_then(|found| {
         if request.is_of_profile {
-            check_destination_is_there(&session.state, &request.from, &request.words.profile)?;
+            check_destination_is_there(
+                &session.state,
+                &request.from,
+                &request.remedy_flags.profile,
+            )?;
         }
         Ok(found)
     });
     if let Err(error) = &overview {
-        all.push(Finding::failure(
+        all.push(Finding::problem_from_error(
             "destination",
             error,
             "check --from and the access to it",
         ));
     }
-    let unreadable =
-        |topic, error| Finding::failure(topic, &error, "check --state-dir and the access to it");
-    let mut local = LocalState::default();
-    if let Err(error) = local.read_jobs(&session.state, client.address(), server.as_ref().ok()) {
+    let unreadable = |topic, error| {
+        Finding::problem_from_error(topic, &error, "check --state-dir and the access to it")
+    };
+    let mut local = StateDirFindings::default();
+    if let Err(error) =
+        local.add_job_findings(&session.state, client.address(), server.as_ref().ok())
+    {
         all.push(unreadable("jobs", error));
     }
     all.append(&mut local.findings);
     if let Ok(server) = &mut server {
-        let found = server.find_unloaded(session, &client, request).await;
+        let found = server
+            .find_unloaded_collections(session, &client, request)
+            .await;
         all.extend(
             found
                 .err()
-                .map(|it| Finding::failure("shards", &it, "read the log of the server")),
+                .map(|it| Finding::problem_from_error("shards", &it, "read the log of the server")),
         );
-        all.extend(server.judge_shards(&client, &local.blocked));
+        all.extend(server.read_only_shard_findings(&client, &local.blocked_collections));
     }
     if let Ok(overview) = &overview {
         let nothing = Holdings::new(Vec::new(), Vec::new(), Timestamp::now());
         let holdings = overview.as_ref().map_or(&nothing, |it| &it.stock.holdings);
         let choice = catalog::choose(holdings, &cluster);
         if let Ok(server) = &mut server {
-            let selected = choice.selected(&request.selector).into_iter();
-            let archived = selected
-                .filter_map(|(name, it)| Some((name, LastBackup::of(holdings, it.newest?))));
+            let selected = choice.selected_collections(&request.selector).into_iter();
+            let archived = selected.filter_map(|(name, it)| {
+                Some((name, LastBackup::from_archive(holdings, it.newest?)))
+            });
             let archived = Vec::from_iter(archived);
             let names = archived
                 .iter()
                 .map(|it| it.0)
                 .chain(request.selector.names.iter().map(String::as_str));
-            server.add_aliases(&client, names.collect()).await;
-            server.add_counts(&client, &request.from, archived).await;
+            server.read_aliases(&client, names.collect()).await;
+            server
+                .read_object_counts(&client, &request.from, archived)
+                .await;
         }
         let mut recovery = Recovery::new(request, &choice);
         if let (Ok(server), Some(Overview { stock, .. })) = (&server, overview) {
             // A client that is derived from the first one knows the server's modules, and does not ask for them again
             // for each collection.
             let target = || Client::after(Some(&client), connection, Role::Target);
-            let mut checked = recovery.check(session, stock, server, target()?).await;
-            let others = others_with_archives(&choice, &request.selector);
-            if !others.is_empty() && local.written.is_empty() && server.is_empty(&client).await {
+            let mut checked = recovery
+                .run_restore_checks(session, stock, server, target()?)
+                .await;
+            let others = other_servers_with_archives(&choice, &request.selector);
+            if !others.is_empty()
+                && local.unfinished_targets.is_empty()
+                && server.has_no_objects_or_tenants(&client).await
+            {
                 for other in &others {
-                    let mut recovery = Recovery::new(request, other).of_another_server();
-                    checked = checked.and(recovery.check(session, stock, server, target()?).await);
-                    all.push(of_other_server(&recovery));
+                    let mut recovery =
+                        Recovery::new(request, other).marked_as_from_another_server();
+                    checked = checked.and(
+                        recovery
+                            .run_restore_checks(session, stock, server, target()?)
+                            .await,
+                    );
+                    all.push(empty_replacement_server_problem(&recovery));
                 }
             }
             let failure = |it| {
-                Finding::failure(
+                Finding::problem_from_error(
                     "destination",
                     &it,
                     "check the access to the archives and to the server",
@@ -195,27 +221,27 @@ pub(crate) async fn find_status(
             };
             all.extend(checked.err().map(failure));
         }
-        let context = Scene {
+        let context = StatusContext {
             request,
             overview: overview.as_ref(),
             choice: &choice,
             address: client.address(),
             server: server.as_ref().ok(),
-            unfinished: &local.written,
-            past: &Past::read(&session.state, client.address()),
+            unfinished_targets: &local.unfinished_targets,
+            history: &JobHistory::read(&session.state, client.address()),
             recovery: &recovery,
         };
         all.extend(
             context
                 .server
                 .iter()
-                .flat_map(|it| it.judge_unloaded(&client, Some(&context))),
+                .flat_map(|it| it.unloaded_collection_problems(&client, Some(&context))),
         );
-        all.extend(context.judge());
+        all.extend(context.destination_findings());
     } else if let Ok(server) = &server {
-        all.extend(server.judge_unloaded(&client, None));
+        all.extend(server.unloaded_collection_problems(&client, None));
     }
-    if let Err(error) = local.read_standbys(&session.state, client.address(), request) {
+    if let Err(error) = local.add_standby_findings(&session.state, client.address(), request) {
         all.push(unreadable("standbys", error));
     }
     all.extend(local.findings);
@@ -226,15 +252,15 @@ pub(crate) async fn find_status(
 
 /// Finds the other servers whose archives a new server could be restored from: those with a restorable archive of a
 /// selected collection, the one with the most objects first. Empty if the checked server, `own`, has an archive itself.
-fn others_with_archives<'a>(own: &Choice<'a>, selector: &Selector) -> Vec<Choice<'a>> {
-    if own.last_archive().is_some() {
+fn other_servers_with_archives<'a>(own: &Choice<'a>, selector: &Selector) -> Vec<Choice<'a>> {
+    if own.newest_chosen_archive().is_some() {
         return Vec::new();
     }
-    let mut all = catalog::choose_each(own.holdings);
+    let mut all = catalog::choose_for_each_server(own.holdings);
     all.retain(|it| {
-        it.selected(selector)
+        it.selected_collections(selector)
             .iter()
-            .any(|it| it.1.archive.is_some() && it.1.is_restored())
+            .any(|it| it.1.archive.is_some() && it.1.is_included_in_restore())
     });
     all.sort_by_cached_key(|it| std::cmp::Reverse(it.object_count()));
     all

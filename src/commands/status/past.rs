@@ -12,22 +12,22 @@ use crate::catalog::Entry;
 use crate::commands::request::{LeftOut, RestoreOptions, Work};
 use crate::commands::run::is_verdict;
 use crate::commands::run::recorded::Recorded;
-use crate::commands::session::notes::{DELETED_OBJECTS, OWN_TIME, REPLACING_OBJECTS};
+use crate::commands::session::notes::{DELETED_OBJECTS, LOCAL_START_TIME, REPLACING_OBJECTS};
 use crate::job::JobKind;
 use crate::journal::{State, StateDir};
 
 /// What the finished restores and copies in the state directory have done to one server: the objects they deleted, the
 /// aliases they switched, and the collections they did not restore.
 #[derive(Default)]
-pub(super) struct Past {
+pub(super) struct JobHistory {
     /// The deletions of the finished restores with `--replace`, oldest first.
-    replacements: Vec<Replacement>,
+    replacements: Vec<ReplacingRestore>,
     /// Each alias that a restore or a copy has switched to its target, with the name of the source collection whose
     /// data that target received.
-    pub switched: Vec<(String, String)>,
+    pub switched_aliases: Vec<(String, String)>,
     /// The collections that `col restore --all` has held back (not restored), each with the start time of that restore.
     /// A collection is removed from the map when a later job restores it.
-    pub held: BTreeMap<String, JobStart>,
+    pub held_back: BTreeMap<String, JobStart>,
     /// The start of each backup in the state directory, in Unix milliseconds, by the id of its job.
     backup_starts: BTreeMap<String, i64>,
 }
@@ -42,7 +42,7 @@ pub(super) struct JobStart {
 }
 
 /// What a restore with `--replace` has done to one collection.
-struct Replacement {
+struct ReplacingRestore {
     collection: String,
     started: JobStart,
     /// The number of objects that the restore deleted because its archive lacked them.
@@ -51,7 +51,7 @@ struct Replacement {
     archived: u64,
 }
 
-impl Past {
+impl JobHistory {
     /// Reads the history of the server at `address` from the finished restores and copies in the state directory. Jobs
     /// that cannot be read are skipped.
     pub fn read(state: &StateDir, address: &str) -> Self {
@@ -63,11 +63,11 @@ impl Past {
                 && job.exit_code.is_some_and(is_verdict)
                 && job.address.as_deref() == Some(address)
         }));
-        jobs.sort_by_cached_key(|job| (job.started_at().ok(), OWN_TIME.of(job).ok()));
-        let start_of = |job: &State| Some((job.job.to_string(), OWN_TIME.of(job).ok()??));
-        let mut past = Past {
+        jobs.sort_by_cached_key(|job| (job.started_at().ok(), LOCAL_START_TIME.of(job).ok()));
+        let start_of = |job: &State| Some((job.job.to_string(), LOCAL_START_TIME.of(job).ok()??));
+        let mut past = JobHistory {
             backup_starts: backups.iter().filter_map(start_of).collect(),
-            ..Past::default()
+            ..JobHistory::default()
         };
         for job in jobs {
             let (Ok(Recorded { request, .. }), Ok(second)) =
@@ -75,14 +75,14 @@ impl Past {
             else {
                 continue;
             };
-            let millisecond = OWN_TIME.of(&job).ok().flatten();
+            let millisecond = LOCAL_START_TIME.of(&job).ok().flatten();
             let started = JobStart {
                 second,
                 millisecond,
             };
             match request.work {
                 Work::Restore(all) => past.add_restore(&job, started, all, &request.left_out),
-                Work::Copy(all) if job.exit_code == Some(0) => past.switched.extend(
+                Work::Copy(all) if job.exit_code == Some(0) => past.switched_aliases.extend(
                     all.into_iter()
                         .filter_map(|it| Some((it.switch_alias?, it.collection.to_string()))),
                 ),
@@ -103,16 +103,16 @@ impl Past {
     ) {
         let identity = &job.spec.identity;
         if all.iter().any(|it| it.everything.is_some()) {
-            self.held
+            self.held_back
                 .extend(left_out.iter().map(|it| (it.subject.clone(), started)));
         }
         let names = identity.collections.iter().zip(identity.targets());
         for (member, (options, (archived, target))) in (0..).zip(all.into_iter().zip(names)) {
-            self.held.remove(target);
+            self.held_back.remove(target);
             let counts =
                 [DELETED_OBJECTS, REPLACING_OBJECTS].map(|it| it.of_member(member).of(job));
             if let [Ok(Some(deleted)), Ok(Some(archived))] = counts {
-                self.replacements.push(Replacement {
+                self.replacements.push(ReplacingRestore {
                     collection: target.to_owned(),
                     started,
                     deleted,
@@ -120,14 +120,15 @@ impl Past {
                 });
             }
             let alias = options.switch_alias.filter(|_| job.exit_code == Some(0));
-            self.switched.extend(alias.map(|it| (it, archived.clone())));
+            self.switched_aliases
+                .extend(alias.map(|it| (it, archived.clone())));
         }
     }
 
     /// The number of objects of `archive` that restores with `--replace` may have deleted between its backup and the
     /// time `until`. Such a restore also deletes objects that were created after `archive`, so its deletions count only
     /// as far as the archive that it restored is smaller.
-    pub fn deleted_of(&self, archive: &Entry, until: Timestamp) -> u64 {
+    pub fn objects_deleted_by_replace(&self, archive: &Entry, until: Timestamp) -> u64 {
         let jobs = self.replacements.iter().filter(|it| {
             it.collection == archive.collection
                 && (archive.timestamp..=until).contains(&it.started.second)

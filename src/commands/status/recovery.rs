@@ -6,11 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::finding::{Finding, few};
+use super::finding::{Finding, abbreviated_list};
 use super::server::ServerState;
-use super::{RemedyWords, StatusRequest};
+use super::{RemedyFlags, StatusRequest};
 use crate::archive::Archive;
-use crate::catalog::{Choice, Chosen, TenantHash};
+use crate::catalog::{Choice, CollectionChoice, TenantHash};
 use crate::commands::inventory::listing::in_parallel;
 use crate::commands::inventory::points::{HolderCheck, TenantSources};
 use crate::commands::inventory::{Stock, left_out, quoted, shows_names};
@@ -24,7 +24,7 @@ use crate::weaviate::Client;
 const OPEN_AT_ONCE: usize = 32;
 
 /// Where a restore would find the tenants that the chosen archive of a collection has left out.
-pub(super) struct CheckedPoint {
+pub(super) struct CheckedRestorePoint {
     /// The older archives that would supply the left-out tenants, and the tenants for which there is no good copy.
     pub sources: TenantSources,
     /// True if the names of the archive's tenants can be read. If the archive is encrypted and its key is missing,
@@ -32,10 +32,10 @@ pub(super) struct CheckedPoint {
     pub shows_names: bool,
 }
 
-impl CheckedPoint {
+impl CheckedRestorePoint {
     /// Searches the older archives for the tenants that `archive` has left out. `place` is its index in the holdings of
     /// `stock`. Returns `None` if the archive has left out no tenant, or hides even the hashes of their names.
-    fn of(
+    fn find_left_out_tenants(
         session: &Session,
         stock: &Stock,
         place: usize,
@@ -45,7 +45,7 @@ impl CheckedPoint {
         let wanted: BTreeMap<TenantHash, String> = if shows_names {
             let names = left_out(archive).into_iter();
             names
-                .map(|it| (TenantHash::of(it), it.to_owned()))
+                .map(|it| (TenantHash::from_name(it), it.to_owned()))
                 .collect()
         } else {
             let hashes = stock.holdings.archives[place]
@@ -60,7 +60,7 @@ impl CheckedPoint {
         }
         let (sources, _) =
             holder_search(session, stock, archive, HolderCheck::Outline).run(&wanted)?;
-        Ok(Some(CheckedPoint {
+        Ok(Some(CheckedRestorePoint {
             sources,
             shows_names,
         }))
@@ -77,7 +77,7 @@ pub(super) struct Recovery<'a> {
     /// omissions.
     pub forecast: Forecast,
     /// For each collection whose chosen archive has left out tenants: where a restore would find these tenants.
-    pub points: BTreeMap<String, CheckedPoint>,
+    pub points: BTreeMap<String, CheckedRestorePoint>,
     /// True if the archives were made from another server than the one that `status` checks.
     is_of_another_server: bool,
 }
@@ -97,7 +97,7 @@ impl<'a> Recovery<'a> {
 
     /// Marks the archives of the recovery as those of another server than the checked one, so that the suggested
     /// commands name that server with `--cluster-label`.
-    pub fn of_another_server(self) -> Self {
+    pub fn marked_as_from_another_server(self) -> Self {
         Recovery {
             is_of_another_server: true,
             ..self
@@ -106,7 +106,7 @@ impl<'a> Recovery<'a> {
 
     /// Runs the restore's own checks on the chosen archives, and records the results in `forecast` and `points`. The
     /// archives of deleted collections are checked too, because a remedy may suggest restoring one.
-    pub async fn check(
+    pub async fn run_restore_checks(
         &mut self,
         session: &Session,
         stock: &Stock,
@@ -124,7 +124,9 @@ impl<'a> Recovery<'a> {
                 let name = &holdings.entry(some[nth]).collection;
                 match archive {
                     Ok(archive) => {
-                        let point = CheckedPoint::of(session, stock, some[nth], &archive)?;
+                        let point = CheckedRestorePoint::find_left_out_tenants(
+                            session, stock, some[nth], &archive,
+                        )?;
                         self.points.extend(point.map(|it| (name.clone(), it)));
                         forecaster.add(archive, server.schemas.get(name)).await?;
                     }
@@ -150,10 +152,10 @@ impl<'a> Recovery<'a> {
 
     /// The flags that a suggested restore of `collections` needs besides its archives: those for the profile and the
     /// server, and `--revectorize` if the server may have to compute vectors.
-    pub fn flags<'n>(&self, collections: impl IntoIterator<Item = &'n str>) -> String {
-        let RemedyWords {
+    pub fn restore_flags_for<'n>(&self, collections: impl IntoIterator<Item = &'n str>) -> String {
+        let RemedyFlags {
             profile, server, ..
-        } = &self.request.words;
+        } = &self.request.remedy_flags;
         let has_cost = collections
             .into_iter()
             .any(|it| self.forecast.costs.contains_key(it));
@@ -162,36 +164,40 @@ impl<'a> Recovery<'a> {
     }
 
     /// The `col restore --all` command, between backticks, that restores and verifies all archived collections.
-    pub fn of_everything(&self) -> String {
-        self.command("--all --verify --resume", &self.restored())
+    pub fn restore_all_command(&self) -> String {
+        self.format_restore_command("--all --verify --resume", &self.collections_to_restore())
     }
 
     /// The `col restore --all --dry-run` command, between backticks, which shows what a restore of all collections
     /// would do.
-    pub fn dry_run_of_everything(&self) -> String {
-        self.command("--all --dry-run", &self.restored())
+    pub fn restore_all_dry_run_command(&self) -> String {
+        self.format_restore_command("--all --dry-run", &self.collections_to_restore())
     }
 
     /// The collections that `col restore --all` would try to restore.
-    fn restored(&self) -> Vec<&Chosen<'_>> {
+    fn collections_to_restore(&self) -> Vec<&CollectionChoice<'_>> {
         let all = self.choice.collections.values();
-        all.filter(|it| it.is_restored()).collect()
+        all.filter(|it| it.is_included_in_restore()).collect()
     }
 
     /// The `col restore --latest` command, between backticks, that restores and verifies the collections or aliases in
     /// `names`.
-    pub fn of_names(&self, names: &[&str]) -> String {
-        let all = Vec::from_iter(names.iter().filter_map(|it| self.choice.named(it)));
+    pub fn restore_command_for(&self, names: &[&str]) -> String {
+        let all = Vec::from_iter(
+            names
+                .iter()
+                .filter_map(|it| self.choice.collection_by_name_or_alias(it)),
+        );
         let words = format!("--latest {} --verify", names.join(" "));
-        self.command(&words, &all)
+        self.format_restore_command(&words, &all)
     }
 
     /// Builds a `col restore` command, between backticks, from the arguments in `words` and the flags that the
     /// `restored` collections need. Adds a reminder to pass the key if an archive is encrypted and could not be opened.
-    fn command(&self, words: &str, restored: &[&Chosen<'_>]) -> String {
+    fn format_restore_command(&self, words: &str, restored: &[&CollectionChoice<'_>]) -> String {
         let holdings = self.choice.holdings;
         let server = self.choice.server;
-        let RemedyWords { from, label, .. } = &self.request.words;
+        let RemedyFlags { from, label, .. } = &self.request.remedy_flags;
         let is_ambiguous = self.request.label.is_none() && holdings.servers().len() > 1;
         let label = if is_ambiguous || self.is_of_another_server {
             &format!(" --cluster-label {}", quoted(server))
@@ -199,7 +205,7 @@ impl<'a> Recovery<'a> {
             label
         };
         let names = BTreeSet::from_iter(restored.iter().map(|it| it.collection));
-        let flags = self.flags(names.iter().copied());
+        let flags = self.restore_flags_for(names.iter().copied());
         let mut text = format!("`elysiactl col restore {words}{flags}{from}{label}`");
         let mut places = restored.iter().filter_map(|it| it.archive);
         if places.any(|at| holdings.archives[at].links.is_none()) {
@@ -211,18 +217,25 @@ impl<'a> Recovery<'a> {
 
 /// The problem that the checked server is empty and has no backups, while the destination has archives of the `other`
 /// server. The checked server may be its replacement, so the remedy suggests restoring those archives.
-pub(super) fn of_other_server(other: &Recovery<'_>) -> Finding {
-    let selected = other.choice.selected(&other.request.selector).into_iter();
-    let names = Vec::from_iter(selected.filter(|it| it.1.is_restored()).map(|it| it.0));
+pub(super) fn empty_replacement_server_problem(other: &Recovery<'_>) -> Finding {
+    let selected = other
+        .choice
+        .selected_collections(&other.request.selector)
+        .into_iter();
+    let names = Vec::from_iter(
+        selected
+            .filter(|it| it.1.is_included_in_restore())
+            .map(|it| it.0),
+    );
     let server = other.choice.server;
-    let restore = other.of_everything();
+    let restore = other.restore_all_command();
     let message = format!(
         "the server is empty and was never backed up, and there are archives of {server}: {}",
-        few(&names)
+        abbreviated_list(&names)
     );
     let remedy = format!(
         "if it takes the place of that server, run {restore}; otherwise back it up once it has \
          collections"
     );
-    Finding::problem("shrunk", message, remedy).about(&names)
+    Finding::problem("shrunk", message, remedy).with_collections(&names)
 }

@@ -7,18 +7,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::past::Past;
+use super::past::JobHistory;
 use super::recovery::Recovery;
 use super::server::ServerState;
-use super::{RemedyWords, StatusRequest};
-use crate::catalog::{Choice, Chosen, Entry};
+use super::{RemedyFlags, StatusRequest};
+use crate::catalog::{Choice, CollectionChoice, Entry};
 use crate::commands::inventory::{CheckedCollection, Overview};
 use crate::model::CollectionName;
 use crate::weaviate::TenantStatus;
 
 /// Everything that `status` has read about the destination, the server and the local jobs. Its methods compare these
 /// facts and produce the findings about backups.
-pub(super) struct Scene<'a> {
+pub(super) struct StatusContext<'a> {
     pub request: &'a StatusRequest,
     /// The archives and the records of drills at the backup destination. `None` if the destination does not exist.
     pub overview: Option<&'a Overview>,
@@ -30,16 +30,16 @@ pub(super) struct Scene<'a> {
     pub server: Option<&'a ServerState>,
     /// The collections that an unfinished restore or copy writes to. Objects that these collections lack are a symptom
     /// of the unfinished job, and are not reported as a loss.
-    pub unfinished: &'a BTreeSet<String>,
+    pub unfinished_targets: &'a BTreeSet<String>,
     /// What the finished restores and copies in the state directory have done to the server.
-    pub past: &'a Past,
+    pub history: &'a JobHistory,
     /// The forecast of a restore from the chosen archives, which also builds the restore commands for remedies.
     pub recovery: &'a Recovery<'a>,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> StatusContext<'a> {
     /// The collections and aliases that the request selects by their exact names, and not by a pattern.
-    pub fn named(&self) -> BTreeSet<String> {
+    pub fn explicitly_named_collections(&self) -> BTreeSet<String> {
         let names = self.request.selector.names.iter();
         let names = names.flat_map(|it| CollectionName::parse(it));
         let names = names.map(|it| it.to_string());
@@ -50,9 +50,9 @@ impl<'a> Scene<'a> {
 
     /// The names of the collections and aliases that the next backup should save, and which therefore need a recent
     /// archive. If the server could not be read, the archives say which collections exist.
-    pub fn expected(&self) -> BTreeSet<String> {
+    pub fn names_needing_backup(&self) -> BTreeSet<String> {
         let selector = &self.request.selector;
-        let mut all = self.named();
+        let mut all = self.explicitly_named_collections();
         match self.server {
             Some(server) => {
                 let behind =
@@ -61,7 +61,7 @@ impl<'a> Scene<'a> {
                 all.extend(own.filter(|it| selector.selects(it)).cloned());
             }
             None => {
-                let selected = self.choice.selected(selector).into_iter();
+                let selected = self.choice.selected_collections(selector).into_iter();
                 all.extend(
                     selected
                         .filter(|it| it.1.absence.is_none())
@@ -74,7 +74,7 @@ impl<'a> Scene<'a> {
 
     /// The result of the freshness check for each selected collection. A collection that is backed up by an alias is
     /// found both under the alias and under its own name.
-    pub fn checked(&self) -> BTreeMap<&'a str, &'a CheckedCollection> {
+    pub fn freshness_checks_by_name(&self) -> BTreeMap<&'a str, &'a CheckedCollection> {
         let all = || self.overview.into_iter().flat_map(|it| &it.collections);
         let by_own =
             all().filter_map(|it| Some((&it.freshness.last.as_ref()?.entry.collection, it)));
@@ -88,11 +88,11 @@ impl<'a> Scene<'a> {
     /// The collections for which `status` checks whether a restore would work: the selected ones if the user has
     /// narrowed the request, and otherwise all that the destination knows, because `col restore --all` ignores the
     /// profile's list.
-    pub fn restored(&self) -> Vec<&'a Chosen<'a>> {
+    pub fn collections_to_check_for_restore(&self) -> Vec<&'a CollectionChoice<'a>> {
         match self.request.is_narrowed {
             true => Vec::from_iter(
                 self.choice
-                    .selected(&self.request.selector)
+                    .selected_collections(&self.request.selector)
                     .into_iter()
                     .map(|it| it.1),
             ),
@@ -101,36 +101,36 @@ impl<'a> Scene<'a> {
     }
 
     /// The catalog entry of the archive at index `place` in the destination's `Holdings`.
-    pub fn entry(&self, place: usize) -> &'a Entry {
+    pub fn archive_entry(&self, place: usize) -> &'a Entry {
         self.choice.holdings.entry(place)
     }
 
     /// True if an unfinished restore or copy writes to the collection `name`, or to the collection behind the alias
     /// `name`.
-    pub fn is_unfinished(&self, name: &str) -> bool {
+    pub fn is_target_of_unfinished_job(&self, name: &str) -> bool {
         let behind = self.server.and_then(|it| it.aliases.get(name));
-        self.unfinished
+        self.unfinished_targets
             .contains(behind.map_or(name, String::as_str))
     }
 
     /// The `col backup` command, without backticks, that makes a verified backup of all selected collections.
     pub fn backup_command(&self) -> String {
-        let RemedyWords {
+        let RemedyFlags {
             profile,
             server,
             label,
             backup,
             ..
-        } = &self.request.words;
-        let offloaded = self.flags_for_offloaded();
+        } = &self.request.remedy_flags;
+        let offloaded = self.backup_flags_for_offloaded_tenants();
         format!("elysiactl col backup{backup}{offloaded}{profile}{server}{label}")
     }
 
     /// The flags without which a backup would exit with 3 because the server has offloaded tenants. Empty if it has
     /// none.
-    pub fn flags_for_offloaded(&self) -> &str {
+    pub fn backup_flags_for_offloaded_tenants(&self) -> &str {
         if self.has_offloaded_tenants() {
-            self.request.words.offloaded
+            self.request.remedy_flags.offloaded
         } else {
             ""
         }

@@ -10,25 +10,25 @@ use std::path::Path;
 
 use futures_util::{StreamExt as _, stream};
 
-use super::finding::{Finding, few};
-use super::{RemedyWords, StatusRequest};
+use super::finding::{Finding, abbreviated_list};
+use super::{RemedyFlags, StatusRequest};
 use crate::archive::Archive;
-use crate::catalog::{Entry, Holdings, TenantCounts, TenantHash, is_loss};
+use crate::catalog::{Entry, Holdings, TenantCounts, TenantHash, is_half_or_more_lost};
 use crate::commands::inventory::quoted;
 use crate::commands::live::read_only::{self, ReadOnlyShards};
 use crate::commands::live::{lookup, permissions};
 use crate::commands::restore::drill::is_scratch;
-use crate::commands::session::{Session, apart};
+use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, TenantStatus};
 
 /// The greatest number of read-only shards that one suggested `curl` command sets to `READY`.
-const MOST_SHARDS: usize = 20;
+const MAX_SHARDS_PER_COMMAND: usize = 20;
 
 /// The number of collections that `status` counts, or checks for unloaded shards, at the same time.
-const AT_ONCE: usize = 8;
+const COLLECTIONS_AT_ONCE: usize = 8;
 
 /// The number of tenants whose objects are counted in one step. After each step, counting stops if the sum already
 /// rules out a loss.
@@ -74,11 +74,11 @@ pub(super) struct LastBackup {
 
 impl LastBackup {
     /// Describes the restore point that ends with the archive at index `place` in `holdings`.
-    pub fn of(holdings: &Holdings, place: usize) -> Self {
+    pub fn from_archive(holdings: &Holdings, place: usize) -> Self {
         let lacks_tenants = holdings.entry(place).lacks_tenants();
-        let in_holders = lacks_tenants.then(|| holdings.counts_in_holders(place));
+        let in_holders = lacks_tenants.then(|| holdings.tenant_counts_in_holders(place));
         let in_holders = in_holders.flatten().unwrap_or_default();
-        let point = holdings.entry_of_point(place);
+        let point = holdings.entry_with_restore_point_count(place);
         LastBackup { point, in_holders }
     }
 }
@@ -87,16 +87,16 @@ impl ServerState {
     /// Reads the server's version, schemas, node states and read-only shards. Aliases, object counts and unloaded
     /// collections stay empty until other methods read them.
     pub async fn read(session: &Session, client: &Client) -> Result<Self> {
-        let version = lookup::version(session, client).await?;
+        let version = lookup::connect_and_check_version(session, client).await?;
         permissions::warn_of_hidden_collections(session, client).await?;
         client.stop_waiting_for_shards();
         let policy = session.context().policy;
-        let all = session.at(client).collections().await?;
+        let all = session.server_handle(client).collections().await?;
         let names = all
             .iter()
             .map(Definition::name)
             .collect::<Result<Vec<_>>>()?;
-        let mut nodes = match session.at(client).node_states().await {
+        let mut nodes = match session.server_handle(client).node_states().await {
             Err(error) if error.kind() == Kind::Unauthorised => Vec::new(),
             nodes => nodes?,
         };
@@ -115,14 +115,14 @@ impl ServerState {
             aliases: BTreeMap::new(),
             unhealthy_nodes: nodes.into_iter().map(|(name, _)| name).collect(),
             read_only: policy
-                .run("list shards", || read_only::shards(client))
+                .run("list shards", || read_only::list_read_only_shards(client))
                 .await,
         })
     }
 
     /// Finds the collections that the server lists but has not loaded, and records them in `unloaded`. If the user has
     /// narrowed the request, only the selected collections are checked.
-    pub async fn find_unloaded(
+    pub async fn find_unloaded_collections(
         &mut self,
         session: &Session,
         client: &Client,
@@ -138,7 +138,10 @@ impl ServerState {
         let check_loaded =
             |name| policy.run("list shards", move || client.expect_loaded(name, None));
         let requests = Vec::from_iter(suspects.iter().map(check_loaded));
-        let found: Vec<Result<()>> = stream::iter(requests).buffered(AT_ONCE).collect().await;
+        let found: Vec<Result<()>> = stream::iter(requests)
+            .buffered(COLLECTIONS_AT_ONCE)
+            .collect()
+            .await;
         for (name, found) in suspects.iter().zip(found) {
             match found {
                 Err(error) if error.unloaded().is_some() => {
@@ -153,14 +156,14 @@ impl ServerState {
     }
 
     /// True if the server has a collection called `name`, or an alias of that name whose collection exists.
-    pub fn has(&self, name: &str) -> bool {
+    pub fn has_collection_or_alias(&self, name: &str) -> bool {
         self.collections
             .contains(self.aliases.get(name).map_or(name, String::as_str))
     }
 
     /// Reads all aliases of the server into `aliases`. If the API key may not list them, looks up each of `names` that
     /// is no collection. The backup of an alias that cannot be read does not count as a backup of its collection.
-    pub async fn add_aliases(&mut self, client: &Client, names: Vec<&str>) {
+    pub async fn read_aliases(&mut self, client: &Client, names: Vec<&str>) {
         if let Ok(all) = client.all_aliases().await {
             self.aliases = all;
             return;
@@ -180,7 +183,7 @@ impl ServerState {
 
     /// Counts the objects of each collection or alias in `all` that exists on the server and is loaded, and records the
     /// counts and the tenants. Each name comes with its last backup, which is stored at the destination `from`.
-    pub async fn add_counts(
+    pub async fn read_object_counts(
         &mut self,
         client: &Client,
         from: &Path,
@@ -190,12 +193,15 @@ impl ServerState {
             let real = self.aliases.get(name).map_or(name, String::as_str);
             self.unloaded.contains_key(real)
         };
-        all.retain(|it| self.has(it.0) && !is_unloaded(it.0));
+        all.retain(|it| self.has_collection_or_alias(it.0) && !is_unloaded(it.0));
         let requests = Vec::from_iter(
             all.iter()
-                .map(|(name, last)| self.count(client, name, from, last)),
+                .map(|(name, last)| self.read_object_count_and_tenants(client, name, from, last)),
         );
-        let found: Vec<Result<_>> = stream::iter(requests).buffered(AT_ONCE).collect().await;
+        let found: Vec<Result<_>> = stream::iter(requests)
+            .buffered(COLLECTIONS_AT_ONCE)
+            .collect()
+            .await;
         for ((name, _), found) in all.iter().zip(found) {
             let count = found.map(|(count, tenants)| {
                 let real = self.aliases.get(*name).map_or(*name, String::as_str);
@@ -212,7 +218,7 @@ impl ServerState {
 
     /// Returns the number of objects in the collection or alias `name`, and its tenants if it has any. With tenants the
     /// number is an estimate, or `None` if a loss is ruled out early or no estimate is possible.
-    async fn count(
+    async fn read_object_count_and_tenants(
         &self,
         client: &Client,
         name: &str,
@@ -220,9 +226,11 @@ impl ServerState {
         last: &LastBackup,
     ) -> Result<(Option<u64>, Option<TenantStates>)> {
         let name = CollectionName::parse(self.aliases.get(name).map_or(name, String::as_str))?;
-        let tenants = self.tenants_of(client, &name).await?;
+        let tenants = self.read_tenant_states(client, &name).await?;
         let count = match &tenants {
-            Some(tenants) => Self::count_tenants(client, &name, tenants, from, last).await?,
+            Some(tenants) => {
+                Self::estimate_objects_in_tenants(client, &name, tenants, from, last).await?
+            }
             None => Some(client.count(&name, &Tenant::NONE).await?),
         };
         Ok((count, tenants))
@@ -230,7 +238,7 @@ impl ServerState {
 
     /// Reads the tenants of the collection `name` and their states from the server. `None` if the collection is not
     /// multi-tenant.
-    async fn tenants_of(
+    async fn read_tenant_states(
         &self,
         client: &Client,
         name: &CollectionName,
@@ -245,12 +253,12 @@ impl ServerState {
 
     /// True if no collection on the server has an object or a tenant; false if a request fails. Empty collections are
     /// allowed, because applications may have created them on a new server already.
-    pub async fn is_empty(&self, client: &Client) -> bool {
+    pub async fn has_no_objects_or_tenants(&self, client: &Client) -> bool {
         for name in &self.collections {
             let Ok(name) = CollectionName::parse(name) else {
                 return false;
             };
-            let is_empty = match self.tenants_of(client, &name).await {
+            let is_empty = match self.read_tenant_states(client, &name).await {
                 Ok(None) => matches!(client.count(&name, &Tenant::NONE).await, Ok(0)),
                 tenants => matches!(tenants, Ok(Some(all)) if all.is_empty()),
             };
@@ -265,7 +273,7 @@ impl ServerState {
     /// counted on the server, and an inactive one is assumed to hold as many objects as in the `last` backup.
     ///
     /// Returns `None` as soon as the active tenants alone rule out a loss, and also if the archive cannot be opened.
-    async fn count_tenants(
+    async fn estimate_objects_in_tenants(
         client: &Client,
         name: &CollectionName,
         tenants: &TenantStates,
@@ -284,18 +292,18 @@ impl ServerState {
         for some in active.chunks(TENANTS_AT_ONCE) {
             let counts = client.counts_of(name, some).await?;
             sum = counts.into_iter().fold(sum, u64::saturating_add);
-            if sum > 0 && !is_loss(last.point.object_count, sum) {
+            if sum > 0 && !is_half_or_more_lost(last.point.object_count, sum) {
                 return Ok(None);
             }
         }
         if inactive.is_empty() {
             return Ok(Some(sum));
         }
-        let hashes = inactive.iter().map(|it| TenantHash::of(it.as_str()));
+        let hashes = inactive.iter().map(|it| TenantHash::from_name(it.as_str()));
         let older = hashes.filter_map(|it| last.in_holders.get(&it).copied());
         let sum = older.fold(sum, u64::saturating_add);
         let path = from.join(&last.point.file);
-        let Ok(archive) = apart(move || Archive::open(&path)).await else {
+        let Ok(archive) = run_on_blocking_thread(move || Archive::open(&path)).await else {
             return Ok(None);
         };
         let archived = archive
@@ -310,7 +318,11 @@ impl ServerState {
 
     /// The findings about read-only shards: one problem for each collection that refuses writes. The collections in
     /// `blocked` are left out, because a job has made them read-only on purpose and has a finding of its own.
-    pub fn judge_shards(&self, client: &Client, blocked: &BTreeSet<String>) -> Vec<Finding> {
+    pub fn read_only_shard_findings(
+        &self,
+        client: &Client,
+        blocked: &BTreeSet<String>,
+    ) -> Vec<Finding> {
         let all = match &self.read_only {
             Ok(all) if all.is_empty() && !self.unloaded.is_empty() => return Vec::new(),
             Ok(all) if all.is_empty() => return vec![Finding::fact("shards", "none is read-only")],
@@ -322,7 +334,7 @@ impl ServerState {
                 )];
             }
             Err(error) => {
-                return vec![Finding::failure(
+                return vec![Finding::problem_from_error(
                     "shards",
                     error,
                     "read the log of the server",
@@ -330,7 +342,12 @@ impl ServerState {
             }
         };
         let problem = |(name, shards): (&String, &BTreeSet<String>)| {
-            let named = Vec::from_iter(shards.iter().take(MOST_SHARDS).map(String::as_str));
+            let named = Vec::from_iter(
+                shards
+                    .iter()
+                    .take(MAX_SHARDS_PER_COMMAND)
+                    .map(String::as_str),
+            );
             let url = quoted(&format!(
                 "{}/v1/schema/{name}/shards/{{{}}}",
                 client.address(),
@@ -344,7 +361,7 @@ impl ServerState {
                 "free the server's disk if it is full, then run `curl -X PUT -H 'Content-Type: \
                  application/json' -d '{{\"status\":\"READY\"}}' {url}`, with your key"
             );
-            Finding::problem("shards", message, remedy).about(&[name])
+            Finding::problem("shards", message, remedy).with_collections(&[name])
         };
         all.iter()
             .filter(|(name, _)| !blocked.contains(*name))
@@ -355,10 +372,10 @@ impl ServerState {
 
 /// The finding about the server itself: its address, version and number of collections, or else the problem that it
 /// cannot be read or has unhealthy nodes.
-pub(super) fn describe(
+pub(super) fn server_health_finding(
     client: &Client,
     state: &Result<ServerState>,
-    words: &RemedyWords,
+    words: &RemedyFlags,
 ) -> Finding {
     let health = format!(
         "then run `elysiactl health{}{}`",
@@ -370,7 +387,7 @@ pub(super) fn describe(
             error.to_string(),
             format!("start the server or correct its address, {health}"),
         ),
-        Err(error) => Finding::failure(
+        Err(error) => Finding::problem_from_error(
             "server",
             error,
             &format!("check the address and the key, {health}"),
@@ -383,7 +400,7 @@ pub(super) fn describe(
             )
         }
         Ok(state) => {
-            let nodes = few(&Vec::from_iter(
+            let nodes = abbreviated_list(&Vec::from_iter(
                 state.unhealthy_nodes.iter().map(String::as_str),
             ));
             Finding::problem(

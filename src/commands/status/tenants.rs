@@ -6,19 +6,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::finding::{Finding, few, roughly, since};
-use super::scene::Scene;
-use crate::catalog::{Chosen, TenantHash};
+use super::finding::{Finding, abbreviated_list, format_rough_duration, time_since};
+use super::scene::StatusContext;
+use crate::catalog::{CollectionChoice, TenantHash};
 use crate::commands::inventory::accept_command;
 use crate::commands::inventory::points::{AwaitedTenants, Gap, GapCause, TenantRestore};
 use crate::count::counted;
 use crate::weaviate::TenantStatus;
 
-impl Scene<'_> {
+impl StatusContext<'_> {
     /// The `col backup` command, between backticks, that saves the collection `name` with its inactive tenants by
     /// activating them, whatever the profile says.
-    fn activating_backup(&self, name: &str) -> String {
-        let words = &self.request.words;
+    fn backup_command_activating_tenants(&self, name: &str) -> String {
+        let words = &self.request.remedy_flags;
         let output = words.output.replace(" --activate-tenants", "");
         let offloaded = if self.has_offloaded_tenants() {
             " --skip-inactive"
@@ -33,7 +33,7 @@ impl Scene<'_> {
 
     /// The findings about the tenants that the chosen archive of a collection has left out: how old the archives are
     /// from which a restore would take them, and which tenants it would lack or get only in an outdated copy.
-    pub fn inactive_tenants(&self, chosen: &Chosen<'_>) -> Vec<Finding> {
+    pub fn inactive_tenant_findings(&self, chosen: &CollectionChoice<'_>) -> Vec<Finding> {
         let name = chosen.collection;
         let Some(point) = self.recovery.points.get(name) else {
             return Vec::new();
@@ -41,7 +41,7 @@ impl Scene<'_> {
         let mut findings = Vec::new();
         if let Some(oldest) = point.sources.oldest() {
             let tenants = counted(point.sources.supplied().len() as u64, "inactive tenant");
-            let age = roughly(since(oldest));
+            let age = format_rough_duration(time_since(oldest));
             let message = format!(
                 "a restore of `{name}` takes {tenants} from older archives, at most {age} old"
             );
@@ -52,7 +52,7 @@ impl Scene<'_> {
             if point.shows_names {
                 which += &format!(
                     " ({})",
-                    few(&Vec::from_iter(tenants.iter().map(String::as_str)))
+                    abbreviated_list(&Vec::from_iter(tenants.iter().map(String::as_str)))
                 );
             }
             let fate = match cause {
@@ -63,12 +63,14 @@ impl Scene<'_> {
                 }
             };
             let message = format!("a restore of `{name}` will exit with 3: {fate}");
-            let backup = self.activating_backup(name);
+            let backup = self.backup_command_activating_tenants(name);
             findings.push(match cause {
-                GapCause::NoCopy if !self.would_be_saved(name, tenants) => Finding {
-                    remedy: Some(format!("to save the inactive ones, run {backup}")),
-                    ..Finding::note("destination", message)
-                },
+                GapCause::NoCopy if !self.profile_should_back_up_any_tenant(name, tenants) => {
+                    Finding {
+                        remedy: Some(format!("to save the inactive ones, run {backup}")),
+                        ..Finding::note("destination", message)
+                    }
+                }
                 GapCause::NoCopy => Finding::problem("backups", message, backup),
                 _ => {
                     let remedy = format!(
@@ -80,12 +82,12 @@ impl Scene<'_> {
                 }
             });
         }
-        Vec::from_iter(findings.into_iter().map(|it| it.about(&[name])))
+        Vec::from_iter(findings.into_iter().map(|it| it.with_collections(&[name])))
     }
 
     /// True if the profile's backups should have saved at least one of these `tenants` of the collection `name`: the
     /// tenant is inactive but not offloaded, and the profile does not skip inactive tenants.
-    fn would_be_saved(&self, name: &str, tenants: &[String]) -> bool {
+    fn profile_should_back_up_any_tenant(&self, name: &str, tenants: &[String]) -> bool {
         let states = self.server.and_then(|it| it.tenants.get(name));
         let is_inactive =
             |it: &String| states.and_then(|all| all.get(it)) == Some(&TenantStatus::Cold);
@@ -96,24 +98,28 @@ impl Scene<'_> {
 
     /// The problem, if there is one, that a restore has left tenants missing on the checked server although an archive
     /// holds them. The remedy has the commands that add these tenants, and the command that accepts their loss.
-    pub fn awaited_tenants(&self) -> Vec<Finding> {
+    pub fn awaited_tenant_problems(&self) -> Vec<Finding> {
         let Some((overview, server)) = self.overview.zip(self.server) else {
             return Vec::new();
         };
         let stock = &overview.stock;
-        let counting = BTreeSet::from_iter(self.restored().iter().map(|it| it.collection));
+        let counting = BTreeSet::from_iter(
+            self.collections_to_check_for_restore()
+                .iter()
+                .map(|it| it.collection),
+        );
         let is_missed_here = |it: &&AwaitedTenants| {
-            let entry = self.entry(it.place);
+            let entry = self.archive_entry(it.place);
             let name = entry.collection.as_str();
             // Another machine may have reached the same server by another address.
             let lacks_all = |all: &BTreeMap<String, TenantStatus>| {
                 ["", self.choice.server].contains(&entry.cluster.as_str())
                     && !all
                         .keys()
-                        .any(|name| it.tenants.contains(&TenantHash::of(name)))
+                        .any(|name| it.tenants.contains(&TenantHash::from_name(name)))
             };
-            server.has(name)
-                && !self.is_unfinished(name)
+            server.has_collection_or_alias(name)
+                && !self.is_target_of_unfinished_job(name)
                 && (counting.contains(name) || !self.request.is_narrowed)
                 && (it.address == self.address || server.tenants.get(name).is_some_and(lacks_all))
         };
@@ -121,13 +127,17 @@ impl Scene<'_> {
         if awaited.is_empty() {
             return Vec::new();
         }
-        let entries =
-            BTreeMap::from_iter(awaited.iter().map(|it| (it.place, self.entry(it.place))));
+        let entries = BTreeMap::from_iter(
+            awaited
+                .iter()
+                .map(|it| (it.place, self.archive_entry(it.place))),
+        );
         let names = BTreeSet::from_iter(entries.values().map(|it| it.collection.as_str()));
         let names = Vec::from_iter(names);
         let restores = stock.restores_of(&awaited);
         let tenants = BTreeSet::from_iter(restores.iter().flat_map(|it| &it.tenants));
-        let flags = TenantRestore::ADDING.to_owned() + &self.recovery.flags(names.iter().copied());
+        let flags = TenantRestore::ADDING.to_owned()
+            + &self.recovery.restore_flags_for(names.iter().copied());
         let commands = TenantRestore::commands(&restores, &flags).into_iter();
         let mut restore = Vec::from_iter(commands.map(|it| it.1)).join(" and ");
         let mut message = format!(
@@ -135,15 +145,16 @@ impl Scene<'_> {
             names.join("`, `")
         );
         if restore.is_empty() {
-            restore = self.recovery.dry_run_of_everything() + " prints the command that adds them";
+            restore =
+                self.recovery.restore_all_dry_run_command() + " prints the command that adds them";
         } else {
             message += &format!(
                 ": {}",
-                few(&Vec::from_iter(tenants.iter().map(|it| it.as_str())))
+                abbreviated_list(&Vec::from_iter(tenants.iter().map(|it| it.as_str())))
             );
         }
         let accept = accept_command(&*stock.storage, entries.into_values());
         let remedy = format!("{restore}; or, to do without them, `{accept}`");
-        vec![Finding::problem("shrunk", message, remedy).about(&names)]
+        vec![Finding::problem("shrunk", message, remedy).with_collections(&names)]
     }
 }

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use super::finding::Finding;
 use crate::commands::access;
 use crate::commands::live::lookup;
-use crate::commands::session::{Session, apart};
+use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::storage::{Writing, open_for_backup};
@@ -18,7 +18,7 @@ use crate::weaviate::{Client, Connection, Role, Transport};
 /// The results of the checks with which `config init` tries whether a backup would work: the connection, the
 /// permissions and the destination.
 #[derive(Default)]
-pub(crate) struct Trial {
+pub(crate) struct BackupTrial {
     pub findings: Vec<Finding>,
     /// The error kind of the first check that has failed, which decides the exit code. `None` if no check has failed.
     pub failure: Option<Kind>,
@@ -26,31 +26,42 @@ pub(crate) struct Trial {
     pub reads_access: bool,
 }
 
-impl Trial {
+impl BackupTrial {
     /// Records the outcome of one check: a fact with its message, or a problem with its error. `remedy` is shown if the
     /// error has no hint of its own.
-    pub fn add(&mut self, topic: &'static str, outcome: Result<String>, remedy: &str) {
+    pub fn record_check_outcome(
+        &mut self,
+        topic: &'static str,
+        outcome: Result<String>,
+        remedy: &str,
+    ) {
         self.findings.push(match outcome {
             Ok(message) => Finding::fact(topic, message),
             Err(error) => {
                 self.failure.get_or_insert(error.kind());
-                Finding::failure(topic, &error, remedy)
+                Finding::problem_from_error(topic, &error, remedy)
             }
         });
     }
 
     /// Checks that the server answers by REST and gRPC, that the API key has the permissions for a backup, and whether
     /// roles can be backed up. If REST fails, the other checks are skipped.
-    pub async fn try_server(&mut self, session: &Session, connection: Result<Connection>) {
+    pub async fn check_server_access(&mut self, session: &Session, connection: Result<Connection>) {
         let contact = async {
             let client = Client::new(&connection?, Role::Source)?;
-            lookup::version(session, &client)
+            lookup::connect_and_check_version(session, &client)
                 .await
                 .map(|version| (client, version))
         };
         let (client, version) = match contact.await {
             Ok(found) => found,
-            Err(error) => return self.add("rest", Err(error), "check --url and --api-key-file"),
+            Err(error) => {
+                return self.record_check_outcome(
+                    "rest",
+                    Err(error),
+                    "check --url and --api-key-file",
+                );
+            }
         };
         self.findings.push(Finding::fact(
             "rest",
@@ -66,14 +77,18 @@ impl Trial {
                     format!("{error}; backups use REST, which is slower"),
                 )
             }),
-            (_, reached) => self.add("grpc", reached.map(|()| "reached".to_owned()), remedy),
+            (_, reached) => {
+                self.record_check_outcome("grpc", reached.map(|()| "reached".to_owned()), remedy)
+            }
         }
         let policy = session.context().policy;
         let permitted = policy
-            .run("check the permissions of the key", || permissions(&client))
+            .run("check the permissions of the key", || {
+                check_backup_permissions(&client)
+            })
             .await;
         let remedy = "grant the key the permissions listed in docs/reference/permissions.md";
-        self.add("permissions", permitted, remedy);
+        self.record_check_outcome("permissions", permitted, remedy);
         let rules = access::of_server(session, &client).await;
         self.reads_access = rules.is_ok();
         let roles = match rules {
@@ -85,14 +100,14 @@ impl Trial {
 
     /// Checks that backups can be written to the destination `place`, and warns if it is not empty. Creates the folder
     /// if it is missing.
-    pub async fn try_destination(
+    pub async fn check_destination_is_writable(
         &mut self,
         session: &Session,
         place: PathBuf,
         is_append_only: bool,
     ) {
         let session = session.clone();
-        let outcome = apart(move || {
+        let outcome = run_on_blocking_thread(move || {
             let writing = Writing {
                 is_append_only,
                 ..Writing::default()
@@ -115,13 +130,13 @@ impl Trial {
             Ok(format!("`{place}` can be written"))
         });
         let remedy = "let this user write there, or pass another --output";
-        self.add("destination", outcome.await, remedy);
+        self.record_check_outcome("destination", outcome.await, remedy);
     }
 }
 
 /// Checks that the API key has the permissions to back up every collection that it can see. Returns the message for the
 /// finding, or an error that names the permissions that are missing on the first such collection.
-async fn permissions(client: &Client) -> Result<String> {
+async fn check_backup_permissions(client: &Client) -> Result<String> {
     let all = client.collections().await?;
     for definition in &all {
         let name = definition.name()?;

@@ -4,7 +4,7 @@
 //! lose nothing, and `col rm` is offered only if no node has loaded a shard and an archive can restore the collection.
 
 use super::finding::Finding;
-use super::scene::Scene;
+use super::scene::StatusContext;
 use super::server::ServerState;
 use crate::commands::inventory::minute;
 use crate::error::Unloaded;
@@ -16,7 +16,11 @@ const RUNBOOK: &str = "docs/howto/runbook.md";
 impl ServerState {
     /// Returns one problem, with the steps to repair it, for each collection that the server lists but has not loaded.
     /// `context` is `None` if the backup destination cannot be read, and then no restore is suggested.
-    pub fn judge_unloaded(&self, client: &Client, context: Option<&Scene<'_>>) -> Vec<Finding> {
+    pub fn unloaded_collection_problems(
+        &self,
+        client: &Client,
+        context: Option<&StatusContext<'_>>,
+    ) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (name, error) in &self.unloaded {
             let Some(unloaded) = error.unloaded() else {
@@ -27,42 +31,44 @@ impl ServerState {
                 steps.push(format!(
                     "backups with --skip-inactive save the other tenants after {command}"
                 ));
-            } else if self.tenants_exist_in(name) {
+            } else if self.is_multi_tenant(name) {
                 let step = "if the server's log names tenants, deactivate these and restart \
                             it, which brings the others back";
                 steps.push(step.to_owned());
             }
-            let removal = context.and_then(|it| it.removal(unloaded));
+            let removal = context.and_then(|it| it.delete_and_restore_remedy(unloaded));
             steps.push(removal.unwrap_or_else(|| format!("then follow {RUNBOOK}")));
-            findings
-                .push(Finding::problem("shards", error.message(), steps.join("; ")).about(&[name]));
+            findings.push(
+                Finding::problem("shards", error.message(), steps.join("; "))
+                    .with_collections(&[name]),
+            );
         }
         findings
     }
 
     /// True if the schema of the collection `name` enables multi-tenancy.
-    fn tenants_exist_in(&self, name: &str) -> bool {
+    fn is_multi_tenant(&self, name: &str) -> bool {
         let schema = self.schemas.get(name);
         schema.is_some_and(|it| it.has_tenants().is_ok_and(|has_tenants| has_tenants))
     }
 }
 
-impl Scene<'_> {
+impl StatusContext<'_> {
     /// The last-resort remedy for an unloaded collection: the commands that delete it and restore it from its archive.
     /// `None` unless it is certain that no shard is loaded, and the archive can restore the whole collection.
-    fn removal(&self, unloaded: &Unloaded) -> Option<String> {
+    fn delete_and_restore_remedy(&self, unloaded: &Unloaded) -> Option<String> {
         let name = unloaded.collection.as_str();
         let chosen = self
             .choice
             .collections
             .get(name)
             .filter(|_| unloaded.is_whole)?;
-        let place = chosen.archive.filter(|_| chosen.is_restored())?;
-        let entry = self.entry(place);
+        let place = chosen.archive.filter(|_| chosen.is_included_in_restore())?;
+        let entry = self.archive_entry(place);
         let stock = &self.overview?.stock;
         let point = self.recovery.points.get(name);
         let has_all_holders = point.is_some_and(|it| it.sources.gaps.is_empty());
-        let is_restorable = self.choice.obstacle(chosen).is_none()
+        let is_restorable = self.choice.obstacle_to_restore(chosen).is_none()
             && !self.recovery.forecast.refusals.contains_key(name)
             && stock
                 .listing
@@ -71,14 +77,14 @@ impl Scene<'_> {
             && stock
                 .open(entry)
                 .is_ok_and(|it| has_all_holders || it.skipped_tenants().is_empty());
-        let words = &self.request.words;
+        let words = &self.request.remedy_flags;
         is_restorable.then(|| {
             format!(
                 "as the last resort, run `elysiactl col rm {name}{}{}` and {}, which loses the \
                  writes since {}; see {RUNBOOK}",
                 words.profile,
                 words.server,
-                self.recovery.of_names(&[name]),
+                self.recovery.restore_command_for(&[name]),
                 minute(entry.timestamp)
             )
         })

@@ -43,9 +43,9 @@ fn request_of(session: &Session, server: &Server, work: Work) -> Request {
 
 /// The unfinished job of an operation, as the driver would find it.
 fn earlier_of(session: &Session, operation: &impl Operation) -> Result<Option<Earlier>> {
-    let earlier = Earlier::find(session, operation.key(), session.unfinished)?;
+    let earlier = Earlier::find(session, operation.job_key(), session.unfinished)?;
     if let Some(earlier) = earlier.as_ref().filter(|it| !it.is_refused()) {
-        operation.check_addresses(&earlier.state)?;
+        operation.check_same_servers(&earlier.state)?;
     }
     Ok(earlier)
 }
@@ -77,7 +77,10 @@ pub async fn backup_into(
     request: &BackupRequest,
     storage: Arc<dyn Storage>,
 ) -> Result<Outcome> {
-    let (server, options) = (Server::at(&request.connection), request.options());
+    let (server, options) = (
+        Server::from_connection(&request.connection),
+        request.options(),
+    );
     let request = request_of(session, &server, Work::Backup(vec![options.clone()]));
     back_up(
         &Driver::new(session, &request),
@@ -92,7 +95,7 @@ pub async fn backup_into(
 /// Inspects the collection and chooses the method. Changes nothing.
 pub async fn plan_clear(session: &Session, request: &ClearRequest) -> Result<ClearPlan> {
     let (client, options) = (
-        Server::at(&request.connection).client(Role::Target)?,
+        Server::from_connection(&request.connection).new_client(Role::Target)?,
         request.options(),
     );
     let key = clearing::identity(&options, ClearMethod::Auto);
@@ -116,7 +119,10 @@ pub fn clear<'a>(
     plan: ClearPlan,
 ) -> Running<'a, Outcome> {
     Box::pin(async move {
-        let (server, options) = (Server::at(&request.connection), request.options());
+        let (server, options) = (
+            Server::from_connection(&request.connection),
+            request.options(),
+        );
         let request = request_of(session, &server, Work::Clear(vec![options.clone()]));
         clearing::clear(
             &Driver::new(session, &request),
@@ -133,7 +139,7 @@ fn restore_options(requests: &[RestoreRequest]) -> Result<(Server, Vec<RestoreOp
         .first()
         .ok_or_else(|| Error::new(Kind::Usage, "no archive was named"))?;
     Ok((
-        Server::at(&first.connection),
+        Server::from_connection(&first.connection),
         requests.iter().map(RestoreRequest::options).collect(),
     ))
 }
@@ -182,11 +188,14 @@ pub async fn restart_questions(
         return Ok(Vec::new());
     };
     let operation = RestoreOperation::open(session, &server, options)?;
-    let Some(earlier) = Earlier::find(session, operation.key(), Unfinished::Restart)? else {
+    let Some(earlier) = Earlier::find(session, operation.job_key(), Unfinished::Restart)? else {
         return Ok(Vec::new());
     };
-    operation.check_addresses(&earlier.state)?;
-    operation.restart_questions(&earlier).await.map(with_names)
+    operation.check_same_servers(&earlier.state)?;
+    operation
+        .questions_before_restart(&earlier)
+        .await
+        .map(with_names)
 }
 
 /// The questions before a merge: the plan and the name to type for each collection. Empty if no data would be
@@ -233,7 +242,7 @@ pub async fn retry_rejects(
     connection: &Connection,
     force_schema: bool,
 ) -> Result<Outcome> {
-    let server = Server::at(connection);
+    let server = Server::from_connection(connection);
     let options = jobs::options_for_rejects(session, id, force_schema)?;
     let request = request_of(session, &server, Work::Restore(options.clone()));
     restoring::restore(&Driver::new(session, &request), &server, &options).await
@@ -246,11 +255,11 @@ fn copy_options(requests: &[CopyRequest]) -> Result<(Server, Server, Vec<CopyOpt
         .ok_or_else(|| Error::new(Kind::Usage, "no collection was named"))?;
     let source = Server {
         reached: first.source_reached.clone(),
-        ..Server::at(&first.source)
+        ..Server::from_connection(&first.source)
     };
     Ok((
         source,
-        Server::at(&first.target),
+        Server::from_connection(&first.target),
         requests.iter().map(CopyRequest::options).collect(),
     ))
 }
@@ -287,11 +296,15 @@ pub async fn copy_questions(
     let mut operation = CopyOperation::connect(session, &source, &target, &options).await?;
     let earlier = earlier_of(session, &operation)?;
     let mut questions = match earlier.as_ref().filter(|it| it.fate == Fate::Restarts) {
-        Some(earlier) => operation.restart_questions(earlier).await?,
+        Some(earlier) => operation.questions_before_restart(earlier).await?,
         None => Vec::new(),
     };
     let plan = operation.plan(earlier.as_ref()).await?;
-    questions.extend(operation.questions(&plan, earlier.as_ref()).await?);
+    questions.extend(
+        operation
+            .questions_to_confirm(&plan, earlier.as_ref())
+            .await?,
+    );
     let answered = |Question { plan, risk }| match risk {
         Risk::DataLoss(name) => (plan, CopyAnswer::Name(name)),
         Risk::Cost(text) | Risk::FlatObjects(text) => (plan, CopyAnswer::Cost(text)),
@@ -326,13 +339,14 @@ fn resume<'a>(session: &'a Session, job: &'a State, servers: &'a Servers) -> Run
             &servers.main,
         );
         let mut driver = Driver {
-            is_by_id: true,
+            is_resumed_by_id: true,
             unfinished: Unfinished::Resume,
             ..Driver::new(session, request)
         };
         let mut work = request.work.clone();
         if work.kind() != job.spec.identity.kind {
-            driver.step_of = Some(std::mem::replace(&mut work, work_of(&session.state, job)?));
+            driver.enclosing_work =
+                Some(std::mem::replace(&mut work, work_of(&session.state, job)?));
         }
         let empty = || {
             Error::new(
@@ -353,7 +367,7 @@ fn resume<'a>(session: &'a Session, job: &'a State, servers: &'a Servers) -> Run
                 .await
             }
             Work::Restore(all) => restoring::restore(&driver, server, all).await,
-            Work::Copy(all) => copying::copy(&driver, servers.source()?, server, all).await,
+            Work::Copy(all) => copying::copy(&driver, servers.source_of_copy()?, server, all).await,
             Work::Repair(all) => repair(&driver, server, all.first().ok_or_else(empty)?).await,
             Work::Drill(all) => {
                 restoring::drill::drill(&driver, server, all.first().ok_or_else(empty)?).await
@@ -396,17 +410,17 @@ fn one_server(job: &State, connection: &Connection) -> Result<Servers> {
         return Err(Error::new(Kind::Usage, message));
     }
     Ok(Servers {
-        main: Server::at(connection),
+        main: Server::from_connection(connection),
         source: None,
     })
 }
 
 fn two_servers(job: &State, (source, target): (&Connection, &Connection)) -> Servers {
     Servers {
-        main: Server::at(target),
+        main: Server::from_connection(target),
         source: Some(Server {
             reached: job.source_reached.clone(),
-            ..Server::at(source)
+            ..Server::from_connection(source)
         }),
     }
 }

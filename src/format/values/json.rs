@@ -27,7 +27,7 @@ pub(crate) const MAX_COLUMNS: usize = 10_000;
 /// The maximum number of elements of a list, or of members at any depth.
 const MAX_ELEMENTS: usize = 4_000_000;
 
-pub(crate) type Member<'a> = (Cow<'a, str>, &'a str);
+pub(crate) type RawJsonMember<'a> = (Cow<'a, str>, &'a str);
 
 /// A JSON object that is written member by member.
 #[derive(Default)]
@@ -75,7 +75,7 @@ pub(crate) fn some_of<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> S
 }
 
 /// The members of a JSON object, in order.
-pub(crate) fn members_of(text: &str) -> Result<Vec<Member<'_>>> {
+pub(crate) fn members_of(text: &str) -> Result<Vec<RawJsonMember<'_>>> {
     parts_of(text, '{', "an object")
 }
 
@@ -85,8 +85,11 @@ pub(crate) fn elements_of(text: &str) -> Result<Vec<&str>> {
     Ok(parts.into_iter().map(|(_, value)| value).collect())
 }
 
-fn parts_of<'t>(text: &'t str, start: char, what: &str) -> Result<Vec<Member<'t>>> {
-    fn push<'a, E: serde::de::Error>(all: &mut Vec<Member<'a>>, part: Member<'a>) -> Result<(), E> {
+fn parts_of<'t>(text: &'t str, start: char, what: &str) -> Result<Vec<RawJsonMember<'t>>> {
+    fn push<'a, E: serde::de::Error>(
+        all: &mut Vec<RawJsonMember<'a>>,
+        part: RawJsonMember<'a>,
+    ) -> Result<(), E> {
         all.push(part);
         match all.len() > MAX_ELEMENTS {
             true => Err(E::custom(format_args!(
@@ -96,13 +99,13 @@ fn parts_of<'t>(text: &'t str, start: char, what: &str) -> Result<Vec<Member<'t>
         }
     }
 
-    struct All<'a>(Vec<Member<'a>>);
+    struct All<'a>(Vec<RawJsonMember<'a>>);
 
     impl<'de: 'a, 'a> Deserialize<'de> for All<'a> {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             struct Each;
             impl<'de> Visitor<'de> for Each {
-                type Value = Vec<Member<'de>>;
+                type Value = Vec<RawJsonMember<'de>>;
 
                 fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                     f.write_str("an object")
@@ -146,7 +149,7 @@ fn parts_of<'t>(text: &'t str, start: char, what: &str) -> Result<Vec<Member<'t>
 }
 
 /// The vectors of a JSON object by name, without those that are null.
-pub(crate) fn named(value: &str) -> Result<Vec<Member<'_>>> {
+pub(crate) fn named(value: &str) -> Result<Vec<RawJsonMember<'_>>> {
     if value == "null" {
         return Ok(Vec::new());
     }

@@ -157,7 +157,7 @@ struct Scripted {
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct ConfiguredFaults {
     rules: Vec<Scripted>,
     failing: BTreeMap<Uuid, ObjectFault>,
     unreadable: BTreeSet<Uuid>,
@@ -170,12 +170,12 @@ struct State {
 /// The faults of a server; clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct Faults {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<ConfiguredFaults>>,
     released: Arc<Notify>,
 }
 
 impl Faults {
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, ConfiguredFaults> {
         self.state.lock()
     }
 
@@ -199,9 +199,9 @@ impl Faults {
     /// Removes all rules and all failures of objects. Stalled requests continue.
     pub fn clear(&self) {
         let mut state = self.state();
-        *state = State {
+        *state = ConfiguredFaults {
             releases: state.releases,
-            ..State::default()
+            ..ConfiguredFaults::default()
         };
         drop(state);
         self.release();

@@ -21,12 +21,12 @@ pub(super) struct Kept {
 #[derive(Default)]
 struct Contents {
     /// By the hashes of their names.
-    places: HashMap<blake3::Hash, Place>,
+    places: HashMap<blake3::Hash, CachedDownload>,
     length: u64,
 }
 
 #[derive(Clone, Copy)]
-struct Place {
+struct CachedDownload {
     offset: u64,
     length: usize,
     hash: blake3::Hash,
@@ -62,7 +62,7 @@ impl Kept {
             let hash = blake3::hash(bytes);
             contents.places.insert(
                 name,
-                Place {
+                CachedDownload {
                     offset,
                     length,
                     hash,

@@ -21,7 +21,7 @@ pub enum Loss {
 
 /// The position of a setting in a definition.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum SettingLevel {
     Class,
     Property,
     /// In the settings of an index, for the unnamed vector or a named one.
@@ -33,7 +33,7 @@ enum Place {
 /// A setting that only newer servers know.
 struct Feature {
     needs: Capability,
-    place: Place,
+    place: SettingLevel,
     pointer: &'static str,
     what: &'static str,
     /// True if the value has an effect; `None` if no value has one.
@@ -44,7 +44,7 @@ struct Feature {
 const FEATURES: [Feature; 14] = [
     Feature {
         needs: Capability::BlockMaxWand,
-        place: Place::Class,
+        place: SettingLevel::Class,
         pointer: "/invertedIndexConfig/usingBlockMaxWAND",
         what: "the layout of the keyword index",
         means: None,
@@ -52,7 +52,7 @@ const FEATURES: [Feature; 14] = [
     },
     Feature {
         needs: Capability::MultiVectors,
-        place: Place::Index,
+        place: SettingLevel::Index,
         pointer: "/multivector",
         what: "multi-vectors",
         means: Some(is_enabled),
@@ -60,7 +60,7 @@ const FEATURES: [Feature; 14] = [
     },
     Feature {
         needs: Capability::Muvera,
-        place: Place::Index,
+        place: SettingLevel::Index,
         pointer: "/multivector/muvera",
         what: "MUVERA encoding",
         means: Some(is_enabled),
@@ -68,7 +68,7 @@ const FEATURES: [Feature; 14] = [
     },
     Feature {
         needs: Capability::RotationalQuantization,
-        place: Place::Index,
+        place: SettingLevel::Index,
         pointer: "/rq",
         what: "rotational quantization",
         means: Some(is_enabled),
@@ -76,7 +76,7 @@ const FEATURES: [Feature; 14] = [
     },
     Feature {
         needs: Capability::OneBitRotationalQuantization,
-        place: Place::Index,
+        place: SettingLevel::Index,
         pointer: "/rq",
         what: "rotational quantization of 1 bit",
         means: Some(is_one_bit),
@@ -84,7 +84,7 @@ const FEATURES: [Feature; 14] = [
     },
     Feature {
         needs: Capability::FourBitRotationalQuantization,
-        place: Place::Index,
+        place: SettingLevel::Index,
         pointer: "/rq",
         what: "rotational quantization of 4 bits",
         means: Some(is_four_bits),
@@ -92,7 +92,7 @@ const FEATURES: [Feature; 14] = [
     },
     Feature {
         needs: Capability::FlatRotationalQuantization,
-        place: Place::Flat,
+        place: SettingLevel::Flat,
         pointer: "/rq",
         what: "rotational quantization of a flat index",
         means: Some(is_enabled),
@@ -100,7 +100,7 @@ const FEATURES: [Feature; 14] = [
     },
     Feature {
         needs: Capability::SkipDefaultQuantization,
-        place: Place::Index,
+        place: SettingLevel::Index,
         pointer: "/skipDefaultQuantization",
         what: "turning off the default quantization",
         means: None,
@@ -108,7 +108,7 @@ const FEATURES: [Feature; 14] = [
     },
     Feature {
         needs: Capability::FlatSkipDefaultQuantization,
-        place: Place::Flat,
+        place: SettingLevel::Flat,
         pointer: "/skipDefaultQuantization",
         what: "turning off the default quantization",
         means: None,
@@ -116,7 +116,7 @@ const FEATURES: [Feature; 14] = [
     },
     Feature {
         needs: Capability::TokenizerDictionary,
-        place: Place::Class,
+        place: SettingLevel::Class,
         pointer: "/invertedIndexConfig/tokenizerUserDict",
         what: "a dictionary of the tokenizer",
         means: Some(is_something),
@@ -124,7 +124,7 @@ const FEATURES: [Feature; 14] = [
     },
     Feature {
         needs: Capability::StopwordPresets,
-        place: Place::Class,
+        place: SettingLevel::Class,
         pointer: "/invertedIndexConfig/stopwordPresets",
         what: "stopword presets of its own",
         means: Some(is_something),
@@ -132,7 +132,7 @@ const FEATURES: [Feature; 14] = [
     },
     Feature {
         needs: Capability::TextAnalyzer,
-        place: Place::Property,
+        place: SettingLevel::Property,
         pointer: "/textAnalyzer",
         what: "a text analyzer",
         means: Some(is_something),
@@ -140,7 +140,7 @@ const FEATURES: [Feature; 14] = [
     },
     Feature {
         needs: Capability::TimeToLive,
-        place: Place::Class,
+        place: SettingLevel::Class,
         pointer: "/objectTtlConfig",
         what: "a time to live",
         means: Some(is_enabled),
@@ -148,7 +148,7 @@ const FEATURES: [Feature; 14] = [
     },
     Feature {
         needs: Capability::UniqueReferences,
-        place: Place::Property,
+        place: SettingLevel::Property,
         pointer: "/disableDuplicatedReferences",
         what: "dropping of duplicated references",
         means: Some(is_something),
@@ -253,10 +253,10 @@ fn sentence(what: &str, owner: &str, needs: Capability) -> String {
 }
 
 /// The parts of a class that can contain a setting, each with a description of its owner.
-fn places(class: &mut Value, place: Place) -> Vec<(String, &mut Value)> {
+fn places(class: &mut Value, place: SettingLevel) -> Vec<(String, &mut Value)> {
     match place {
-        Place::Class => vec![(String::new(), class)],
-        Place::Property => {
+        SettingLevel::Class => vec![(String::new(), class)],
+        SettingLevel::Property => {
             let properties = class.get_mut("properties").and_then(Value::as_array_mut);
             let named = |property: &Value| {
                 format!(" (property `{}`)", property["name"].as_str().unwrap_or(""))
@@ -267,8 +267,8 @@ fn places(class: &mut Value, place: Place) -> Vec<(String, &mut Value)> {
                 .map(|property| (named(property), property))
                 .collect()
         }
-        Place::Index => indexes(class, |_| true),
-        Place::Flat => indexes(class, |kind| kind == "flat"),
+        SettingLevel::Index => indexes(class, |_| true),
+        SettingLevel::Flat => indexes(class, |kind| kind == "flat"),
     }
 }
 

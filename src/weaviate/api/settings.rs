@@ -28,7 +28,7 @@ enum Treatment {
 
 /// Where a setting is in a definition.
 #[derive(Clone, Copy)]
-enum Place {
+enum SettingLocation {
     /// A member with this name at any depth: in each property, or in each vector index.
     Named(&'static str),
     /// At this JSON pointer.
@@ -37,10 +37,10 @@ enum Place {
     WithTenants(&'static str),
 }
 
-use Place::{At, Named, WithTenants};
+use SettingLocation::{At, Named, WithTenants};
 use Treatment::{ComparedBefore, FalseIfAbsent, Internal, NotCompared};
 
-const SETTINGS: [(Place, Treatment); 13] = [
+const SETTINGS: [(SettingLocation, Treatment); 13] = [
     // From 1.38 on. It counts how often the server has built the indexes of a property again, and names their files.
     (Named("bucketGeneration"), Internal),
     // From 1.39 on. It records the layout of a keyword index on disk, and the server discards it in a request.
@@ -90,7 +90,7 @@ pub(super) fn remove_uncompared(class: &mut Value) {
 /// True if the setting at this JSON pointer is false when a definition lacks it.
 pub(super) fn is_false_if_absent(pointer: &str) -> bool {
     let name = pointer.rsplit('/').next();
-    let is_it = |place: Place| matches!(place, Named(it) if Some(it) == name);
+    let is_it = |place: SettingLocation| matches!(place, Named(it) if Some(it) == name);
     SETTINGS
         .iter()
         .any(|it| it.1 == FalseIfAbsent && is_it(it.0))
@@ -98,7 +98,7 @@ pub(super) fn is_false_if_absent(pointer: &str) -> bool {
 
 /// True if servers of all these releases store the setting at this JSON pointer as it was sent.
 pub(super) fn is_stored_by(pointer: &str, releases: &[Release]) -> bool {
-    let is_derived = |(place, treatment): &(Place, Treatment)| match (place, treatment) {
+    let is_derived = |(place, treatment): &(SettingLocation, Treatment)| match (place, treatment) {
         (At(at), ComparedBefore(capability)) if *at == pointer => releases
             .iter()
             .any(|it| it.version().is_none() || capability.is_in(*it)),

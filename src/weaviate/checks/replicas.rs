@@ -200,12 +200,12 @@ fn are_away(nodes: &[String]) -> String {
 #[derive(Default, Deserialize)]
 pub(in crate::weaviate) struct Members {
     #[serde(default)]
-    statistics: Vec<Member>,
+    statistics: Vec<RaftNodeStatistics>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Member {
+struct RaftNodeStatistics {
     name: Option<String>,
     status: Option<String>,
     raft: Value,
@@ -214,7 +214,7 @@ struct Member {
     ready: bool,
 }
 
-impl Member {
+impl RaftNodeStatistics {
     fn is_there(&self) -> bool {
         !matches!(self.status.as_deref(), Some("UNAVAILABLE" | "TIMEOUT"))
     }
@@ -278,8 +278,9 @@ impl Members {
     /// A node that has not applied all of that log.
     fn behind(&self) -> Option<&str> {
         let newest = self.entries();
-        let is_behind =
-            |it: &&Member| it.number("appliedIndex") < newest || it.number("fsmPending") > Some(0);
+        let is_behind = |it: &&RaftNodeStatistics| {
+            it.number("appliedIndex") < newest || it.number("fsmPending") > Some(0)
+        };
         let member = self
             .statistics
             .iter()

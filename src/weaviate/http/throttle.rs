@@ -38,14 +38,14 @@ pub(in crate::weaviate) enum Limit {
 /// The pace of all requests of a command to one server.
 #[derive(Default)]
 pub(in crate::weaviate) struct Throttle {
-    state: Mutex<State>,
+    state: Mutex<ThrottleState>,
     /// Keeps waiting requests in order.
     queue: tokio::sync::Mutex<()>,
     freed: Notify,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct ThrottleState {
     in_flight: usize,
     /// The most requests at once; `None` without a limit.
     width: Option<usize>,
@@ -114,7 +114,7 @@ impl Drop for Pass {
     }
 }
 
-impl State {
+impl ThrottleState {
     fn has_room(&self) -> bool {
         self.width.is_none_or(|width| self.in_flight < width)
     }
@@ -161,10 +161,10 @@ mod tests {
 
     use super::*;
 
-    fn alone() -> State {
-        State {
+    fn alone() -> ThrottleState {
+        ThrottleState {
             in_flight: 1,
-            ..State::default()
+            ..ThrottleState::default()
         }
     }
 
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn an_outage_slows_down_once_and_is_forgotten() {
-        let mut state = State::default();
+        let mut state = ThrottleState::default();
         state.ease();
         for in_flight in (1..=8).rev().chain([1; 100]) {
             state.in_flight = in_flight;
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn a_limit_on_connections_is_tried_ever_more_rarely() {
-        let (mut state, mut refusals) = (State::default(), 0);
+        let (mut state, mut refusals) = (ThrottleState::default(), 0);
         for _ in 0..1_000 {
             if state.width != Some(3) {
                 state.in_flight = 4;

@@ -212,24 +212,26 @@ impl Client {
     /// left out.
     async fn mend(&self, mut page: ReadPage, request: &PageRequest<'_>) -> Result<ReadPage> {
         for index in 0..page.objects.len() {
-            if !matches!(page.objects[index].1, Place::Unknown) {
+            if !matches!(page.objects[index].1, ObjectOrigin::Unknown) {
                 continue;
             }
             let key = page.objects[index].0.clone();
             page.objects[index].1 = match self.object(request.collection, &key).await? {
-                Some(body) => Place::Alone(Box::new(ListedPage::of_one(body, request.tenant)?)),
-                None => Place::Gone,
+                Some(body) => {
+                    ObjectOrigin::Alone(Box::new(ListedPage::of_one(body, request.tenant)?))
+                }
+                None => ObjectOrigin::Gone,
             };
         }
         page.objects
-            .retain(|(_, place)| !matches!(place, Place::Gone));
+            .retain(|(_, place)| !matches!(place, ObjectOrigin::Gone));
         Ok(page)
     }
 }
 
 /// Objects of one tenant, ordered by id, from either protocol.
 pub(in crate::weaviate) struct ReadPage {
-    objects: Vec<(Key, Place)>,
+    objects: Vec<(Key, ObjectOrigin)>,
     listed: Option<ListedPage>,
     found: Option<FoundPage>,
     /// The number of objects that the server returned, including those left out.
@@ -239,7 +241,7 @@ pub(in crate::weaviate) struct ReadPage {
 }
 
 /// The source of an object's parts.
-enum Place {
+enum ObjectOrigin {
     Listed(usize),
     Found(usize),
     /// Properties from REST, vectors from gRPC.
@@ -271,7 +273,7 @@ impl ReadPage {
             objects: listed
                 .keys()
                 .enumerate()
-                .map(|(index, key)| (key.clone(), Place::Listed(index)))
+                .map(|(index, key)| (key.clone(), ObjectOrigin::Listed(index)))
                 .collect(),
             given: listed.len(),
             last_given: listed.keys().last().cloned(),
@@ -282,8 +284,8 @@ impl ReadPage {
 
     fn of_found(found: FoundPage) -> Self {
         let place = |index| match found.is_doubtful(index) {
-            true => Place::Unknown,
-            false => Place::Found(index),
+            true => ObjectOrigin::Unknown,
+            false => ObjectOrigin::Found(index),
         };
         ReadPage {
             objects: found
@@ -312,11 +314,11 @@ impl ReadPage {
                     && found.times(*partner).updated == listed.times(index).updated
             };
             let place = match partners.next_if(is_same) {
-                Some(partner) => Place::Both {
+                Some(partner) => ObjectOrigin::Both {
                     listed: index,
                     found: partner,
                 },
-                None => Place::Unknown,
+                None => ObjectOrigin::Unknown,
             };
             objects.push((key.clone(), place));
         }
@@ -332,16 +334,17 @@ impl ReadPage {
     /// Marks objects that are nested too deeply. They could not be written, and visiting them could overflow the
     /// stack.
     fn without_too_deep(mut self) -> Self {
-        let is_too_deep = |place: &Place| match (place, &self.listed) {
-            (Place::Alone(page), _) => (0..page.len()).any(|index| page.is_too_deep(index)),
-            (Place::Listed(index) | Place::Both { listed: index, .. }, Some(listed)) => {
-                listed.is_too_deep(*index)
-            }
+        let is_too_deep = |place: &ObjectOrigin| match (place, &self.listed) {
+            (ObjectOrigin::Alone(page), _) => (0..page.len()).any(|index| page.is_too_deep(index)),
+            (
+                ObjectOrigin::Listed(index) | ObjectOrigin::Both { listed: index, .. },
+                Some(listed),
+            ) => listed.is_too_deep(*index),
             _ => false,
         };
         for (_, place) in &mut self.objects {
             if is_too_deep(place) {
-                *place = Place::TooDeep;
+                *place = ObjectOrigin::TooDeep;
             }
         }
         self
@@ -354,13 +357,13 @@ impl ReadPage {
 
     /// The keys of the objects that are visited.
     pub fn shown(&self) -> impl Iterator<Item = &Key> {
-        let shown = |(_, place): &&(Key, Place)| !matches!(place, Place::TooDeep);
+        let shown = |(_, place): &&(Key, ObjectOrigin)| !matches!(place, ObjectOrigin::TooDeep);
         self.objects.iter().filter(shown).map(|(key, _)| key)
     }
 
     /// The objects that are not visited, and why.
     pub fn unreadable(&self) -> impl Iterator<Item = Reject> {
-        let hidden = |(_, place): &&(Key, Place)| matches!(place, Place::TooDeep);
+        let hidden = |(_, place): &&(Key, ObjectOrigin)| matches!(place, ObjectOrigin::TooDeep);
         self.objects.iter().filter(hidden).map(|(key, _)| Reject {
             key: key.clone(),
             reason: format!("a value of it {TOO_DEEP}"),
@@ -384,8 +387,8 @@ impl ReadPage {
     }
 
     pub fn bytes(&self) -> usize {
-        let alone = |place: &Place| match place {
-            Place::Alone(page) => page.bytes(),
+        let alone = |place: &ObjectOrigin| match place {
+            ObjectOrigin::Alone(page) => page.bytes(),
             _ => 0,
         };
         self.listed.as_ref().map_or(0, ListedPage::bytes)
@@ -393,7 +396,7 @@ impl ReadPage {
             + self
                 .objects
                 .iter()
-                .map(|(_, place)| size_of::<(Key, Place)>() + alone(place))
+                .map(|(_, place)| size_of::<(Key, ObjectOrigin)>() + alone(place))
                 .sum::<usize>()
     }
 
@@ -404,21 +407,21 @@ impl ReadPage {
 
     fn walk_object<'a>(
         &'a self,
-        (key, place): &'a (Key, Place),
+        (key, place): &'a (Key, ObjectOrigin),
         scratch: &mut Scratch<'a>,
         visit: &mut dyn Visit,
     ) -> Result<()> {
         match (place, &self.listed, &self.found) {
-            (Place::Alone(page), ..) => page.walk(visit),
-            (Place::Listed(index), Some(listed), _) => listed.walk_one(*index, visit),
-            (Place::Found(index), _, Some(found)) => {
+            (ObjectOrigin::Alone(page), ..) => page.walk(visit),
+            (ObjectOrigin::Listed(index), Some(listed), _) => listed.walk_one(*index, visit),
+            (ObjectOrigin::Found(index), _, Some(found)) => {
                 visit.object(key, found.times(*index))?;
                 found.walk_properties(*index, scratch, visit)?;
                 found.walk_vectors(*index, visit)?;
                 visit.end()
             }
             (
-                Place::Both {
+                ObjectOrigin::Both {
                     listed: index,
                     found: partner,
                 },

@@ -22,13 +22,13 @@ pub(in crate::weaviate) struct ReadAhead {
 /// A page that was requested ahead.
 struct Ahead {
     tenant: Tenant,
-    place: Place,
+    place: PagePosition,
     reply: Pending,
 }
 
 /// The parameters that change from page to page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Place {
+struct PagePosition {
     after: ObjectId,
     limit: u32,
 }
@@ -137,7 +137,7 @@ impl Follow {
     }
 
     /// `None` after a page that is not full, because it may be the last, and at the end of the range.
-    fn place(&self, extent: &Extent) -> Option<Place> {
+    fn place(&self, extent: &Extent) -> Option<PagePosition> {
         let NextPageLimits { until, most } = self.next_limits;
         let is_full = extent.count >= self.asked as usize;
         if !is_full || until.is_some_and(|until| extent.last >= until) {
@@ -145,10 +145,10 @@ impl Follow {
         }
         let after = extent.last;
         let limit = estimate(Some(after), until, spacing(extent)).min(most);
-        Some(Place { after, limit })
+        Some(PagePosition { after, limit })
     }
 
-    fn message(&self, place: Place) -> Bytes {
+    fn message(&self, place: PagePosition) -> Bytes {
         let request = PageRequest {
             collection: &self.collection,
             tenant: &self.tenant,

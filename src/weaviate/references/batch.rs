@@ -13,7 +13,7 @@ const WRITES: u32 = 3;
 
 /// The state of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum ReferenceWriteState {
     /// An earlier run may have written it, although the journal does not tell: to be looked at.
     Unseen,
     /// Nothing was sent yet.
@@ -39,7 +39,7 @@ pub(super) enum Computation {
 #[derive(Debug)]
 pub(super) struct Object {
     pub links: Links,
-    pub state: State,
+    pub state: ReferenceWriteState,
     pub centroids: Computation,
     /// True if a write of its references had an unknown outcome.
     pub is_doubted: bool,
@@ -54,8 +54,8 @@ impl Object {
     pub fn new(links: Links) -> Self {
         Object {
             state: match links.lists.is_empty() {
-                true => State::Settled,
-                false => State::New,
+                true => ReferenceWriteState::Settled,
+                false => ReferenceWriteState::New,
             },
             links,
             centroids: Computation::Due,
@@ -69,21 +69,21 @@ impl Object {
     /// What an earlier run may have written is replaced; only an object without references can be appended to.
     pub fn look(&mut self, shown: Option<&Links>) {
         self.state = match shown {
-            Some(shown) if shown.lists.is_empty() => State::New,
-            _ => State::Replacing(0),
+            Some(shown) if shown.lists.is_empty() => ReferenceWriteState::New,
+            _ => ReferenceWriteState::Replacing(0),
         };
     }
 
     /// Marks the object as failed.
     pub fn give_up(&mut self, fault: impl Into<String>) {
         self.links.faults.push(fault.into());
-        self.state = State::Settled;
+        self.state = ReferenceWriteState::Settled;
     }
 
     /// The references differ from those written: another client changed them, or an earlier request was delayed.
     pub fn differs(&mut self) {
         self.differences += 1;
-        self.state = State::Replacing(0);
+        self.state = ReferenceWriteState::Replacing(0);
         if self.differences >= WRITES {
             self.give_up("its references differ from the written ones");
         }
@@ -135,25 +135,25 @@ impl ReferenceBatch {
     pub(super) fn forget_what_is_new(&mut self) {
         if !std::mem::replace(&mut self.is_looked_at, true) {
             let new = self.objects.iter_mut();
-            let new = new.filter(|object| object.state == State::New);
-            new.for_each(|object| object.state = State::Unseen);
+            let new = new.filter(|object| object.state == ReferenceWriteState::New);
+            new.for_each(|object| object.state = ReferenceWriteState::Unseen);
         }
     }
 
     /// The number of finished steps. If it grows, the batch makes progress.
     pub(super) fn done(&self) -> usize {
         let steps = self.objects.iter().map(|object| match object.state {
-            State::Unseen | State::New => 0,
-            State::Replacing(next) => next,
-            State::Unproven => object.links.lists.len(),
-            State::Settled => {
+            ReferenceWriteState::Unseen | ReferenceWriteState::New => 0,
+            ReferenceWriteState::Replacing(next) => next,
+            ReferenceWriteState::Unproven => object.links.lists.len(),
+            ReferenceWriteState::Settled => {
                 object.links.lists.len() + 1 + usize::from(object.centroids == Computation::Done)
             }
         });
         // An emptied list counts for more than the steps that its object repeats.
         let mended = self.objects.iter().map(|it| {
             it.emptied * (it.links.lists.len() + 3)
-                + usize::from(it.state == State::Settled && !it.is_doubted)
+                + usize::from(it.state == ReferenceWriteState::Settled && !it.is_doubted)
         });
         steps.chain(mended).sum()
     }

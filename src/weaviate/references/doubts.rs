@@ -6,7 +6,7 @@
 use crate::error::Result;
 use crate::model::Key;
 use crate::weaviate::index::mender::Mender;
-use crate::weaviate::references::batch::{Object, State};
+use crate::weaviate::references::batch::{Object, ReferenceWriteState};
 use crate::weaviate::references::links::List;
 use crate::weaviate::references::sink::ReferenceSink;
 
@@ -30,7 +30,7 @@ impl ReferenceSink {
                 // Only once, because a bad link would never let it end.
                 if is_stuck && self.are_new && object.emptied < object.links.lists.len() {
                     self.empty_lists(object).await?;
-                    (object.state, is_open) = (State::Replacing(0), true);
+                    (object.state, is_open) = (ReferenceWriteState::Replacing(0), true);
                 } else {
                     unmended += usize::from(is_stuck);
                 }

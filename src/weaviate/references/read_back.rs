@@ -10,7 +10,7 @@ use crate::model::{Key, ObjectId, Renames};
 use crate::pipe::Walk;
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::read::list_page::ListedPage;
-use crate::weaviate::references::batch::{Object, State};
+use crate::weaviate::references::batch::{Object, ReferenceWriteState};
 use crate::weaviate::references::links::{Gatherer, Links};
 use crate::weaviate::references::sink::ReferenceSink;
 
@@ -23,7 +23,12 @@ impl ReferenceSink {
     pub(super) async fn read_back(&self, objects: &mut [Object]) -> Result<()> {
         let mut unproven: Vec<&mut Object> = objects
             .iter_mut()
-            .filter(|object| matches!(object.state, State::Unproven | State::Unseen))
+            .filter(|object| {
+                matches!(
+                    object.state,
+                    ReferenceWriteState::Unproven | ReferenceWriteState::Unseen
+                )
+            })
             .collect();
         unproven.sort_by(|one, two| one.links.key.cmp(&two.links.key));
         let (mut rest, mut least) = (&mut unproven[..], 1);
@@ -68,10 +73,10 @@ impl ReferenceSink {
             found.map(|at| object.links.are_shown_as(&shown[at]))
         };
         if is_shown(shown) == Ok(true) {
-            object.state = State::Settled;
+            object.state = ReferenceWriteState::Settled;
             return Ok(());
         }
-        if object.state == State::Unseen {
+        if object.state == ReferenceWriteState::Unseen {
             let found = shown.iter().find(|links| links.key == key);
             match self.keeps_others && found.is_some_and(|found| object.links.lack_some_of(found)) {
                 true => object.give_up(super::sink::CHANGED),
@@ -84,7 +89,7 @@ impl ReferenceSink {
             None => Vec::new(),
         };
         match is_shown(&alone) {
-            Ok(true) => object.state = State::Settled,
+            Ok(true) => object.state = ReferenceWriteState::Settled,
             Ok(false) => object.differs(),
             Err(_) => object.give_up(super::sink::DELETED),
         }

@@ -23,7 +23,9 @@ use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::index::mender::Mender;
-use crate::weaviate::references::batch::{Computation, Object, ReferenceBatch, State};
+use crate::weaviate::references::batch::{
+    Computation, Object, ReferenceBatch, ReferenceWriteState,
+};
 use crate::weaviate::references::calls::Answer;
 use crate::weaviate::references::links::{Gatherer, Links, ReferenceProperties};
 use crate::weaviate::write::lookout::Lookout;
@@ -150,7 +152,7 @@ impl ReferenceSink {
             }
             self.append_all(batch).await?;
         }
-        let is_open = |object: &Object| object.state != State::Settled;
+        let is_open = |object: &Object| object.state != ReferenceWriteState::Settled;
         while batch.objects.iter().any(is_open) || self.mend(&mut batch.objects).await? {
             self.replace_all(batch).await?;
             self.read_back(&mut batch.objects).await?;
@@ -171,7 +173,8 @@ impl ReferenceSink {
             return Ok(());
         }
         let is_in_doubt = may_be_repeated || object.centroids == Computation::InDoubt;
-        (object.state, object.centroids) = (State::Replacing(0), Computation::InDoubt);
+        (object.state, object.centroids) =
+            (ReferenceWriteState::Replacing(0), Computation::InDoubt);
         let computed =
             self.client
                 .compute_centroids(&self.name, &object.links, &self.centroids, is_in_doubt);
@@ -183,7 +186,8 @@ impl ReferenceSink {
         };
         let why = match answer {
             Answer::Done => {
-                (object.state, object.centroids) = (State::Settled, Computation::Done);
+                (object.state, object.centroids) =
+                    (ReferenceWriteState::Settled, Computation::Done);
                 return Ok(());
             }
             Answer::Missing => "it was deleted".to_owned(),
@@ -208,7 +212,7 @@ impl ReferenceSink {
             }
             // Marked before the request, so that it is never sent again, whatever its outcome.
             for index in &chosen {
-                batch.objects[*index].state = State::Replacing(0);
+                batch.objects[*index].state = ReferenceWriteState::Replacing(0);
             }
             let links: Vec<&Links> = chosen
                 .iter()
@@ -235,7 +239,7 @@ impl ReferenceSink {
                 let mut of_object = failures.by_ref().take(object.links.count());
                 // `all` would stop at the first failure and not consume the remaining results of this object.
                 if of_object.by_ref().flatten().count() == 0 {
-                    object.state = State::Settled;
+                    object.state = ReferenceWriteState::Settled;
                     self.written.fetch_add(1, Ordering::Relaxed);
                 }
             }
@@ -247,7 +251,8 @@ impl ReferenceSink {
         let most = self.portion.lock().most().min(MAX_APPENDED);
         let can_append = |object: &Object| {
             let mut lists = object.links.lists.iter();
-            object.state == State::New && lists.all(|list| self.properties.can_append(list))
+            object.state == ReferenceWriteState::New
+                && lists.all(|list| self.properties.can_append(list))
         };
         let mut count = 0;
         let candidates = objects.iter().enumerate();
@@ -309,13 +314,13 @@ impl ReferenceSink {
         mut lookout: Option<&dyn Lookout>,
     ) -> Result<()> {
         let mut next = match object.state {
-            State::Unseen | State::New => 0,
-            State::Replacing(next) => next,
-            State::Unproven | State::Settled => return Ok(()),
+            ReferenceWriteState::Unseen | ReferenceWriteState::New => 0,
+            ReferenceWriteState::Replacing(next) => next,
+            ReferenceWriteState::Unproven | ReferenceWriteState::Settled => return Ok(()),
         };
         let mut later = None;
         while let Some(list) = object.links.lists.get(next) {
-            object.state = State::Replacing(next);
+            object.state = ReferenceWriteState::Replacing(next);
             if is_spared(std::mem::replace(&mut later, lookout), &object.links.key).await? {
                 object.give_up(REWRITTEN);
                 return Ok(());
@@ -361,7 +366,7 @@ impl ReferenceSink {
                 }
             }
         }
-        object.state = State::Unproven;
+        object.state = ReferenceWriteState::Unproven;
         self.written.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
@@ -436,7 +441,10 @@ impl ReferenceSink {
 }
 
 fn is_unsent(object: &Object) -> bool {
-    !matches!(object.state, State::Unproven | State::Settled)
+    !matches!(
+        object.state,
+        ReferenceWriteState::Unproven | ReferenceWriteState::Settled
+    )
 }
 
 async fn is_spared(lookout: Option<&dyn Lookout>, key: &Key) -> Result<bool> {

@@ -89,11 +89,11 @@ impl Walk for Merged {
 pub(super) struct Object {
     pub key: Key,
     times: Times,
-    members: Vec<Member>,
+    members: Vec<PropertyOrVector>,
     bytes: usize,
 }
 
-enum Member {
+enum PropertyOrVector {
     Property(String, String),
     Vector(Option<String>, Vec<u8>),
     MultiVector(Option<String>, usize, Vec<u8>),
@@ -111,13 +111,17 @@ impl Object {
         visit.object(&self.key, self.times)?;
         for member in &self.members {
             match member {
-                Member::Property(name, json) => visit.property(name, json),
-                Member::Vector(name, bytes) => visit.vector(name.as_deref(), Vector::Single(bytes)),
-                Member::MultiVector(name, dimensions, rows) => {
+                PropertyOrVector::Property(name, json) => visit.property(name, json),
+                PropertyOrVector::Vector(name, bytes) => {
+                    visit.vector(name.as_deref(), Vector::Single(bytes))
+                }
+                PropertyOrVector::MultiVector(name, dimensions, rows) => {
                     let dimensions = *dimensions;
                     visit.vector(name.as_deref(), Vector::Multi { dimensions, rows })
                 }
-                Member::JsonVector(name, json) => visit.vector(name.as_deref(), Vector::Json(json)),
+                PropertyOrVector::JsonVector(name, json) => {
+                    visit.vector(name.as_deref(), Vector::Json(json))
+                }
             }?;
         }
         visit.end()
@@ -127,7 +131,7 @@ impl Object {
 struct Copies(Vec<Object>);
 
 impl Copies {
-    fn add(&mut self, member: Member, bytes: usize) -> Result<()> {
+    fn add(&mut self, member: PropertyOrVector, bytes: usize) -> Result<()> {
         if let Some(object) = self.0.last_mut() {
             object.members.push(member);
             object.bytes += bytes;
@@ -148,19 +152,23 @@ impl Visit for Copies {
     }
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        let property = Member::Property(name.to_owned(), json.to_owned());
+        let property = PropertyOrVector::Property(name.to_owned(), json.to_owned());
         self.add(property, name.len() + json.len())
     }
 
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
         let name = name.map(str::to_owned);
         match vector {
-            Vector::Single(bytes) => self.add(Member::Vector(name, bytes.into()), bytes.len()),
+            Vector::Single(bytes) => {
+                self.add(PropertyOrVector::Vector(name, bytes.into()), bytes.len())
+            }
             Vector::Multi { dimensions, rows } => {
-                let vector = Member::MultiVector(name, dimensions, rows.into());
+                let vector = PropertyOrVector::MultiVector(name, dimensions, rows.into());
                 self.add(vector, rows.len())
             }
-            Vector::Json(json) => self.add(Member::JsonVector(name, json.into()), json.len()),
+            Vector::Json(json) => {
+                self.add(PropertyOrVector::JsonVector(name, json.into()), json.len())
+            }
         }
     }
 

@@ -43,13 +43,13 @@ struct Shared {
     sources: Sources,
     state: Arc<Trailer>,
     /// Places in the streams, each with the unit that starts there.
-    waiting: Mutex<VecDeque<(u64, Place)>>,
+    waiting: Mutex<VecDeque<(u64, StreamPositions)>>,
     /// The files whose stored bytes were checked, by their checksums.
     checked: Mutex<BTreeSet<[u8; 32]>>,
 }
 
 #[derive(Default)]
-struct Place {
+struct StreamPositions {
     kept: Kept,
     changed: Changed,
     deleted: Deleted,
@@ -124,10 +124,10 @@ struct RangeReader {
     index: u64,
     range: Range,
     /// `None` after the end of the range.
-    place: Option<Place>,
+    place: Option<StreamPositions>,
 }
 
-impl Place {
+impl StreamPositions {
     /// The next objects in the range, with at most one page of the base; none at its end.
     fn take(&mut self, sources: &Sources, range: &Range, budget: Budget) -> Result<Interleaved> {
         let mut page = Interleaved::default();

@@ -30,10 +30,10 @@ pub(super) struct Appender {
     class: String,
     codec: Codec,
     start: u64,
-    state: Mutex<State>,
+    state: Mutex<AppendPosition>,
 }
 
-struct State {
+struct AppendPosition {
     end: u64,
     frames: u64,
 }
@@ -53,7 +53,7 @@ impl Appender {
             class,
             codec,
             start: written.start,
-            state: Mutex::new(State {
+            state: Mutex::new(AppendPosition {
                 end: written.end,
                 frames,
             }),

@@ -21,10 +21,10 @@ pub struct StreamedDocument {
     pub(in crate::archive) header: Header,
     codec: Codec,
     head: Vec<u8>,
-    state: Mutex<State>,
+    state: Mutex<StreamBuffer>,
 }
 
-struct State {
+struct StreamBuffer {
     /// The length of the document so far.
     end: u64,
     /// Its last bytes, which were not taken yet.
@@ -39,7 +39,7 @@ impl StreamedDocument {
         header.options.format = "json".to_owned();
         header.options.compression = codec.name().to_owned();
         let head = head(codec, &header, false);
-        let state = Mutex::new(State {
+        let state = Mutex::new(StreamBuffer {
             end: head.len() as u64,
             pending: head.clone(),
         });
@@ -79,7 +79,7 @@ impl StreamedDocument {
     }
 }
 
-impl State {
+impl StreamBuffer {
     fn append(&mut self, bytes: &[u8]) -> Place {
         let place = Place {
             offset: self.end,

@@ -15,8 +15,8 @@ use crate::error::{Error, Kind, Result};
 use crate::format::parquet::OwnNames;
 use crate::format::values::cells::{Origin, ValueConversion, word_for_missing};
 use crate::format::values::json::{
-    Line, MAX_COLUMNS, Member, beginning, is_map_of_vectors, is_uuid, key_alone, members_of, named,
-    number, plain_text, replace_bare_numbers, too_many_columns, vector_refusal,
+    Line, MAX_COLUMNS, RawJsonMember, beginning, is_map_of_vectors, is_uuid, key_alone, members_of,
+    named, number, plain_text, replace_bare_numbers, too_many_columns, vector_refusal,
 };
 use crate::format::values::{dates, references};
 use crate::model::{CollectionName, DataType, ObjectId};
@@ -120,24 +120,24 @@ struct Parts<'a> {
     vector: Option<&'a str>,
     /// The column that the vector comes from.
     vector_column: Cow<'a, str>,
-    vectors: Vec<Member<'a>>,
+    vectors: Vec<RawJsonMember<'a>>,
     /// Cells whose text has vectors by name.
-    vector_cells: Vec<Member<'a>>,
+    vector_cells: Vec<RawJsonMember<'a>>,
     tenant: Option<&'a str>,
     created: Option<&'a str>,
     updated: Option<&'a str>,
     /// The member that holds the properties; a second one is reported.
     holder: Option<&'a str>,
     /// Each with the name of its property.
-    properties: Vec<(Member<'a>, String)>,
+    properties: Vec<(RawJsonMember<'a>, String)>,
     /// Cells with the JSON of a value, each with the name of its property.
-    exact: Vec<(Member<'a>, String)>,
+    exact: Vec<(RawJsonMember<'a>, String)>,
     /// The cell with the properties and vectors for which an archive had no column.
     extra: Option<&'a str>,
     /// The first property that is not within `properties`.
     flat: Option<String>,
     /// Members without a meaning, which are no properties either.
-    unknown: Vec<Member<'a>>,
+    unknown: Vec<RawJsonMember<'a>>,
 }
 
 impl Converter {
@@ -191,7 +191,7 @@ impl Converter {
     }
 
     /// True if the object is spelled as ours are, apart from its properties.
-    fn is_plain(&self, members: &[Member<'_>]) -> bool {
+    fn is_plain(&self, members: &[RawJsonMember<'_>]) -> bool {
         let has = |name: &str| members.iter().any(|(member, _)| member == name);
         let (reading, columns) = (&self.mapping.told.reading, &self.mapping.told.columns);
         let changes_all = reading.tenant_for_all.is_some() && !has("tenant")
@@ -222,7 +222,7 @@ impl Converter {
     fn of_members<'a>(
         &self,
         row: &'a Row,
-        members: Vec<Member<'_>>,
+        members: Vec<RawJsonMember<'_>>,
         mut seen: Option<&mut Columns>,
     ) -> Result<Converted<'a>> {
         let context = self.mapping.context(&members, row.origin, row.own_names);
@@ -286,7 +286,7 @@ impl Converter {
                     false => fault,
                 });
         let properties = fault.map_or_else(|| self.properties(row, &parts, conversion), Err);
-        let has_data = |(_, value): &&Member<'_>| !matches!(*value, "null" | "{}" | "[]");
+        let has_data = |(_, value): &&RawJsonMember<'_>| !matches!(*value, "null" | "{}" | "[]");
         let unknown = parts.unknown.iter().filter(has_data);
         let mut converted = Converted {
             line: Cow::Borrowed(&row.text),
@@ -360,7 +360,7 @@ impl Converter {
     /// Puts each member where the mapping says.
     fn sort<'a>(
         &self,
-        members: &[Member<'a>],
+        members: &[RawJsonMember<'a>],
         context: Context,
         parts: &mut Parts<'a>,
         seen: &mut Option<&mut Columns>,
@@ -530,7 +530,7 @@ impl Converter {
         conversion: ValueConversion,
         line: &mut Line,
     ) -> Result<Option<String>> {
-        let mut given: Vec<Member<'_>> = parts.vectors.clone();
+        let mut given: Vec<RawJsonMember<'_>> = parts.vectors.clone();
         let cells = parts.vector_cells.iter();
         let cells: Vec<_> = cells
             .map(|(column, cell)| (column, conversion.text(cell).unwrap_or_default()))

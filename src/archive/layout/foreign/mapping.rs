@@ -12,7 +12,7 @@ use super::reading::Told;
 use crate::error::Result;
 use crate::format::parquet::{OwnColumn, OwnNames};
 use crate::format::values::cells::{Origin, ValueConversion};
-use crate::format::values::json::{Member, is_client_metadata, plain_text};
+use crate::format::values::json::{RawJsonMember, is_client_metadata, plain_text};
 use crate::model::{CollectionName, Definition, PropertyType, stored_name};
 
 /// What a dump of another database says of an object beside its data.
@@ -201,7 +201,7 @@ impl Mapping {
     /// `own_names` comes from the header of a table, because its rows lack their empty cells.
     pub fn context(
         &self,
-        members: &[Member<'_>],
+        members: &[RawJsonMember<'_>],
         origin: Origin,
         own_names: Option<OwnNames>,
     ) -> Context {

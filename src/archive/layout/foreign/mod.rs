@@ -39,7 +39,7 @@ use files::Syntax;
 use findings::Findings;
 pub(in crate::archive) use folder::is_data_set;
 use mapping::Mapping;
-use outline::{Outline, Place};
+use outline::{ListLocation, Outline};
 pub use reading::Reading;
 pub(crate) use reading::{ColumnOptions, Told};
 use source::{Rows, Sort, Source};
@@ -94,7 +94,7 @@ pub(crate) struct Survey {
     foreign: Foreign,
     pub(crate) codec: Codec,
     source: Source,
-    places: Arc<[Place]>,
+    places: Arc<[ListLocation]>,
     converter: Arc<Converter>,
     findings: Findings,
     columns: ColumnPlan,
@@ -329,7 +329,7 @@ fn take_lists(
     own: &CollectionName,
     siblings: &BTreeSet<CollectionName>,
     doubts: &mut Vec<String>,
-) -> Result<(Vec<Place>, Findings, u64)> {
+) -> Result<(Vec<ListLocation>, Findings, u64)> {
     let (mut places, mut findings, mut elsewhere) = (Vec::new(), Findings::default(), Vec::new());
     let is_proper = |list| owner(list, own, siblings) == Owner::Collection;
     let has_proper_list = outline
@@ -548,7 +548,7 @@ impl Units for WholeDocument {
 pub(in crate::archive) struct Objects {
     input: Input,
     converter: Arc<Converter>,
-    places: Arc<[Place]>,
+    places: Arc<[ListLocation]>,
     /// The list that is read, and how many of its objects were.
     list: usize,
     done: u64,
@@ -565,7 +565,11 @@ enum Input {
 }
 
 impl Objects {
-    fn open(source: &Source, places: &Arc<[Place]>, converter: &Arc<Converter>) -> Result<Self> {
+    fn open(
+        source: &Source,
+        places: &Arc<[ListLocation]>,
+        converter: &Arc<Converter>,
+    ) -> Result<Self> {
         Ok(Objects {
             input: match source.is_table() {
                 true => Input::Table(Box::new(source.rows())),

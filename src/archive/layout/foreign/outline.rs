@@ -54,7 +54,7 @@ const NEXT_PAGE: [&str; 5] = [
 
 /// Where a list lies.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct ListLocation {
     /// Where its first object begins, in bytes of text.
     pub start: u64,
     pub shape: Shape,
@@ -67,7 +67,7 @@ pub(super) struct Place {
 pub(super) struct List {
     /// The names that lead to it; none if it is the whole file.
     pub path: Vec<String>,
-    pub place: Place,
+    pub place: ListLocation,
     pub findings: Findings,
 }
 
@@ -291,7 +291,7 @@ impl List {
     fn new((start, shape): (u64, Shape), path: Vec<String>) -> Self {
         List {
             path,
-            place: Place {
+            place: ListLocation {
                 start,
                 shape,
                 count: 0,

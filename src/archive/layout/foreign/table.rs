@@ -141,7 +141,7 @@ pub(super) struct Table<R> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum CellParserState {
     CellStart,
     Unquoted,
     Quoted,
@@ -277,7 +277,7 @@ impl<R: Read> Table<R> {
         self.bytes.clear();
         self.ends.clear();
         self.row_line = self.line;
-        let (mut place, mut opened) = (Place::CellStart, self.line);
+        let (mut place, mut opened) = (CellParserState::CellStart, self.line);
         loop {
             if self.size > MAX_ROW {
                 let message = format!(
@@ -287,8 +287,8 @@ impl<R: Read> Table<R> {
                 );
                 return Err(Error::new(Kind::Incompatible, message));
             }
-            if matches!(place, Place::Quoted | Place::Unquoted) {
-                self.copy_plain(if place == Place::Quoted {
+            if matches!(place, CellParserState::Quoted | CellParserState::Unquoted) {
+                self.copy_plain(if place == CellParserState::Quoted {
                     b'"'
                 } else {
                     self.separator
@@ -296,7 +296,7 @@ impl<R: Read> Table<R> {
             }
             let Some(byte) = self.peek()? else {
                 self.ends.push(self.bytes.len());
-                return if place == Place::Quoted {
+                return if place == CellParserState::Quoted {
                     Err(not_closed(opened))
                 } else {
                     Ok(false)
@@ -307,14 +307,14 @@ impl<R: Read> Table<R> {
             let ends_line = byte == b'\n' || byte == b'\r' && self.peek()? != Some(b'\n');
             self.line += u64::from(ends_line);
             place = match (place, byte) {
-                (Place::CellStart, b'"') => {
+                (CellParserState::CellStart, b'"') => {
                     opened = self.line;
-                    Place::Quoted
+                    CellParserState::Quoted
                 }
-                (Place::Quoted, b'"') => Place::AfterQuote,
-                (Place::Quoted, _) | (Place::AfterQuote, b'"') => {
+                (CellParserState::Quoted, b'"') => CellParserState::AfterQuote,
+                (CellParserState::Quoted, _) | (CellParserState::AfterQuote, b'"') => {
                     self.bytes.push(byte);
-                    Place::Quoted
+                    CellParserState::Quoted
                 }
                 _ if ends_line || byte == self.separator => {
                     self.ends.push(self.bytes.len());
@@ -324,15 +324,19 @@ impl<R: Read> Table<R> {
                     if ends_line {
                         return Ok(true);
                     }
-                    Place::CellStart
+                    CellParserState::CellStart
                 }
                 (_, b'\r') => place,
-                (Place::CellStart, b' ') if self.is_padded => place,
-                (Place::AfterQuote | Place::Closed, b' ') => Place::Closed,
-                (Place::AfterQuote | Place::Closed, _) => return Err(not_closed(opened)),
+                (CellParserState::CellStart, b' ') if self.is_padded => place,
+                (CellParserState::AfterQuote | CellParserState::Closed, b' ') => {
+                    CellParserState::Closed
+                }
+                (CellParserState::AfterQuote | CellParserState::Closed, _) => {
+                    return Err(not_closed(opened));
+                }
                 _ => {
                     self.bytes.push(byte);
-                    Place::Unquoted
+                    CellParserState::Unquoted
                 }
             };
         }

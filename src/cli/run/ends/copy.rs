@@ -55,7 +55,7 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
             let schema = show_collection(&session, &source.connection, &options.collection).await?;
             group.push((&mut options.reshape, schema));
         }
-        Reshape::share_patch(group)?;
+        Reshape::divide_patch_among_collections(group)?;
     }
     let mut request = Request::copy(all).limits(run.limits(&args.job, Limits::default())?);
     request.is_forced = args.force;

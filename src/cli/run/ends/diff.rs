@@ -16,7 +16,7 @@ use crate::cli::run::archives::hint_for_latest;
 use crate::cli::run::ends::{Second, Servers, Written};
 use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::{Done, Run};
-use crate::commands::apart;
+use crate::commands::run_on_blocking_thread;
 use crate::commands::{self, AccessDifferences, Comparison, DiffRequest, Difference, End};
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
@@ -162,7 +162,8 @@ async fn side(run: &Run, args: &DiffArgs, word: &str) -> Result<Written> {
     if let Some(from) = args.from.as_deref().filter(|_| !is_path(word)) {
         let session = run.looking_session()?;
         let (from, exactly) = (destination(from)?, word.to_owned());
-        let found = apart(move || commands::find_exactly(&session, &from, &exactly));
+        let found =
+            run_on_blocking_thread(move || commands::find_exactly(&session, &from, &exactly));
         if let Some(path) = found.await? {
             return Ok(Written::Archive(path));
         }

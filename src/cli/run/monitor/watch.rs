@@ -91,7 +91,7 @@ fn refresh(jobs: &StateDir, id: Option<&JobId>) -> Result<()> {
     if let Some(log) = id.and_then(|id| checkpoint.log_of_job(id)) {
         checkpoint.fetch(&log)?;
     }
-    commands::add_up_shares(checkpoint, id, BETWEEN_TASKS)
+    commands::sum_up_share_progress(checkpoint, id, BETWEEN_TASKS)
 }
 
 fn deleted(id: &JobId) -> Error {

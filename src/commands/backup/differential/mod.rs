@@ -47,7 +47,7 @@ pub(super) struct Survey {
 pub(super) type Surveyed = Result<Survey, String>;
 
 /// How an object compares with the base.
-enum State {
+enum ChangeSinceBase {
     Unchanged(Indexed),
     /// It has the time of the base, but may have been written again within that millisecond.
     Doubtful(Indexed),
@@ -56,22 +56,27 @@ enum State {
     Missing(Indexed),
 }
 
-impl State {
+impl ChangeSinceBase {
     fn of(key: Key, pair: Pair<Indexed, LiveVersion>, read_after: i64) -> Self {
         match pair {
-            Pair::First(old) => State::Missing(old),
-            Pair::Second(_) => State::New(key),
+            Pair::First(old) => ChangeSinceBase::Missing(old),
+            Pair::Second(_) => ChangeSinceBase::New(key),
             Pair::Both(old, now) => match now.hash {
-                _ if now.times.updated != old.updated => State::Changed(old),
-                Some(hash) if hash != old.hash => State::Changed(old),
-                None if old.updated >= read_after || old.updated == 0 => State::Doubtful(old),
-                _ => State::Unchanged(old),
+                _ if now.times.updated != old.updated => ChangeSinceBase::Changed(old),
+                Some(hash) if hash != old.hash => ChangeSinceBase::Changed(old),
+                None if old.updated >= read_after || old.updated == 0 => {
+                    ChangeSinceBase::Doubtful(old)
+                }
+                _ => ChangeSinceBase::Unchanged(old),
             },
         }
     }
 
     fn is_change(&self) -> bool {
-        !matches!(self, State::Unchanged(_) | State::Doubtful(_))
+        !matches!(
+            self,
+            ChangeSinceBase::Unchanged(_) | ChangeSinceBase::Doubtful(_)
+        )
     }
 }
 
@@ -167,7 +172,7 @@ impl Backup<'_> {
         let (mut group, mut changes) = (Vec::with_capacity(GROUP), 0);
         let mut sample = Sample::default();
         while let Some((key, pair)) = pairs.next().await? {
-            let state = State::of(key, pair, index.read_after);
+            let state = ChangeSinceBase::of(key, pair, index.read_after);
             changes += u64::from(state.is_change());
             if is_too_much(changes, base) {
                 let objects = grouped(base.objects);
@@ -176,7 +181,7 @@ impl Backup<'_> {
                     base.name
                 )));
             }
-            if let State::Unchanged(old) = &state
+            if let ChangeSinceBase::Unchanged(old) = &state
                 && !by_content
                 && self.stays_active(&old.key)
             {
@@ -220,7 +225,12 @@ impl Backup<'_> {
         let source = self.collection_source(Vec::new(), self.seen.fields);
         let most = self.seen.live.rate.most_objects().min(100);
         for keys in keys.chunks(source.ids_at_once().min(most)) {
-            let page = match self.seen.live.readable(&source, keys).await {
+            let page = match self
+                .seen
+                .live
+                .read_by_keys_listing_unreadable(&source, keys)
+                .await
+            {
                 // A tenant may have been deleted or deactivated a moment ago.
                 Err(error) if error.kind() == Kind::SourceRefused => continue,
                 page => page?,
@@ -248,12 +258,12 @@ impl Backup<'_> {
     /// Adds a group to the lists. Reads its doubtful objects.
     async fn add_to_lists(
         &self,
-        group: Vec<State>,
+        group: Vec<ChangeSinceBase>,
         shape: &Arc<Shape>,
         lists: &mut Lists<'_>,
     ) -> Result<()> {
         let doubtful = group.iter().filter_map(|state| match state {
-            State::Doubtful(old) => Some(old.key.clone()),
+            ChangeSinceBase::Doubtful(old) => Some(old.key.clone()),
             _ => None,
         });
         let now = self.read_hashes(doubtful.collect(), shape).await?;
@@ -261,18 +271,18 @@ impl Backup<'_> {
         let is_replicated = self.client.checks_replicas(&self.request.collection);
         for state in group {
             let (old, is_wanted) = match state {
-                State::New(key) => {
+                ChangeSinceBase::New(key) => {
                     lists.want(key)?;
                     continue;
                 }
-                State::Doubtful(old) if now.get(&old.key) != Some(&old) => (old, true),
-                State::Unchanged(old) | State::Doubtful(old) => {
+                ChangeSinceBase::Doubtful(old) if now.get(&old.key) != Some(&old) => (old, true),
+                ChangeSinceBase::Unchanged(old) | ChangeSinceBase::Doubtful(old) => {
                     lists.survey.unchanged += 1;
                     lists.unchanged.add(old)?;
                     continue;
                 }
-                State::Changed(old) => (old, true),
-                State::Missing(old) => {
+                ChangeSinceBase::Changed(old) => (old, true),
+                ChangeSinceBase::Missing(old) => {
                     let is_read = self.seen.chosen.binary_search(&old.key.tenant).is_ok();
                     (old, is_replicated && is_read)
                 }

@@ -25,7 +25,9 @@ pub(in crate::commands::backup) async fn preview(
             return Ok(None);
         }
     };
-    let source = seen.live.source(Fields::Keys, seen.active().cloned());
+    let source = seen
+        .live
+        .source(Fields::Keys, seen.active_tenants().cloned());
     let source = source.only(planned.selection.clone());
     let live = Keys::of(&seen.live.policy, &source).at_once(source.keys_at_once());
     let mut pairs = KeyMerge::new(index.entries.after(None), live);

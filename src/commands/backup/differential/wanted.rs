@@ -3,7 +3,7 @@
 use crate::archive::{Index, List};
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::lineage::workspace;
-use crate::commands::live::tenants::activation::{ActivatingSource, OfCollection};
+use crate::commands::live::tenants::activation::{ActivatingSource, CollectionBackedSource};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane};
 use crate::model::{Key, Tenant};
@@ -29,7 +29,7 @@ impl Backup<'_> {
         }
         let source = self.collection_source(Vec::new(), self.seen.fields);
         let wanted = WantedObjects { list, source };
-        Ok(self.activating(wanted, &tenants).without_counts())
+        Ok(self.activating(wanted, &tenants).without_count_checks())
     }
 }
 
@@ -54,7 +54,7 @@ impl WantedObjects {
     }
 }
 
-impl OfCollection for WantedObjects {}
+impl CollectionBackedSource for WantedObjects {}
 
 impl Source for WantedObjects {
     const SIZE_UNKNOWN: bool = CollectionSource::SIZE_UNKNOWN;

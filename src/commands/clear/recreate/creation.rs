@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use crate::commands::clear::compression::creatable;
 use crate::commands::clear::recreate::owner::{Owner, Shape};
 use crate::commands::clear::recreate::{CREATED, Recreation};
-use crate::commands::live::obligations::definition::Kept;
+use crate::commands::live::obligations::definition::SavedSchema;
 use crate::commands::live::tenants::change;
 use crate::error::{Error, Result};
 use crate::model::Definition;
@@ -29,7 +29,7 @@ impl Recreation {
     /// Deletes the collection and creates it again although applications write to it all the time. If auto-schema
     /// creates it first, that collection is deleted, too: all its objects were written during the deletion, and the user
     /// has asked for new objects to be deleted. True if the collection is created.
-    pub(super) async fn replace(&self, kept: &Kept) -> Result<bool> {
+    pub(super) async fn replace(&self, kept: &SavedSchema) -> Result<bool> {
         for _ in 0..MAX_RACES {
             if self.delete_and_create(kept).await? {
                 return Ok(true);
@@ -45,7 +45,7 @@ impl Recreation {
     /// Deletes the collection, and requests its creation until the server accepts it, which it does as soon as the old
     /// one is gone. Otherwise an application that writes all the time would create it first, by auto-schema and with
     /// another definition. True if the collection is created.
-    async fn delete_and_create(&self, kept: &Kept) -> Result<bool> {
+    async fn delete_and_create(&self, kept: &SavedSchema) -> Result<bool> {
         let wanted = creatable(&kept.definition)?.create;
         let (is_deleted, is_created) = (AtomicBool::new(false), AtomicBool::new(false));
         let deletion = async {
@@ -75,7 +75,7 @@ impl Recreation {
         }
     }
 
-    pub(super) async fn create_again(&self, kept: &Kept) -> Result<Option<String>> {
+    pub(super) async fn create_again(&self, kept: &SavedSchema) -> Result<Option<String>> {
         self.note_deletion()?;
         let made = match create(&self.client, &kept.definition).await {
             Ok(made) => made,
@@ -103,7 +103,11 @@ impl Recreation {
     }
 
     /// Completes the definition, the tenants and their states, then discharges the obligation.
-    pub(super) async fn finish(&self, kept: &Kept, made: Definition) -> Result<Option<String>> {
+    pub(super) async fn finish(
+        &self,
+        kept: &SavedSchema,
+        made: Definition,
+    ) -> Result<Option<String>> {
         // Recorded before any tenant is created, also for a collection whose creation was not acknowledged.
         let now = Incarnation::of(&self.client, &self.name, &made).await?;
         let shards = now.to_text();
@@ -113,7 +117,7 @@ impl Recreation {
         finished.map_err(|error| self.not_recreated(error))
     }
 
-    async fn complete(&self, kept: &Kept, made: Definition) -> Result<Option<String>> {
+    async fn complete(&self, kept: &SavedSchema, made: Definition) -> Result<Option<String>> {
         let creatable = creatable(&kept.definition)?;
         let made = match (&creatable.then_update, self.shape(kept, &made)?) {
             (Some(update), Shape::Half) => {
@@ -158,7 +162,7 @@ impl Recreation {
             .filter(|tenant| !now.contains(tenant))
             .cloned()
             .collect();
-        change::set(&self.client, &self.name, &others).await
+        change::set_tenant_states(&self.client, &self.name, &others).await
     }
 }
 

@@ -4,14 +4,14 @@ use std::collections::{HashMap, HashSet};
 
 use crate::commands::clear::recreate::Recreation;
 use crate::commands::clear::see_new_plan;
-use crate::commands::live::obligations::definition::{Kept, active};
+use crate::commands::live::obligations::definition::{SavedSchema, active_tenants_among};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::model::Tenant;
 
 impl Recreation {
     /// Refuses to delete anything that the user has not confirmed.
-    pub(super) async fn check_as_planned(&self, kept: &Kept) -> Result<()> {
+    pub(super) async fn check_as_planned(&self, kept: &SavedSchema) -> Result<()> {
         let Some(planned) = self.planned.as_ref().filter(|planned| !planned.with_new) else {
             return Ok(());
         };
@@ -45,7 +45,7 @@ impl Recreation {
             return Ok(());
         }
         let active = match has_tenants {
-            true => active(&tenants),
+            true => active_tenants_among(&tenants),
             false => vec![Tenant::NONE],
         };
         let counts = self.client.counts_of(&self.name, &active).await?;
@@ -66,12 +66,12 @@ impl Recreation {
     }
 
     /// A block does not cover a tenant that is created or activated later.
-    async fn check_no_new_tenant(&self, kept: &Kept) -> Result<()> {
+    async fn check_no_new_tenant(&self, kept: &SavedSchema) -> Result<()> {
         if !kept.definition.has_tenants()? {
             return Ok(());
         }
-        let compared: HashSet<Tenant> = active(&kept.tenants).into_iter().collect();
-        let now = active(&self.client.tenants(&self.name).await?);
+        let compared: HashSet<Tenant> = active_tenants_among(&kept.tenants).into_iter().collect();
+        let now = active_tenants_among(&self.client.tenants(&self.name).await?);
         match now.iter().find(|it| !compared.contains(it)) {
             Some(tenant) => Err(self.changed(&format!(
                 "tenant `{tenant}` was created, or its state changed"

@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::clear::archived_copy::ArchivedCopy;
-use crate::commands::live::identity::{Doubt, Marks, look_at};
+use crate::commands::live::identity::{IdentityDoubt, Marks, identify_existing_collection};
 use crate::commands::live::obligations::blocked_writes;
-use crate::commands::live::obligations::definition::Kept;
+use crate::commands::live::obligations::definition::SavedSchema;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{Flag, JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Definition, Tenant};
@@ -68,8 +68,8 @@ pub(in crate::commands) enum Undone {
 }
 
 impl Recreation {
-    pub(in crate::commands) fn kept(&self) -> Result<Kept> {
-        Kept::read(&self.folder)?.ok_or_else(|| {
+    pub(in crate::commands) fn kept(&self) -> Result<SavedSchema> {
+        SavedSchema::read(&self.folder)?.ok_or_else(|| {
             Error::new(
                 Kind::JournalDamaged,
                 "the schema that the job recorded is missing",
@@ -93,7 +93,11 @@ impl Recreation {
 
     /// Deletes the planned collection; any collection found afterwards is a new one. Returns the definition of the new
     /// one if this job has already created it.
-    async fn delete_planned(&self, kept: &Kept, is_recreated: bool) -> Result<Option<Definition>> {
+    async fn delete_planned(
+        &self,
+        kept: &SavedSchema,
+        is_recreated: bool,
+    ) -> Result<Option<Definition>> {
         self.check_as_planned(kept).await?;
         if let Some(planned) = &self.planned {
             planned.is_sent.store(true, Ordering::Relaxed);
@@ -111,7 +115,7 @@ impl Recreation {
             self.client.delete(&self.name).await?;
         }
         if let Collection::Found(found) = self.client.collection(&self.name).await?
-            && look_at(&self.client, &self.name, &found, &self.marks()?)
+            && identify_existing_collection(&self.client, &self.name, &found, &self.marks()?)
                 .await?
                 .is_yes()
         {
@@ -151,9 +155,10 @@ impl Recreation {
             Owner::Others => return Err(self.created_by_others()),
             Owner::Unknown(why) => return Err(self.not_identified(&why)),
         }
-        let is_original = look_at(&self.client, &self.name, &found, &self.marks()?)
-            .await?
-            .is_yes();
+        let is_original =
+            identify_existing_collection(&self.client, &self.name, &found, &self.marks()?)
+                .await?
+                .is_yes();
         if is_original && !self.has_sent_deletion() {
             // An earlier run recorded the deletion but did not carry it out.
             self.discharge_deletion()?;
@@ -162,7 +167,7 @@ impl Recreation {
             // The recorded definition may be the only copy.
             true => (kept, false),
             false => {
-                let found = blocked_writes::before(&self.folder, found)?;
+                let found = blocked_writes::definition_before_block(&self.folder, found)?;
                 self.update_record(kept, found).await?
             }
         };
@@ -209,7 +214,11 @@ impl Recreation {
     }
 
     /// Updates the recorded definition and tenants, which may be hours old. True if the definition changed.
-    async fn update_record(&self, kept: Kept, found: Definition) -> Result<(Kept, bool)> {
+    async fn update_record(
+        &self,
+        kept: SavedSchema,
+        found: Definition,
+    ) -> Result<(SavedSchema, bool)> {
         let tenants = match found.has_tenants()? {
             true => self.client.tenants(&self.name).await?,
             false => Vec::new(),
@@ -219,7 +228,7 @@ impl Recreation {
         if !is_changed && tenants == kept.tenants {
             return Ok((kept, false));
         }
-        let now = Kept {
+        let now = SavedSchema {
             definition: found,
             tenants,
             ..kept
@@ -305,7 +314,7 @@ impl Recreation {
                 Owner::Old => Ok(Undone::Nothing),
                 Owner::Ours => self.finish(&kept, found).await.map(|_| Undone::Deletion),
                 // Whoever created it, it equals the deleted collection.
-                Owner::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_))
+                Owner::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_))
                     if self.is_as_kept(&kept, &found).await? =>
                 {
                     Ok(Undone::Nothing)
@@ -328,7 +337,7 @@ impl Recreation {
         }
     }
 
-    async fn is_as_kept(&self, kept: &Kept, found: &Definition) -> Result<bool> {
+    async fn is_as_kept(&self, kept: &SavedSchema, found: &Definition) -> Result<bool> {
         let tenants = match found.has_tenants()? {
             true => self.client.tenants(&self.name).await?,
             false => Vec::new(),
@@ -371,7 +380,7 @@ impl Recreation {
     }
 
     /// The error for a collection that is not identified as that of the job.
-    fn not_identified(&self, why: &Doubt) -> Error {
+    fn not_identified(&self, why: &IdentityDoubt) -> Error {
         let hint = match owes_a_collection(&self.folder) {
             // Nobody can vouch that a deletion that was sent did not happen.
             Ok(true) => {
@@ -396,7 +405,7 @@ impl Recreation {
 
     fn note_deletion(&self) -> Result<()> {
         // The blocked shards are gone with the collection.
-        blocked_writes::forget(&self.folder)?;
+        blocked_writes::forget_write_blocks(&self.folder)?;
         if DELETED.is_in(&self.folder.state()?) {
             return Ok(());
         }

@@ -6,8 +6,10 @@ use std::sync::atomic::Ordering;
 use crate::commands::clear::ClearInactive;
 use crate::commands::clear::compression::creatable;
 use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, owes_a_collection};
-use crate::commands::live::identity::{Age, Doubt, Same, age, look_at};
-use crate::commands::live::obligations::definition::{Kept, active};
+use crate::commands::live::identity::{
+    CollectionAge, IdentityDoubt, Same, age_of_collection, identify_existing_collection,
+};
+use crate::commands::live::obligations::definition::{SavedSchema, active_tenants_among};
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{Incarnation, TenantStatus, definitions_match};
@@ -18,7 +20,7 @@ pub(super) enum Owner {
     /// It is the planned one.
     Old,
     /// Nothing identifies it, for this reason.
-    Unknown(Doubt),
+    Unknown(IdentityDoubt),
     /// This job created it, or somebody else created the same; the job can complete it.
     Ours,
     /// Somebody else created it; it must not be changed.
@@ -35,7 +37,7 @@ pub(super) enum Shape {
 }
 
 impl Recreation {
-    pub(super) async fn owner(&self, kept: &Kept, found: &Definition) -> Result<Owner> {
+    pub(super) async fn owner(&self, kept: &SavedSchema, found: &Definition) -> Result<Owner> {
         let state = self.folder.state()?;
         let now = Incarnation::of(&self.client, &self.name, found).await?;
         let is_made = |made: String| !now.shards.is_empty() && made == now.to_text();
@@ -44,7 +46,9 @@ impl Recreation {
         }
         let is_deleted = DELETED.is_in(&state);
         if !is_deleted {
-            match look_at(&self.client, &self.name, found, &self.marks()?).await? {
+            match identify_existing_collection(&self.client, &self.name, found, &self.marks()?)
+                .await?
+            {
                 Same::Yes(_) => return Ok(Owner::Old),
                 // Another client created it, for example by auto-schema.
                 Same::Unknown(_)
@@ -58,12 +62,14 @@ impl Recreation {
                     return Ok(Owner::Old);
                 }
                 // No deletion was sent, and the plan of this run has seen this collection.
-                Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_))
+                Same::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_))
                     if self.is_first_deletion()? =>
                 {
                     return Ok(Owner::Old);
                 }
-                same if same.is_untested() && self.is_older_than_job().await? => {
+                same if same.is_unknown_without_comparison()
+                    && self.is_older_than_job().await? =>
+                {
                     return Ok(Owner::Old);
                 }
                 // A collection that an earlier run re-created looks the same if it is empty.
@@ -97,8 +103,13 @@ impl Recreation {
         let may_activate = ClearInactive::Activate
             .setting()
             .is_some_and(|it| settings.contains(&it));
-        let found = Box::pin(age(&self.client, &self.name, &self.folder, may_activate));
-        Ok(found.await? == Age::OlderThanJob)
+        let found = Box::pin(age_of_collection(
+            &self.client,
+            &self.name,
+            &self.folder,
+            may_activate,
+        ));
+        Ok(found.await? == CollectionAge::OlderThanJob)
     }
 
     /// True if no earlier run can have deleted the collection: this run planned it.
@@ -110,7 +121,11 @@ impl Recreation {
     }
 
     /// In a collection that this job re-created, only tenants that were inactive before are inactive.
-    async fn inactive_tenants_are_ours(&self, kept: &Kept, found: &Definition) -> Result<bool> {
+    async fn inactive_tenants_are_ours(
+        &self,
+        kept: &SavedSchema,
+        found: &Definition,
+    ) -> Result<bool> {
         if !found.has_tenants()? {
             return Ok(true);
         }
@@ -134,13 +149,13 @@ impl Recreation {
 
     async fn is_empty(&self, found: &Definition) -> Result<bool> {
         let tenants = match found.has_tenants()? {
-            true => active(&self.client.tenants(&self.name).await?),
+            true => active_tenants_among(&self.client.tenants(&self.name).await?),
             false => vec![Tenant::NONE],
         };
         Ok(self.client.count_in(&self.name, &tenants).await? == 0)
     }
 
-    pub(super) fn shape(&self, kept: &Kept, found: &Definition) -> Result<Shape> {
+    pub(super) fn shape(&self, kept: &SavedSchema, found: &Definition) -> Result<Shape> {
         if definitions_match(&kept.definition, found)?.is_empty() {
             return Ok(Shape::Equal);
         }

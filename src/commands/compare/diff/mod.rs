@@ -268,13 +268,13 @@ impl Ends {
         }
         'again: loop {
             for (_, check) in &mut checks {
-                check.begin().await?;
+                check.before_read().await?;
             }
             let (mut found, mut unproven) = (before.clone(), Vec::new());
             self.objects(session, wanted.limit, judge, &mut found)
                 .await?;
             for (end, check) in &mut checks {
-                match check.end().await? {
+                match check.judge_read_or_repeat().await? {
                     ControlFlow::Continue(()) => {
                         judge.repeat();
                         continue 'again;

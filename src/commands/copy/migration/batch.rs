@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::copy::changes::{ALTERED, Comparison};
-use crate::commands::copy::member::{Definitions, Member};
-use crate::commands::receiver::{Unwritten, apply_page};
+use crate::commands::copy::member::{CollectionCopy, Definitions};
+use crate::commands::receiver::{IncompleteObjects, write_page_with_retries};
 use crate::error::Result;
 use crate::job::Cursor;
 use crate::model::Key;
@@ -33,14 +33,18 @@ pub(in crate::commands::copy) struct Copied {
 }
 
 impl Copier {
-    pub fn new(member: &Member<'_>, now: &Definitions, comparison: Comparison) -> Result<Self> {
+    pub fn new(
+        member: &CollectionCopy<'_>,
+        now: &Definitions,
+        comparison: Comparison,
+    ) -> Result<Self> {
         let has_references =
             !member.request.skip_references && !now.target.references()?.is_empty();
         let sinks = member.sinks(&now.source, &now.target)?;
-        let references = has_references.then(|| sinks.references());
+        let references = has_references.then(|| sinks.reference_sink());
         Ok(Copier {
             comparison,
-            objects: sinks.objects()?,
+            objects: sinks.object_sink()?,
             references: references.transpose()?,
             verifies: member.request.verify || member.is_to_be_verified()?,
             has_ttl: now.target.has_ttl()?,
@@ -52,20 +56,23 @@ impl Copier {
     }
 
     /// Writes the current version of these objects, which must be sorted.
-    pub async fn copy(&self, member: &Member<'_>, keys: &[Key]) -> Result<Copied> {
+    pub async fn copy(&self, member: &CollectionCopy<'_>, keys: &[Key]) -> Result<Copied> {
         self.write(member, self.comparison.source.read(keys).await?)
             .await
     }
 
     /// Writes objects that were read from the source.
-    pub async fn write(&self, member: &Member<'_>, page: Page) -> Result<Copied> {
+    pub async fn write(&self, member: &CollectionCopy<'_>, page: Page) -> Result<Copied> {
         let policy = &self.comparison.policy;
         let mut written = page.times()?;
         let sinks = (&self.objects, self.references.as_ref());
-        let Unwritten {
+        let IncompleteObjects {
             mut refused,
             unlinked,
-        } = member.target.write(policy, sinks, &page).await?;
+        } = member
+            .target
+            .write_objects_and_references(policy, sinks, &page)
+            .await?;
         let rejected: BTreeSet<&Key> = refused.iter().chain(&unlinked).map(|it| &it.key).collect();
         written.retain(|(key, _)| !rejected.contains(key));
         if self.verifies && !written.is_empty() {
@@ -88,7 +95,7 @@ impl Copier {
 
     /// Deletes those of these objects that the source no longer has, or that no longer match the filter. Returns the
     /// deleted ones.
-    pub async fn delete(&self, member: &Member<'_>, keys: &[Key]) -> Result<Vec<Key>> {
+    pub async fn delete(&self, member: &CollectionCopy<'_>, keys: &[Key]) -> Result<Vec<Key>> {
         let target = &member.target;
         let there = self.comparison.source.read(keys).await?;
         // Without the source, every object would look deleted.
@@ -110,10 +117,12 @@ impl Copier {
         if !page.keys.is_empty() {
             let (client, name) = (target.client.clone(), target.name.clone());
             let eraser = CollectionEraser::new(client, name, target.guard.clone()).thorough();
-            let stuck = apply_page(&self.comparison.policy, &eraser, &page).await?;
+            let stuck = write_page_with_retries(&self.comparison.policy, &eraser, &page).await?;
             page.keys
                 .retain(|key| stuck.iter().all(|it| it.key != *key));
-            target.spread(page.keys.clone(), Effect::Deleted).await?;
+            target
+                .replicate_objects(page.keys.clone(), Effect::Deleted)
+                .await?;
         }
         Ok(page.keys)
     }

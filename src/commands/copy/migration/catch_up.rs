@@ -14,7 +14,7 @@ use futures_util::future::try_join_all;
 
 use crate::commands::copy::changes::{Change, Changes, Comparison};
 use crate::commands::copy::facts::{CaughtUp, MemberFacts, PassResult};
-use crate::commands::copy::member::Member;
+use crate::commands::copy::member::CollectionCopy;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::copy::request::block_writes;
 use crate::commands::copy::tenants::SourceTenants;
@@ -23,7 +23,7 @@ use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::assurance::{ReadCounts, ReplicaCheck};
 use crate::commands::live::handle::Fields;
-use crate::commands::receiver::alias_in_use;
+use crate::commands::receiver::alias_in_use_error;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::Bounds;
@@ -38,7 +38,7 @@ const PARTS: usize = 4;
 
 /// Follows the changes of one source in passes over both ends.
 pub(super) struct CatchUp<'a> {
-    pub member: &'a Member<'a>,
+    pub member: &'a CollectionCopy<'a>,
     pub facts: &'a MemberFacts,
     /// The start of the last pass by the source's clock; the largest possible time while the source cannot change.
     started: i64,
@@ -63,7 +63,7 @@ pub(super) struct CatchUp<'a> {
 }
 
 impl<'a> CatchUp<'a> {
-    pub fn new(member: &'a Member<'a>, facts: &'a MemberFacts) -> Result<Self> {
+    pub fn new(member: &'a CollectionCopy<'a>, facts: &'a MemberFacts) -> Result<Self> {
         let copied = member.versions()?;
         if member.is_to_be_verified()? && block_writes(&member.target.folder.state()?)?.is_some() {
             // So all contents are compared before the block, and no alias leads to a copy that the verification rejects.
@@ -111,7 +111,7 @@ impl<'a> CatchUp<'a> {
                 .run("find the alias", || self.member.alias_leads_to_target())
                 .await?
         {
-            return Err(alias_in_use(&name, &self.member.target.name));
+            return Err(alias_in_use_error(&name, &self.member.target.name));
         }
         self.current.writes_blocked = writes_blocked;
         let (began, mut restarts) = (Instant::now(), 0);
@@ -180,7 +180,7 @@ impl<'a> CatchUp<'a> {
         let doing = "copy what was changed in the source";
         session.reporter.event(&Event::Stage { doing });
         let policy = session.context().policy;
-        let time = session.at(&self.member.source).server_time();
+        let time = session.server_handle(&self.member.source).server_time();
         let time = time.await?.unwrap_or(self.member.began);
         let is_still = self
             .member
@@ -203,7 +203,7 @@ impl<'a> CatchUp<'a> {
         let (name, waiting) = (&member.request.collection, policy.apart());
         if self.current.writes_blocked {
             let mut counts = ReadCounts::new(&waiting, &member.source, name, self.compared.clone());
-            counts.begin().await?;
+            counts.before_read().await?;
             self.handle_changes(&copier).await?;
             self.unproven = match counts.require_proof().await {
                 Err(error) if error.kind() != Kind::Exhausted => return Err(error),
@@ -219,9 +219,9 @@ impl<'a> CatchUp<'a> {
             self.compared.clone(),
         );
         loop {
-            check.begin().await?;
+            check.before_read().await?;
             self.handle_changes(&copier).await?;
-            if check.end().await?.is_break() {
+            if check.judge_read_or_repeat().await?.is_break() {
                 return Ok(());
             }
         }
@@ -355,13 +355,13 @@ impl<'a> CatchUp<'a> {
             let (client, name) = (&member.target.client, &member.target.name);
             member
                 .session
-                .at(client)
+                .server_handle(client)
                 .delete_tenants(name, &deleted)
                 .await?;
             self.done.tenants.delete(&deleted);
         }
         let names: Vec<String> = new.iter().map(|tenant| tenant.name.clone()).collect();
-        member.target.make_tenants(new).await?;
+        member.target.create_active_tenants(new).await?;
         self.done.tenants.create(names.into_iter());
         let look = || member.source_tenants(facts, &self.done.tenants);
         policy.run("list tenants", look).await
@@ -422,7 +422,7 @@ impl<'a> CatchUp<'a> {
     }
 }
 
-impl Member<'_> {
+impl CollectionCopy<'_> {
     /// True if applications already use the target.
     pub(in crate::commands::copy) async fn alias_leads_to_target(&self) -> Result<bool> {
         let Some(alias) = self.alias()? else {

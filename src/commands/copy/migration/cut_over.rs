@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 
 use crate::archive::Assurance;
 use crate::commands::copy::facts::{CutOver, MemberFacts};
-use crate::commands::copy::member::Member;
+use crate::commands::copy::member::CollectionCopy;
 use crate::commands::copy::migration::catch_up::{CatchUp, millis};
 use crate::commands::copy::migration::left_blocked;
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
 use crate::commands::copy::request::{block_writes, switches_aliases};
 use crate::commands::live::identity::replicas;
-use crate::commands::live::obligations::blocked_writes::{WriteBlock, is_block};
+use crate::commands::live::obligations::blocked_writes::{WriteBlock, is_write_block};
 use crate::commands::live::obligations::{self, drain};
 use crate::commands::live::server::ServerHandle;
 use crate::error::{Error, Kind, Result};
@@ -53,7 +53,7 @@ pub(in crate::commands::copy) async fn cut_over(
             .is_ok_and(|all| all.iter().all(CutOver::is_complete));
     if !stays {
         // Not counted as blocked time: applications already write to the target.
-        drain::wait(first.session, &first.target.folder, &first.source).await?;
+        drain::wait_before_unblocking(first.session, &first.target.folder, &first.source).await?;
     }
     let (ending, mut ended) = (Instant::now(), Ok(()));
     for (member, _) in &*group {
@@ -83,7 +83,7 @@ pub(in crate::commands::copy) async fn cut_over(
         if done.blocked_ms > 0 {
             done.blocked_ms += ending;
         }
-        member.target.count_what_is_left().await?;
+        member.target.record_final_counts().await?;
         facts.cut_over(done);
     }
     Ok(())
@@ -128,7 +128,7 @@ async fn copy_last_changes(
     mut rounds: Rounds<'_>,
     at_most: Duration,
 ) -> Result<Vec<CutOver>> {
-    let members: Vec<&Member<'_>> = rounds.members.iter().map(|it| it.member).collect();
+    let members: Vec<&CollectionCopy<'_>> = rounds.members.iter().map(|it| it.member).collect();
     let Some(first) = members.first() else {
         return Ok(Vec::new());
     };
@@ -221,7 +221,7 @@ async fn copy_last_changes(
         for member in &members {
             member
                 .target
-                .is_switched(&member.policy_for(at_most))
+                .is_alias_switched(&member.policy_for(at_most))
                 .await?;
         }
         for passes in &rounds.members {
@@ -230,7 +230,7 @@ async fn copy_last_changes(
                 .record_inactive_tenants(passes.facts, &passes.member.policy_for(at_most))
                 .await?;
         }
-        drain::require(&first.target.folder, drain_time)?;
+        drain::require_wait(&first.target.folder, drain_time)?;
     }
     switch_if_complete(&members, &mut results, at_most).await?;
     let blocked_ms = millis(began.elapsed());
@@ -245,7 +245,7 @@ async fn index_last_changes(job: &Job, rounds: &Rounds<'_>) -> Result<()> {
     rounds.make_searchable(job).await?;
     for CatchUp { member, .. } in &rounds.members {
         let mut notes = Vec::new();
-        if member.target.judge_searches(&mut notes)? != Verdict::Complete {
+        if member.target.search_verdict_with_notes(&mut notes)? != Verdict::Complete {
             return Err(Error::new(Kind::Difference, notes.join("; "))
                 .with_kept("the source accepts writes, and no alias was changed"));
         }
@@ -272,7 +272,7 @@ async fn compare_without_blocking(job: &Job, rounds: &Rounds<'_>) -> Result<Vec<
 /// Blocks writes and copies what is left. If writes were accepted in the meantime, starts again, as long as there is time.
 /// Returns why the pass is not proven to have seen every replica, if it is not.
 async fn last_round(
-    members: &[&Member<'_>],
+    members: &[&CollectionCopy<'_>],
     rounds: &mut Rounds<'_>,
     at_most: Duration,
 ) -> Result<Option<Error>> {
@@ -317,7 +317,7 @@ async fn last_round(
 
 /// Switches the aliases after the results of the last pass are recorded.
 async fn switch_if_complete(
-    members: &[&Member<'_>],
+    members: &[&CollectionCopy<'_>],
     results: &mut [CutOver],
     at_most: Duration,
 ) -> Result<()> {
@@ -348,7 +348,7 @@ pub(in crate::commands::copy) async fn switch_aliases(
     for (member, facts) in &*group {
         member
             .target
-            .is_switched(&member.session.context().policy)
+            .is_alias_switched(&member.session.context().policy)
             .await?;
         let changes = facts.changes()?;
         is_complete &= changes.are_none() && member.rejected(facts)?.len() as u64 <= changes.gone;
@@ -356,7 +356,8 @@ pub(in crate::commands::copy) async fn switch_aliases(
         is_complete &= member.target.is_searchable()?;
         is_complete &= member.assurance().verdict()? == Verdict::Complete;
         let verifies = member.is_to_be_verified()?;
-        is_complete &= facts.shared.judge(verifies, &mut Vec::new())? == Verdict::Complete;
+        is_complete &=
+            facts.shared.verdict_with_notes(verifies, &mut Vec::new())? == Verdict::Complete;
     }
     for (member, facts) in group {
         if is_complete {
@@ -372,7 +373,7 @@ pub(in crate::commands::copy) async fn switch_aliases(
     Ok(())
 }
 
-impl Member<'_> {
+impl CollectionCopy<'_> {
     fn policy_for(&self, at_most: Duration) -> Policy {
         Policy {
             patience: Some(at_most),
@@ -385,9 +386,9 @@ impl Member<'_> {
         let target = &self.target;
         self.source_guard.check().await?;
         target.guard.check().await?;
-        replicas::keep(self.session, &self.source, &target.folder)?;
-        replicas::keep(self.session, &target.client, &target.folder)?;
-        obligations::settle(self.session, &target.folder, &target.client, &target.name).await
+        replicas::record_missing_replicas(self.session, &self.source, &target.folder)?;
+        replicas::record_missing_replicas(self.session, &target.client, &target.folder)?;
+        obligations::undo_changes(self.session, &target.folder, &target.client, &target.name).await
     }
 
     /// Records the tenants that are active only for the copy, so that a cancellation after the switch deactivates them.
@@ -397,7 +398,7 @@ impl Member<'_> {
             BTreeSet::from_iter(inactive.map(|it| Tenant::named(&it.name)))
         };
         let mut created = inactive(&facts.created()?.tenants);
-        created.retain(|it| !self.target.inactive.has(it));
+        created.retain(|it| !self.target.inactive.manages_tenant(it));
         if created.is_empty() || self.request.merge || self.alias()?.is_none() {
             return Ok(());
         }
@@ -406,7 +407,7 @@ impl Member<'_> {
             .await?;
         self.target
             .inactive
-            .adopt_created(&created & &inactive(&now))
+            .record_created_tenants(&created & &inactive(&now))
     }
 
     /// How long the source must stay blocked after its alias is switched.
@@ -418,12 +419,12 @@ impl Member<'_> {
         if let Some(time) = asked.and_then(|asked| asked.drain) {
             return Ok(time);
         }
-        let policy = self.session.first_contact();
+        let policy = self.session.first_contact_policy();
         let is_single = ServerHandle::new(&policy, &self.source)
             .is_single_node()
             .await?;
         let may_wait = !is_single || !self.source_definition.vectorizers()?.is_empty();
-        Ok(drain::default_time(
+        Ok(drain::default_drain_time(
             may_wait,
             version_numbers(&self.source_version),
         ))
@@ -431,7 +432,9 @@ impl Member<'_> {
 
     async fn is_still_blocked(&self, policy: &Policy) -> Result<bool> {
         let block = self.write_block();
-        let ready = policy.run("check the shards", || block.ready()).await?;
+        let ready = policy
+            .run("check the shards", || block.writable_shards())
+            .await?;
         if let Some(shard) = ready.first() {
             self.session.warn(&format!(
                 "shard `{shard}` of `{}` accepted writes in the meantime, for example because the server was restarted; writes are blocked again and the last changes are copied once more",
@@ -452,11 +455,17 @@ impl Member<'_> {
 
     /// With `is_copied`, no further pass follows.
     async fn note_damage(&self, is_copied: bool) -> Result<()> {
-        if !self.target.folder.obligations()?.iter().any(is_block) {
+        if !self.target.folder.obligations()?.iter().any(is_write_block) {
             return Ok(());
         }
-        let mut found = Vec::from_iter(self.write_block().damage().await?);
-        if is_copied && let Some(tenant) = self.write_block().new_tenant().await? {
+        let mut found = Vec::from_iter(
+            self.write_block()
+                .describe_unindexed_new_properties()
+                .await?,
+        );
+        if is_copied
+            && let Some(tenant) = self.write_block().find_tenant_added_since_block().await?
+        {
             found.push(format!(
                 "tenant `{tenant}` of `{}` was created or activated after the last pass, and what was written to it since is not copied",
                 self.request.collection
@@ -475,7 +484,7 @@ impl Member<'_> {
 
     async fn allow_writes(&self) -> Result<()> {
         let (folder, guard) = (&self.target.folder, &self.source_guard);
-        obligations::settle_if_same(self.session, folder, &self.source, guard).await
+        obligations::undo_changes_if_same(self.session, folder, &self.source, guard).await
     }
 
     /// For `--leave-blocked`. An earlier run may have allowed writes again.
@@ -485,7 +494,7 @@ impl Member<'_> {
         if !(self.seen.to_activate.is_empty() && self.seen.skipped.is_empty()) {
             self.session.warn(&format!("inactive tenants of `{}` cannot be blocked; they accept writes if somebody activates them", self.request.collection));
         }
-        block.stay()
+        block.keep_blocked_after_job()
     }
 
     /// The result of an earlier attempt that has switched an alias.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::commands::live::obligations::blocked_writes::is_block;
+use crate::commands::live::obligations::blocked_writes::is_write_block;
 use crate::commands::live::obligations::{self};
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -33,8 +33,10 @@ pub(in crate::commands::copy) async fn release(
     source: &Client,
 ) -> Result<()> {
     let owed = folder.obligations()?;
-    let was_blocked = owed.iter().any(|owed| is_block(owed) && !owed.may_stay());
-    obligations::release_blocks(session, folder, source).await?;
+    let was_blocked = owed
+        .iter()
+        .any(|owed| is_write_block(owed) && !owed.may_stay());
+    obligations::release_temporary_write_blocks(session, folder, source).await?;
     let state = folder.state()?;
     let Some(since) = SINCE.of(&state)?.filter(|_| was_blocked) else {
         return Ok(());

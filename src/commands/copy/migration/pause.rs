@@ -9,7 +9,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::member::Member;
+use crate::commands::copy::member::CollectionCopy;
 use crate::commands::copy::request::first;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::keys::Keys;
@@ -31,7 +31,7 @@ const MARGIN: i64 = 180_000;
 
 /// Runs the job. If it will catch up in a collection or tenant of its own, records the time while it runs.
 pub(in crate::commands::copy) async fn with_heartbeat<T>(
-    member: &Member<'_>,
+    member: &CollectionCopy<'_>,
     run: impl Future<Output = Result<T>>,
 ) -> Result<T> {
     let Target {
@@ -73,7 +73,7 @@ async fn repeat(session: &Session, record: impl Fn() -> Result<()>) -> Infallibl
 }
 
 async fn server_time(session: &Session, client: &Client) -> Result<Option<i64>> {
-    session.at(client).server_time().await
+    session.server_handle(client).server_time().await
 }
 
 /// Refuses to continue a move if others have written to a target since its last run, unless the user passes `--moved`.
@@ -83,7 +83,7 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     state: &State,
 ) -> Result<()> {
     // After the switch of an alias, the job expects such writes and keeps them.
-    let is_switched = group.iter().any(|it| it.target.is_aliased());
+    let is_switched = group.iter().any(|it| it.target.is_alias_already_switched());
     let Some(last) = RUNNING_AT
         .of(state)?
         .filter(|_| !is_switched && !session.is_moved)
@@ -109,12 +109,12 @@ pub(in crate::commands::copy) async fn check_targets_unused(
 
 /// The number of objects in active tenants of the target that were created or changed after this time.
 async fn count_written(session: &Session, planned: &CollectionPlan, since: i64) -> Result<u64> {
-    let Collection::Found(found) = &planned.target.there else {
+    let Collection::Found(found) = &planned.target.current_collection else {
         return Ok(0);
     };
     let policy = session.context().policy;
     let tenants = planned.active_in_target(session, found).await?;
-    let live = planned.target.handle(session, found);
+    let live = planned.target.collection_handle(session, found);
     let source = live.source(Fields::Keys, tenants);
     let (mut keys, mut count) = (Keys::of(&policy, &source), 0);
     while let Some((_, times)) = keys.next().await? {

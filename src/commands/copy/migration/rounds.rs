@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::member::Member;
+use crate::commands::copy::member::CollectionCopy;
 use crate::commands::copy::migration::catch_up::CatchUp;
 use crate::engine::RateLimiter;
 use crate::error::Result;
@@ -15,7 +15,7 @@ const SMALL: u64 = 50;
 const MAX_ROUNDS: u64 = 100;
 
 /// A collection that takes part in a stage, with its results.
-pub(in crate::commands::copy) type Participant<'a> = (&'a Member<'a>, &'a mut MemberFacts);
+pub(in crate::commands::copy) type Participant<'a> = (&'a CollectionCopy<'a>, &'a mut MemberFacts);
 
 /// Copies what was changed until little is left.
 pub(in crate::commands::copy) async fn catch_up(group: &mut [Participant<'_>]) -> Result<()> {

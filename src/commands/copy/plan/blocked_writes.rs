@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::live::assurance::check_provable;
+use crate::commands::live::assurance::check_complete_read_is_provable;
 use crate::commands::live::handle::Fields;
 use crate::commands::session::Session;
-use crate::commands::session::estimate::{check_block, describe_block, time_to_read};
+use crate::commands::session::estimate::{
+    add_write_block_to_plan, check_write_block_within_limit, estimate_read_time,
+};
 use crate::error::Result;
 use crate::event::Plan;
 
@@ -25,7 +27,7 @@ pub(in crate::commands::copy) async fn estimate(
     let mut time = Duration::ZERO;
     for planned in &*group {
         let (source, name) = (&planned.ends.source, &planned.request.collection);
-        check_provable(session, source, name, "--block-writes").await?;
+        check_complete_read_is_provable(session, source, name, "--block-writes").await?;
         time = time.saturating_add(time_of_pass(session, planned).await?);
     }
     group.iter_mut().for_each(|it| it.blocked_for = Some(time));
@@ -40,7 +42,7 @@ async fn time_of_pass(session: &Session, planned: &CollectionPlan) -> Result<Dur
     let tenant = largest.map(|(tenant, _)| tenant.clone());
     let source = seen.live.source(Fields::Keys, tenant);
     let policy = session.context().policy;
-    let measure = || time_to_read(&source, seen.count);
+    let measure = || estimate_read_time(&source, seen.count);
     let reading = policy.run("estimate the time", measure).await?;
     Ok(PER_SHARD.saturating_mul(shards).saturating_add(reading))
 }
@@ -50,7 +52,7 @@ pub(super) fn describe(plan: &mut Plan, planned: &CollectionPlan) {
     let request = &planned.request;
     if let (Some(block), Some(time)) = (&request.block_writes, planned.blocked_for) {
         let limit = humantime::format_duration(block.at_most);
-        describe_block(
+        add_write_block_to_plan(
             plan,
             time,
             &format!("at most {limit}, at the end of the copy"),
@@ -71,7 +73,7 @@ impl CollectionPlan {
         let (Some(block), Some(time)) = (&request.block_writes, self.blocked_for) else {
             return Ok(());
         };
-        check_block(&request.collection, time, block.at_most).map_err(|error| {
+        check_write_block_within_limit(&request.collection, time, block.at_most).map_err(|error| {
             error.with_hint("pass a higher --block-writes-at-most, or copy with --catch-up alone")
         })
     }

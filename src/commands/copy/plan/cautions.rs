@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::receiver::{Computing, Expiry, NewModel, undefined_vectors, vector_names};
+use crate::commands::receiver::{
+    Expiry, VectorComputation, VectorModelChange, vector_names, vectors_missing_in_source,
+};
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::Result;
@@ -23,14 +25,18 @@ impl CollectionPlan {
             return self.describe_computed(&[]).map(|()| Vec::new());
         }
         let (source, rules) = (
-            &self.request.reshape.renamed(&self.ends.found.definition)?,
+            &self
+                .request
+                .reshape
+                .schema_with_new_property_names(&self.ends.found.definition)?,
             self.request.rules(),
         );
-        let there = self.target.merged_into();
+        let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
-        let centroids = rules.lost_centroids(target)?;
-        let models = NewModel::all(source, &self.target.fitted.definition, there, false)?;
-        let lacking = there.map_or(Ok(Vec::new()), |it| undefined_vectors(source, it))?;
+        let centroids = rules.lost_centroids_warning(target)?;
+        let models =
+            VectorModelChange::find_all(source, &self.target.fitted.definition, there, false)?;
+        let lacking = there.map_or(Ok(Vec::new()), |it| vectors_missing_in_source(source, it))?;
         let mut left_out = BTreeSet::from_iter(lacking.clone());
         self.target.cautions.extend(centroids);
         // All syncs of a standby must agree, and its record holds only --skip-vectors.
@@ -39,14 +45,16 @@ impl CollectionPlan {
             None => ("--revectorize", self.request.revectorize),
         };
         if computes {
-            left_out.extend(NewModel::outdated(&models));
+            left_out.extend(VectorModelChange::outdated_vector_names(&models));
         }
         self.selection.left_out = recorded.unwrap_or(left_out);
         for model in &models {
             if self.selection.left_out.contains(&model.vector) {
                 self.request.revectorize = true;
             } else {
-                self.target.cautions.push(model.kept(flags));
+                self.target
+                    .cautions
+                    .push(model.old_vectors_kept_warning(flags));
             }
         }
         self.describe_computed(&models)?;
@@ -57,11 +65,11 @@ impl CollectionPlan {
     }
 
     /// Says what `--revectorize` does. Only the first sync of a standby says it.
-    fn describe_computed(&mut self, models: &[NewModel]) -> Result<()> {
+    fn describe_computed(&mut self, models: &[VectorModelChange]) -> Result<()> {
         if self.request.revectorize && !self.is_standby {
             let keeps_vectors = !self.request.skip_vectors;
-            let said =
-                self.computing(|it, objects| it.confirmed(models, keeps_vectors, objects))?;
+            let said = self
+                .computing(|it, objects| it.revectorize_cautions(models, keeps_vectors, objects))?;
             self.target.cautions.extend(said);
         }
         Ok(())
@@ -72,17 +80,19 @@ impl CollectionPlan {
         if self.request.revectorize || self.is_standby && !self.request.skip_vectors {
             return Ok(None);
         }
-        self.computing(|it, objects| it.words("would compute", objects))
+        self.computing(|it, objects| it.describe("would compute", objects))
     }
 
     /// Calls `ask` with the vectors that the target computes for every object: those that are left out, and those that
     /// the source lacks.
     pub fn computing<T>(
         &self,
-        ask: impl FnOnce(&Computing<'_>, &dyn Fn(&[String]) -> Option<String>) -> Result<T>,
+        ask: impl FnOnce(&VectorComputation<'_>, &dyn Fn(&[String]) -> Option<String>) -> Result<T>,
     ) -> Result<T> {
         let (request, seen) = (&self.request, &self.seen);
-        let source = request.reshape.renamed(&self.ends.found.definition)?;
+        let source = request
+            .reshape
+            .schema_with_new_property_names(&self.ends.found.definition)?;
         let (known, mut objects) = (vector_names(&source)?, counted(seen.count, "object"));
         if !seen.to_activate.is_empty() {
             objects = format!("at least {objects}");
@@ -92,7 +102,7 @@ impl CollectionPlan {
         let is_kept = |name: &String| {
             !request.skip_vectors && known.contains(name) && !self.selection.left_out.contains(name)
         };
-        let computing = self.target.computing(&source);
+        let computing = self.target.vector_computation(&source);
         ask(&computing, &|names| {
             (!names.iter().any(is_kept)).then(|| objects.clone())
         })
@@ -101,9 +111,12 @@ impl CollectionPlan {
     /// Counts the objects of active tenants that are alive in the source and have expired by the rule of the target.
     pub async fn find_expired(&mut self, session: &Session) -> Result<()> {
         let (source, rules) = (&self.ends.found.definition, self.request.rules());
-        let there = self.target.merged_into();
+        let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
-        let target = &self.request.reshape.with_old_names(source, target)?;
+        let target = &self
+            .request
+            .reshape
+            .schema_with_old_property_names(source, target)?;
         let is_same = is_same_setting(
             &source.value()?["objectTtlConfig"],
             &target.value()?["objectTtlConfig"],
@@ -113,12 +126,14 @@ impl CollectionPlan {
         }
         let own_time = Timestamp::now().as_millisecond();
         let now = self.seen.server_time.unwrap_or(own_time);
-        let copied = Expiry::alive(self.selection.clone(), source, now)?;
-        if let Some(expired) = Expiry::on_arrival(copied, target, now)? {
-            let count = self.seen.count_selected(session, &expired);
-            self.target
-                .cautions
-                .extend(count.await?.and_then(|it| rules.expired(it)));
+        let copied = Expiry::select_unexpired(self.selection.clone(), source, now)?;
+        if let Some(expired) = Expiry::select_expired_when_written(copied, target, now)? {
+            let count = self.seen.count_matching_objects(session, &expired);
+            self.target.cautions.extend(
+                count
+                    .await?
+                    .and_then(|it| rules.expired_objects_warning(it)),
+            );
         }
         Ok(())
     }

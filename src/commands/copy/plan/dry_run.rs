@@ -10,7 +10,7 @@ use crate::commands::earlier::Earlier;
 use crate::commands::live::source::describe_aliases;
 use crate::commands::receiver::{ConflictCounts, TargetPlan};
 use crate::commands::session::Session;
-use crate::commands::session::estimate::{self, Cost, JSON, SAMPLED_TENANTS};
+use crate::commands::session::estimate::{self, RequestCost, SAMPLED_TENANTS, UNCOMPRESSED_JSON};
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
 use crate::pipe::Sink;
@@ -37,12 +37,12 @@ pub(in crate::commands::copy) async fn dry_run(
     }
     let selected = planned
         .seen
-        .count_selected(session, &planned.selection)
+        .count_matching_objects(session, &planned.selection)
         .await?;
     let decided = decide(session, planned, group, earlier, selected).await;
     let conflicts = match &decided {
         Ok(Some(conflicts)) => conflicts.clone(),
-        _ => planned.target.conflicts().to_owned(),
+        _ => planned.target.describe_possible_conflicts().to_owned(),
     };
     let mut plan = plan_with(planned, &conflicts, selected);
     let (ends, seen) = (&planned.ends, &planned.seen);
@@ -60,16 +60,23 @@ pub(in crate::commands::copy) async fn dry_run(
         .source(seen.fields, active.take(SAMPLED_TENANTS).cloned())
         .only(planned.selection.of_each_object());
     // Each page is read, written, and its ids are compared.
-    let cost = Cost {
+    let cost = RequestCost {
         per_page: 3,
         most_in_page: CollectionSink::MAX_PAGE_OBJECTS,
         per_tenant: 4,
     };
     let size = (selected.unwrap_or(seen.count), seen.chosen.len() as u64);
-    if seen.is_uncounted() {
-        estimate::describe_uncounted(&mut plan);
+    if seen.has_objects_only_in_inactive_tenants() {
+        estimate::add_unknown_size_to_plan(&mut plan);
     } else {
-        estimate::describe(session, &mut plan, (&source, JSON), size, cost).await;
+        estimate::add_size_and_requests_to_plan(
+            session,
+            &mut plan,
+            (&source, UNCOMPRESSED_JSON),
+            size,
+            cost,
+        )
+        .await;
     }
     session.show_plan(&plan);
     decided.map(drop)
@@ -93,7 +100,7 @@ async fn decide(
     }
 
     planned.target.check_writable(session, None).await?;
-    let Collection::Found(found) = &planned.target.there else {
+    let Collection::Found(found) = &planned.target.current_collection else {
         return Ok(None);
     };
 
@@ -106,8 +113,8 @@ async fn decide(
         equal: all.saturating_sub(changes.changed + new),
         new,
     };
-    counts.check(&planned.target)?;
-    Ok(Some(counts.words(request.on_conflict)))
+    counts.refuse_if_conflicts_must_fail(&planned.target)?;
+    Ok(Some(counts.describe(request.on_conflict)))
 }
 
 /// Compares every object of the active tenants.
@@ -136,6 +143,6 @@ async fn count_conflicts(
     let TargetPlan { rules, fitted, .. } = &planned.target;
     comparison
         .hidden
-        .extend(rules.unwritten(&fitted.definition, found)?);
+        .extend(rules.properties_not_written(&fitted.definition, found)?);
     session.stop.cuts_short(comparison.count()).await
 }

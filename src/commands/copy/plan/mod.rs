@@ -14,7 +14,7 @@ use crate::event::Plan;
 
 /// The plan for dry runs and questions.
 pub(in crate::commands::copy) fn plan(planned: &CollectionPlan) -> Plan {
-    plan_with(planned, planned.target.conflicts(), None)
+    plan_with(planned, planned.target.describe_possible_conflicts(), None)
 }
 
 /// `selected` is the number of objects that match the selection, if they were counted.
@@ -36,11 +36,14 @@ pub(in crate::commands::copy) fn plan_with(
         ends.found.version
     );
     plan.field("source", source);
-    planned.target.describe_place(&mut plan);
-    request
-        .subset
-        .describe_besides(&mut plan, seen.count, selected, seen.to_activate.len());
-    planned.target.describe_definition(&mut plan);
+    planned.target.describe_server_and_existence(&mut plan);
+    request.subset.add_to_plan_with_inactive_tenants(
+        &mut plan,
+        seen.count,
+        selected,
+        seen.to_activate.len(),
+    );
+    planned.target.describe_schema(&mut plan);
     describe_tenants(&mut plan, planned);
     if request.skip_vectors {
         plan.field("vectors of objects", "left out");
@@ -48,7 +51,7 @@ pub(in crate::commands::copy) fn plan_with(
     if request.skip_references {
         plan.field("cross-references", "left out");
     }
-    if let Ok(Some(words)) = Expiry::restart(&planned.target.fitted.definition) {
+    if let Ok(Some(words)) = Expiry::lifetime_restart_note(&planned.target.fitted.definition) {
         plan.field(
             "time to live",
             format!("expired objects are left out; {words}"),
@@ -57,7 +60,7 @@ pub(in crate::commands::copy) fn plan_with(
         plan.field("time to live", "expired objects are left out");
     }
     for caution in &planned.target.cautions {
-        caution.describe(&mut plan);
+        caution.add_to_plan(&mut plan);
     }
     match request.sync {
         Some(limit) => plan
@@ -75,7 +78,7 @@ pub(in crate::commands::copy) fn plan_with(
         plan.field("alias leads now to", now);
     }
     blocked_writes::describe(&mut plan, planned);
-    plan.field("protocol", lookup::protocol(&ends.target));
+    plan.field("protocol", lookup::write_protocol_name(&ends.target));
     plan
 }
 

@@ -3,7 +3,7 @@
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::plan::plan;
 use crate::commands::earlier::Earlier;
-use crate::commands::receiver::cost_question;
+use crate::commands::receiver::vectorization_cost_question;
 use crate::commands::session::Session;
 use crate::commands::session::question::{Question, Risk};
 use crate::error::Result;
@@ -19,7 +19,11 @@ pub(in crate::commands::copy) async fn questions(
 ) -> Result<Vec<Question>> {
     let mut is_confirmed = earlier.is_some_and(Earlier::continues);
     for planned in group.iter().filter(|planned| planned.request.merge) {
-        is_confirmed = is_confirmed && planned.target.is_confirmed(session, earlier).await?;
+        is_confirmed = is_confirmed
+            && planned
+                .target
+                .is_merge_already_confirmed(session, earlier)
+                .await?;
     }
     let mut questions = Vec::new();
     for planned in group.iter().filter(|_| !is_confirmed) {
@@ -44,10 +48,10 @@ async fn about_collection(session: &Session, planned: &CollectionPlan) -> Result
             "applications that use the alias",
             format!("will no longer see the objects of `{third}`"),
         );
-        questions.push(Risk::DataLoss(third.clone()).of(plan));
+        questions.push(Risk::DataLoss(third.clone()).into_question(plan));
     }
     if let Some(cost) = planned.cost()? {
-        questions.push(cost_question(plan(planned), cost));
+        questions.push(vectorization_cost_question(plan(planned), cost));
     }
     let version = &planned.ends.found.version;
     if request.block_writes.is_some() && !reports_refused_batches(version) {
@@ -55,10 +59,10 @@ async fn about_collection(session: &Session, planned: &CollectionPlan) -> Result
         plan.field("applications that write in batches", format!(
             "while writes are refused, Weaviate {version} reports only the first object of a batch; the others are lost without an error"
         ));
-        questions.push(Risk::DataLoss(request.collection.clone()).of(plan));
+        questions.push(Risk::DataLoss(request.collection.clone()).into_question(plan));
     }
-    if request.merge && planned.target.has_data(session).await? {
-        questions.push(Risk::DataLoss(request.name.clone()).of(plan(planned)));
+    if request.merge && planned.target.may_hold_objects(session).await? {
+        questions.push(Risk::DataLoss(request.name.clone()).into_question(plan(planned)));
     }
     Ok(questions)
 }

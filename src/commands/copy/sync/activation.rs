@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::TenantPair;
 use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::live::tenants::{WINDOW, change};
+use crate::commands::live::tenants::{TENANTS_PER_WINDOW, change};
 use crate::error::Result;
 use crate::model::{Key, ObjectId, Tenant};
 use crate::weaviate::TenantStatus;
@@ -31,7 +31,7 @@ pub(super) fn windows(
         activated += usize::from(needs_activation(&tenant));
         let end = Key::of(ObjectId::MAX).in_tenant(&tenant);
         window.tenants.push(tenant);
-        if activated == WINDOW || window.tenants.len() == MAX_TENANTS {
+        if activated == TENANTS_PER_WINDOW || window.tenants.len() == MAX_TENANTS {
             window.until = Some(end.clone());
             windows.push(std::mem::take(&mut window));
             (window.after, activated) = (Some(end), 0);
@@ -77,10 +77,10 @@ impl Standby<'_> {
         (done.source, done.standby) = (names(source), names(standby));
         let (policy, name) = (self.session.context().policy, &self.request.collection);
         TenantScope::new(&policy, folder, self.source, name)
-            .enter(&done.source)
+            .activate_tenants(&done.source)
             .await?;
         TenantScope::new(&policy, folder, self.target, &self.request.name)
-            .enter(&done.standby)
+            .activate_tenants(&done.standby)
             .await
     }
 
@@ -88,10 +88,10 @@ impl Standby<'_> {
         if let Some(folder) = self.folder {
             let (policy, name) = (self.session.context().policy, &self.request.collection);
             TenantScope::new(&policy, folder, self.source, name)
-                .leave(&done.source)
+                .deactivate_tenants(&done.source)
                 .await?;
             TenantScope::new(&policy, folder, self.target, &self.request.name)
-                .leave(&done.standby)
+                .deactivate_tenants(&done.standby)
                 .await?;
         }
         // The standby has the states of the source, whoever has activated its tenants or written to them.
@@ -100,9 +100,9 @@ impl Standby<'_> {
 
     /// Sets the status of tenants of the standby.
     pub async fn set_status(&self, tenants: &[String], status: TenantStatus) -> Result<()> {
-        let states = change::states(tenants, status);
+        let states = change::states_with_status(tenants, status);
         let (policy, name) = (self.session.context().policy, &self.request.name);
-        let set = || change::set(self.target, name, &states);
+        let set = || change::set_tenant_states(self.target, name, &states);
         policy.run("set the status of tenants", set).await
     }
 }

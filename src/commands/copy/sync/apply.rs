@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::commands::copy::facts::Synced;
-use crate::commands::copy::member::Member;
+use crate::commands::copy::member::CollectionCopy;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::copy::request::CHANGES_STANDBYS;
 use crate::commands::copy::sync::activation::{Activated, Window, names, windows};
@@ -20,8 +20,8 @@ use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
 use crate::commands::listing::versions::{Version, VersionReader};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::source::Inactive;
-use crate::commands::live::tenants::inactive::CREATED_AT_ONCE;
-use crate::commands::receiver::{Contents, Dangling, lost_blobs};
+use crate::commands::live::tenants::inactive::TENANTS_CREATED_AT_ONCE;
+use crate::commands::receiver::{Contents, DanglingReferenceFinder, blob_hash_warning};
 use crate::count::{counted, some_of};
 use crate::error::{Kind, Result};
 use crate::event::Event;
@@ -33,7 +33,7 @@ use crate::weaviate::{Effect, TenantState, TenantStatus};
 
 /// Brings one standby to the state of its source.
 pub(super) struct Follower<'a> {
-    member: &'a Member<'a>,
+    member: &'a CollectionCopy<'a>,
     standby: Standby<'a>,
     scan: Scan,
     copier: Copier,
@@ -124,7 +124,7 @@ async fn follow_window(group: &[Follower<'_>], window: &Window) -> Result<()> {
 impl<'a> Follower<'a> {
     /// Gives the standby the properties and the tenants of its source.
     pub async fn begin(
-        member: &'a Member<'a>,
+        member: &'a CollectionCopy<'a>,
         mut standby: Standby<'a>,
         mut scan: Scan,
         done: &'a mut Synced,
@@ -156,7 +156,7 @@ impl<'a> Follower<'a> {
             standby.now.target = member.add_properties(&new).await?;
         }
         // The server adds new members of nested objects to the definition by itself.
-        target.guard.change(|marks| marks.definition = None)?;
+        target.guard.update_marks(|marks| marks.definition = None)?;
         replace_tenants(member, &standby, &deleted, &created).await?;
         for tenant in &deleted {
             standby.tenants.remove(tenant);
@@ -165,7 +165,7 @@ impl<'a> Follower<'a> {
             let pair = standby.tenants.entry(tenant.clone());
             pair.and_modify(|it| it.standby = Some(TenantStatus::Hot));
         }
-        if member.target.doubts_earlier_writes()? {
+        if member.target.must_check_earlier_writes()? {
             scan.tenants
                 .extend(standby.tenants_where(|it| it.treatment == Treatment::Follow));
         }
@@ -190,10 +190,10 @@ impl<'a> Follower<'a> {
         let (target, standby) = (&self.member.target, &self.standby);
         let tenants = standby.tenants_in(window, |tenant, _| self.scan.tenants.contains(tenant));
         let has_written = self.done.lock().copied > 0 || !self.rejected.lock().is_empty();
-        if tenants.is_empty() || !has_written && !target.doubts_earlier_writes()? {
+        if tenants.is_empty() || !has_written && !target.must_check_earlier_writes()? {
             return Ok(());
         }
-        let keys = if target.doubts_earlier_writes()? {
+        let keys = if target.must_check_earlier_writes()? {
             &standby.record.standby
         } else {
             &self.scan.changed
@@ -204,7 +204,7 @@ impl<'a> Follower<'a> {
             keys,
         };
         target
-            .make_searchable_in(&synced, &BTreeSet::from_iter(tenants))
+            .make_searchable_in_active_tenants(&synced, &BTreeSet::from_iter(tenants))
             .await
     }
 
@@ -348,11 +348,15 @@ impl<'a> Follower<'a> {
     /// The objects that the standby has but for references to objects that the source lacks, too.
     async fn only_dangling(&self, ours: &Contents, theirs: &Contents) -> Result<Vec<Key>> {
         let policy = &self.copier.comparison.policy;
-        let mut dangling =
-            Dangling::at(&self.member.source, policy, Renames::default(), &|_, _| {
-                true
-            });
-        let found = dangling.among(ours, theirs).await?;
+        let mut dangling = DanglingReferenceFinder::new(
+            &self.member.source,
+            policy,
+            Renames::default(),
+            &|_, _| true,
+        );
+        let found = dangling
+            .objects_lacking_only_dangling_references(ours, theirs)
+            .await?;
         self.standby.record.source.set(&found, Version::Uncertain)?;
         self.dangling.lock().extend(found.iter().cloned());
         Ok(found)
@@ -420,7 +424,7 @@ impl<'a> Follower<'a> {
             rejects = [copied.refused, copied.unlinked].concat();
         }
         if !equal.is_empty() {
-            target.spread(equal, Effect::Written).await?;
+            target.replicate_objects(equal, Effect::Written).await?;
         }
         let stored = self.standby.read(&self.copier.comparison, &sorted).await?;
         let version = |key: Key| {
@@ -442,11 +446,15 @@ impl<'a> Follower<'a> {
         let is_active = |it: TenantPair| it.treatment == Treatment::Follow && !it.wakes_source();
         let active = self.standby.tenants_where(is_active);
         Box::pin(member.train_standby(&self.standby.now.target, active)).await?;
-        replicas::keep(member.session, &member.source, &member.target.folder)?;
-        replicas::keep(member.session, &member.target.client, &member.target.folder)?;
+        replicas::record_missing_replicas(member.session, &member.source, &member.target.folder)?;
+        replicas::record_missing_replicas(
+            member.session,
+            &member.target.client,
+            &member.target.folder,
+        )?;
         member.assurance().set(self.scan.assurance)?;
         let mut left_out = self.follow_aliases().await?;
-        left_out.extend(lost_blobs(&self.standby.now.target)?);
+        left_out.extend(blob_hash_warning(&self.standby.now.target)?);
         let is_wanted = |it: TenantPair| {
             it.source == Some(TenantStatus::Cold) && member.request.inactive == Inactive::Skip
         };
@@ -470,7 +478,7 @@ impl<'a> Follower<'a> {
             "the key may not see in the source",
         ));
         let rejected = std::mem::take(&mut *self.rejected.lock());
-        let searches = member.target.judge_searches(&mut Vec::new())?;
+        let searches = member.target.search_verdict_with_notes(&mut Vec::new())?;
         if rejected.is_empty() && left_out.is_empty() && searches == Verdict::Complete {
             self.standby.record.about.synced = Some(self.standby.started);
         }
@@ -516,11 +524,11 @@ impl<'a> Follower<'a> {
         let policy = member.session.context().policy;
         let (aliases, unlisted) = member
             .session
-            .at(&member.source)
+            .server_handle(&member.source)
             .visible_aliases(name)
             .await?;
 
-        let make = || member.target.make_aliases(&aliases);
+        let make = || member.target.create_missing_aliases(&aliases);
         let mut left = policy.run("create aliases", make).await?;
         for alias in std::mem::take(&mut left.taken) {
             match policy
@@ -532,7 +540,7 @@ impl<'a> Follower<'a> {
                 _ => left.taken.push(alias),
             }
         }
-        let mut missing = left.sentences();
+        let mut missing = left.explanations();
         missing.extend(unlisted.map(|why| format!("the aliases were not copied: {why}")));
         Ok(missing)
     }
@@ -569,7 +577,7 @@ fn not_synced(tenants: &[Tenant], noun: &str, which: &str) -> Option<String> {
 
 /// Deletes tenants of the standby, and creates others.
 async fn replace_tenants(
-    member: &Member<'_>,
+    member: &CollectionCopy<'_>,
     standby: &Standby<'_>,
     deleted: &[Tenant],
     created: &[Tenant],
@@ -583,7 +591,7 @@ async fn replace_tenants(
         let deleted = names(deleted);
         member
             .session
-            .at(&target.client)
+            .server_handle(&target.client)
             .delete_tenants(&target.name, &deleted)
             .await?;
     }
@@ -592,10 +600,10 @@ async fn replace_tenants(
         status: TenantStatus::Hot,
     };
     let created: Vec<TenantState> = names(created).into_iter().map(active).collect();
-    for some in created.chunks(CREATED_AT_ONCE) {
+    for some in created.chunks(TENANTS_CREATED_AT_ONCE) {
         member
             .session
-            .at(&target.client)
+            .server_handle(&target.client)
             .create_tenants(&target.name, some)
             .await?;
     }

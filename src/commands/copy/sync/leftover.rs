@@ -5,9 +5,9 @@ use crate::commands::copy::cancel::cancel;
 use crate::commands::copy::collection_plan::Ends;
 use crate::commands::copy::request::CHANGES_STANDBYS;
 use crate::commands::live::identity::as_source;
-use crate::commands::receiver::Created;
+use crate::commands::receiver::CreatedCollection;
 use crate::commands::session::Session;
-use crate::commands::session::notes::{REPLACES, RESUMED, is_sync};
+use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT, is_sync_job};
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
@@ -20,8 +20,9 @@ pub(in crate::commands::copy) fn close_refused(folder: &JobFolder, error: &Error
         error.kind(),
         Kind::Mismatch | Kind::Declined | Kind::Incompatible
     );
-    let has_written =
-        CHANGES_STANDBYS.is_in(&state) || REPLACES.is_in(&state) || RESUMED.is_in(&state);
+    let has_written = CHANGES_STANDBYS.is_in(&state)
+        || REPLACES_A_JOB.is_in(&state)
+        || RESUME_COUNT.is_in(&state);
     if !is_refused || has_written || !folder.obligations()?.is_empty() {
         return Ok(());
     }
@@ -50,13 +51,13 @@ pub(in crate::commands::copy) async fn cancel_opposite(
         .filter_map(|it| it.state.ok())
     {
         if !state.is_done
-            && is_sync(&state)
+            && is_sync_job(&state)
             && state.spec.identity.is_about_the_same(identity)
             && state.address.as_deref() == from
             && as_source(&state)?.address.as_deref() == to
         {
             let folder = session.state.open_job(&state.job)?;
-            if Created::all(&folder, &state)?.is_empty() {
+            if CreatedCollection::all_of_job(&folder, &state)?.is_empty() {
                 session.warn(&format!(
                     "job {}, an unfinished sync in the other direction, is cancelled",
                     state.job

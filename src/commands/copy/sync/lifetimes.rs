@@ -19,7 +19,7 @@ impl Standby<'_> {
     /// The test for what may have expired by now; `None` without a time to live.
     pub fn expiry(&self) -> Result<Option<Expiry<'_>>> {
         let passed = (Timestamp::now().as_second() - self.started) * 1_000;
-        Expiry::at(
+        Expiry::evaluated_at(
             self.source_time + passed + SKEW,
             &self.record.about.source_definition,
         )
@@ -31,8 +31,8 @@ impl Standby<'_> {
             return Ok(0);
         };
         let record = &self.record;
-        if Expiry::is_by_property(&record.about.source_definition)? {
-            let expired = Arc::new(expiry.expired(Selection::default())?);
+        if Expiry::counts_from_date_property(&record.about.source_definition)? {
+            let expired = Arc::new(expiry.select_expired(Selection::default())?);
             let page = comparison.target.read(keys).await?;
             // The standby may have deleted some of them already.
             let gone = keys.len().saturating_sub(page.keys.len());

@@ -22,7 +22,7 @@ mod tenants;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::facts::{MemberFacts, Synced};
-use crate::commands::copy::member::Member;
+use crate::commands::copy::member::CollectionCopy;
 use crate::commands::copy::migration::Participant;
 use crate::commands::copy::sent::Sent;
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
@@ -77,7 +77,7 @@ pub(super) async fn check_not_promoted(
         format!("if applications use it now, stop the syncs and run `elysiactl jobs cancel {job}`");
     for (member, planned) in (0..).zip(group) {
         let (request, target) = (&planned.request, &planned.ends.target);
-        let Collection::Found(found) = &planned.target.there else {
+        let Collection::Found(found) = &planned.target.current_collection else {
             continue;
         };
         if planned.is_standby {
@@ -113,14 +113,14 @@ pub(super) async fn check_not_promoted(
 
 /// Makes the record of a target that the job has just filled.
 pub(super) async fn record_standby(
-    member: &Member<'_>,
+    member: &CollectionCopy<'_>,
     job: &Job,
     facts: &MemberFacts,
 ) -> Result<()> {
     let doing = "record the versions in the standby";
     member.session.reporter.event(&Event::Stage { doing });
     member.target.guard.check().await?;
-    member.target.count_what_is_left().await?;
+    member.target.record_final_counts().await?;
     let mut record = Record::create(member, About::of_created(member, facts.created()?)?)?;
     let copied = member.versions()?;
     copied.set(&Vec::from_iter(member.rejected(facts)?), Version::Uncertain)?;
@@ -136,7 +136,7 @@ pub(super) async fn record_standby(
 
     let size = comparison.source.keys.keys_at_once();
     let target = &member.target;
-    let inactive = target.inactive_tenants().await?;
+    let inactive = target.deactivate_and_list_inactive_tenants().await?;
     let stored = ActivatingSource::new(
         comparison.target.keys,
         &comparison.target.live,
@@ -144,7 +144,7 @@ pub(super) async fn record_standby(
         &member.copied(facts)?,
         &inactive,
     )
-    .without_counts();
+    .without_count_checks();
     let listed = Keys::of(&comparison.policy, &stored).at_once(size);
     let mut keys = KeyMerge::new(copied.between(None, None), listed);
     let mut of_standby = Appender::to(&record.standby);
@@ -168,12 +168,12 @@ pub(super) async fn record_standby(
 
 /// Brings every standby of the group to the state of its source. None is changed unless all pass their checks.
 pub(super) async fn sync(group: &mut [Participant<'_>]) -> Result<()> {
-    let members: Vec<&Member<'_>> = group.iter().map(|(member, _)| *member).collect();
+    let members: Vec<&CollectionCopy<'_>> = group.iter().map(|(member, _)| *member).collect();
     let mut results = vec![Synced::default(); members.len()];
     let renewals = || {
         members
             .iter()
-            .map(|it| it.source_guard.renewals())
+            .map(|it| it.source_guard.renewal_count())
             .sum::<u32>()
     };
     for restarts in 0..=MAX_RESTARTS {
@@ -194,11 +194,11 @@ pub(super) async fn sync(group: &mut [Participant<'_>]) -> Result<()> {
 
 /// A collection with tenants refuses a reference to a missing object or tenant. So if a new one refers to an existing
 /// standby, the existing standbys follow their sources before its references are written.
-pub(super) async fn sync_referenced(group: &[Member<'_>]) -> Result<()> {
+pub(super) async fn sync_referenced(group: &[CollectionCopy<'_>]) -> Result<()> {
     let standbys = Vec::from_iter(group.iter().filter(|it| it.is_standby));
     let mut is_needed = false;
     for new in group.iter().filter(|it| !it.is_standby) {
-        let is_referenced = |it: &&Member<'_>| new.target.refers_to(&it.target.name);
+        let is_referenced = |it: &&CollectionCopy<'_>| new.target.refers_to(&it.target.name);
         is_needed |= new.target.definition.has_tenants()? && standbys.iter().any(is_referenced);
     }
     if !is_needed {
@@ -225,7 +225,7 @@ enum Pass {
     WithStaleTenants,
 }
 
-async fn sync_once(members: &[&Member<'_>], results: &mut [Synced]) -> Result<Pass> {
+async fn sync_once(members: &[&CollectionCopy<'_>], results: &mut [Synced]) -> Result<Pass> {
     let mut scanned = Vec::new();
     for member in members {
         let mut standby = Standby::of_member(member).await?;

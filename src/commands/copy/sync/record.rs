@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::copy::facts::Created;
-use crate::commands::copy::member::Member;
+use crate::commands::copy::member::CollectionCopy;
 use crate::commands::copy::{CopyOptions, request};
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::{Version, Versions};
@@ -90,7 +90,7 @@ impl About {
     }
 
     /// Describes a target that the job has created.
-    pub fn of_created(member: &Member<'_>, created: &Created) -> Result<Self> {
+    pub fn of_created(member: &CollectionCopy<'_>, created: &Created) -> Result<Self> {
         let ends = [&*member.source, &*member.target.client];
         Ok(About {
             source_shards: member.seen.incarnation.shards.clone(),
@@ -316,7 +316,7 @@ pub(super) struct Expected {
 
 impl Record {
     /// An empty record in the place of that of an earlier standby. It counts once it is saved.
-    pub fn create(member: &Member<'_>, about: About) -> Result<Self> {
+    pub fn create(member: &CollectionCopy<'_>, about: About) -> Result<Self> {
         let (session, request) = (member.session, &member.request);
         for (folder, earlier) in all_named(session, &request.name)? {
             if earlier.standby_address == about.standby_address {

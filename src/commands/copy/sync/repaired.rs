@@ -45,14 +45,15 @@ impl<'a> RepairedStandby<'a> {
     pub async fn intend(&self, keys: &[Key]) -> Result<()> {
         let about = &self.record.about;
         let (name, shape) = (self.definition.name()?, Shape::of(&self.definition)?);
-        let hasher = ContentHasher::without(shape.clone(), self.definition.reference_names()?);
+        let hasher =
+            ContentHasher::ignoring_properties(shape.clone(), self.definition.reference_names()?);
         let live = Handle::new(self.session, &self.client, &name, &self.definition);
         let end = End::new(live, &[], about.has_vectors(), shape);
         let mut intents = Vec::new();
         for keys in keys.chunks(AT_ONCE) {
             self.session.stop.check()?;
             let page = end.read(keys).await?;
-            let found = hasher.of(&*page.objects)?;
+            let found = hasher.hash_objects(&*page.objects)?;
             for (key, expected) in keys.iter().zip(self.record.expected(keys)?) {
                 if let Some(content) = found.get(key)
                     && expected.version == Some(Version::Updated(content.times.updated))

@@ -150,10 +150,10 @@ impl Standby<'_> {
         let (waiting, name) = (source.policy.apart(), &self.request.collection);
         let mut check = ReplicaCheck::new(self.session, &waiting, self.source, name, followed);
         loop {
-            check.begin().await?;
+            check.before_read().await?;
             let own = OwnObjects::new(self, window, &standby, &listed);
             let (mut counts, to_read) = self.list(window, &source, own, scan).await?;
-            if let ControlFlow::Break(assurance) = check.end().await? {
+            if let ControlFlow::Break(assurance) = check.judge_read_or_repeat().await? {
                 Box::pin(self.read_contents(&source, &to_read, &scan.deleted, &mut counts)).await?;
                 if matches!(scan.assurance, None | Some(Assurance::Proven)) {
                     scan.assurance = assurance;
@@ -229,7 +229,7 @@ impl Standby<'_> {
             };
             let start = expiry
                 .as_ref()
-                .and_then(|it| it.start(times))
+                .and_then(|it| it.lifetime_start(times))
                 .map(Version::Updated);
             if let Some(start) = start.filter(|_| self.folder.is_some())
                 && starts.of(&key)? != Some(start)
@@ -360,7 +360,7 @@ impl Standby<'_> {
         let theirs = self.read(comparison, keys).await?;
         let differing = keys.iter().filter_map(|key| {
             let (ours, theirs) = ours.remove(key).zip(theirs.get(key))?;
-            (!ours.equals_without_computed(theirs)).then(|| (key.clone(), ours))
+            (!ours.equals_ignoring_computed_vectors(theirs)).then(|| (key.clone(), ours))
         });
         Ok(differing.collect())
     }
@@ -393,7 +393,7 @@ impl Standby<'_> {
         }
         let new = self.new_properties()?;
         if !new.is_empty() {
-            plan.typed("properties to add", new.words(), new.names());
+            plan.typed("properties to add", new.describe(), new.names());
         }
         Ok(())
     }

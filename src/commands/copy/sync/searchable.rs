@@ -3,7 +3,7 @@
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::receiver::Writer;
+use crate::commands::receiver::IndexStageJob;
 use crate::commands::session::Running;
 use crate::model::Key;
 
@@ -13,17 +13,17 @@ pub(super) struct SyncedObjects<'a> {
     pub keys: &'a Versions,
 }
 
-impl Writer for SyncedObjects<'_> {
-    fn written(&self) -> Running<'_, &Versions> {
+impl IndexStageJob for SyncedObjects<'_> {
+    fn written_keys(&self) -> Running<'_, &Versions> {
         Box::pin(async { Ok(self.keys) })
     }
 
-    fn is_alone(&self) -> bool {
+    fn is_only_writer(&self) -> bool {
         false
     }
 
     /// With these intents, the next scan accepts the same contents with another update time.
-    fn before_mending<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
+    fn before_reindexing<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
         Box::pin(async move {
             for some in keys.chunks(self.comparison.group()) {
                 let found = self

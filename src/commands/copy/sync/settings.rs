@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::receiver::Additions;
+use crate::commands::receiver::MissingProperties;
 use crate::error::Result;
 use crate::model::Definition;
 use crate::weaviate::{SettingDifference, definition_holds, with_properties};
@@ -20,7 +20,7 @@ pub(super) fn changed_setting(
     };
     let common = &names(source)? & &names(standby)?;
     // The standby has later properties as the source had them at first.
-    let before = Additions::of(standby, first)?.in_addition_to(first)?;
+    let before = MissingProperties::between_schemas(standby, first)?.added_to_schema(first)?;
     let all = definition_holds(
         &with_properties(&before, &common)?,
         &with_properties(source, &common)?,

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use crate::commands::copy::CopyOptions;
 use crate::commands::copy::changes::{Comparison, End, computed_vectors};
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::member::{Definitions, Member};
+use crate::commands::copy::member::{CollectionCopy, Definitions};
 use crate::commands::copy::sync::record::{About, Record, START_OVER};
 use crate::commands::copy::sync::settings::changed_setting;
 use crate::commands::copy::sync::tenants::{self, TenantPair, Treatment};
@@ -16,7 +16,7 @@ use crate::commands::listing::versions::Version;
 use crate::commands::live::handle::Handle;
 use crate::commands::live::lookup;
 use crate::commands::live::tenants::presence;
-use crate::commands::receiver::{Additions, ContentHasher, Contents, Expiry};
+use crate::commands::receiver::{ContentHasher, Contents, Expiry, MissingProperties};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::journal::JobFolder;
@@ -55,7 +55,7 @@ pub(super) struct Standby<'a> {
 }
 
 impl<'a> Standby<'a> {
-    pub async fn of_member(member: &'a Member<'a>) -> Result<Self> {
+    pub async fn of_member(member: &'a CollectionCopy<'a>) -> Result<Self> {
         let (ends, folder) = (
             [&member.source, &member.target.client],
             &*member.target.folder,
@@ -69,7 +69,7 @@ impl<'a> Standby<'a> {
         )
         .await?;
         // The objects that have identified it so far may be deleted now.
-        member.target.guard.change(|marks| {
+        member.target.guard.update_marks(|marks| {
             marks.witnesses.clear();
             marks.shards.clone_from(&standby.shards[1]);
         })?;
@@ -98,11 +98,11 @@ impl<'a> Standby<'a> {
     ) -> Result<Self> {
         let record = Record::open(session, request, [source, target])?;
         let started = Timestamp::now();
-        let source_time = session.at(source).server_time();
+        let source_time = session.server_handle(source).server_time();
         let source_time = source_time.await?.unwrap_or(started.as_millisecond());
         let one = LiveEnd::look(session, source, &request.collection).await?;
         let two = LiveEnd::look(session, target, &request.name).await?;
-        let selection = request.subset.selection(&one.definition)?;
+        let selection = request.subset.to_checked_selection(&one.definition)?;
         let record = match record {
             Some(record) => record,
             None => {
@@ -118,7 +118,7 @@ impl<'a> Standby<'a> {
             opposite: Record::opposite(session, request, [source, target])?,
             has_silent_changes: false,
             has_stale_tenant: false,
-            selection: Expiry::alive(selection, &one.definition, source_time)?,
+            selection: Expiry::select_unexpired(selection, &one.definition, source_time)?,
             tenants: tenants::pair(request, [one.tenants, two.tenants], folder.is_some()),
             is_source_new: are_different(&record.about.source_shards, &one.shards),
             shards: [one.shards, two.shards],
@@ -158,7 +158,7 @@ impl<'a> Standby<'a> {
             return Ok(Treatment::Ignore);
         }
         let (policy, name) = (self.session.context().policy, &self.request.collection);
-        let ask = || presence::deleted(self.source, name, std::slice::from_ref(tenant));
+        let ask = || presence::deleted_tenants(self.source, name, std::slice::from_ref(tenant));
         match policy.run("check tenants", ask).await {
             Ok(deleted) if deleted.is_empty() => Ok(Treatment::Ignore),
             Ok(_) => Ok(if_deleted),
@@ -313,7 +313,7 @@ impl<'a> Standby<'a> {
         self.opposite.take().map_or(Ok(()), |it| it.remove())
     }
 
-    pub fn new_properties(&self) -> Result<Additions> {
+    pub fn new_properties(&self) -> Result<MissingProperties> {
         let removed = &self.record.about.removed;
         self.now.new_properties(self.request, self.renames, removed)
     }
@@ -335,24 +335,29 @@ impl<'a> Standby<'a> {
             computed,
             ..self.hasher(end)?
         }
-        .of(&*page.objects)
+        .hash_objects(&*page.objects)
     }
 
     /// The intent for an object as earlier releases recorded it: with computed vectors.
     async fn released_intent(&self, comparison: &Comparison, key: &Key) -> Result<Option<Version>> {
         let page = comparison.target.read(std::slice::from_ref(key)).await?;
-        let found = self.hasher(&comparison.target)?.of(&*page.objects)?;
+        let found = self
+            .hasher(&comparison.target)?
+            .hash_objects(&*page.objects)?;
         Ok(found.get(key).map(|it| Version::Updated(it.fingerprint())))
     }
 
     fn hasher(&self, end: &End) -> Result<ContentHasher> {
-        let names = self.request.reshape.reference_names(&self.now.source)?;
+        let names = self
+            .request
+            .reshape
+            .patched_reference_property_names(&self.now.source)?;
         let hasher = if self.request.skip_references {
-            ContentHasher::without(end.shape.clone(), names)
+            ContentHasher::ignoring_properties(end.shape.clone(), names)
         } else {
             ContentHasher {
                 references: names,
-                ..ContentHasher::without(end.shape.clone(), BTreeSet::new())
+                ..ContentHasher::ignoring_properties(end.shape.clone(), BTreeSet::new())
             }
         };
         Ok(hasher)
@@ -466,7 +471,7 @@ async fn list_tenants(
     client: &Client,
     name: &CollectionName,
 ) -> Result<BTreeMap<Tenant, TenantStatus>> {
-    let all = session.at(client).tenants(name).await?;
+    let all = session.server_handle(client).tenants(name).await?;
     Ok(all
         .iter()
         .map(|it| (Tenant::named(&it.name), it.status))
@@ -484,7 +489,8 @@ impl LiveEnd {
                 .cloned(),
         );
         if request.reshape.patch.is_some() {
-            let lacking = Additions::of(&about.source_definition, &self.definition)?;
+            let lacking =
+                MissingProperties::between_schemas(&about.source_definition, &self.definition)?;
             about
                 .removed
                 .extend(lacking.names().into_iter().map(str::to_owned));
@@ -496,8 +502,10 @@ impl LiveEnd {
     }
 
     async fn look(session: &Session, client: &Client, name: &CollectionName) -> Result<Self> {
-        let definition = lookup::find(session, client, name).await?.definition;
-        let shards = lookup::incarnation(session, client, name, &definition)
+        let definition = lookup::connect_and_find_collection(session, client, name)
+            .await?
+            .definition;
+        let shards = lookup::wait_for_shard_names(session, client, name, &definition)
             .await?
             .shards;
         let mut tenants = BTreeMap::from([(Tenant::NONE, TenantStatus::Hot)]);
@@ -508,7 +516,7 @@ impl LiveEnd {
             .iter()
             .find(|(_, status)| **status == TenantStatus::Hot);
         if let Some((tenant, _)) = active {
-            lookup::confirm_grpc(session, client, name, tenant).await?;
+            lookup::check_grpc_is_same_server(session, client, name, tenant).await?;
         }
         Ok(LiveEnd {
             definition,

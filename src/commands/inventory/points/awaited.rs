@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::command::TenantRestore;
 use crate::archive::{Archive, short_name};
-use crate::catalog::{AwaitedMark, TenantHash, TenantSearch};
+use crate::catalog::{AwaitedTenantsMark, TenantHash, TenantSearch};
 use crate::commands::inventory::archived::stamp_of;
 use crate::commands::inventory::record::storage_with_mode;
 use crate::commands::inventory::stock::Stock;
@@ -41,7 +41,7 @@ pub(in crate::commands) fn note_restored_tenants(
     let listed = storage.list_starting(&format!(".{}_", short_name(collection)))?;
     let marked = listed
         .iter()
-        .filter_map(|it| AwaitedMark::archive_of(&it.0));
+        .filter_map(|it| AwaitedTenantsMark::archive_of_file_name(&it.0));
     let is_not_older = |file: &&str| {
         let stamps = stamp_of(file, collection).zip(stamp_of(own, collection));
         stamps.is_some_and(|(theirs, ours)| theirs >= ours)
@@ -51,7 +51,7 @@ pub(in crate::commands) fn note_restored_tenants(
         files.insert(own);
     }
     for file in files {
-        AwaitedMark::change(&*storage, file, |mark| {
+        AwaitedTenantsMark::update_file(&*storage, file, |mark| {
             let awaited = mark.awaited.entry(address.to_owned()).or_default();
             awaited.retain(|it| !restored.contains(it));
             if file == own {
@@ -81,7 +81,7 @@ pub(in crate::commands) fn link_restored_tenants(
         return Ok(BTreeSet::new());
     };
     let (mut read_later, mut inactive) = (BTreeSet::new(), BTreeSet::new());
-    for later in stock.holdings.searched_after(place) {
+    for later in stock.holdings.later_holder_candidates(place) {
         let holding = &stock.holdings.archives[later];
         let is_hidden = holding.tenants.held.is_none();
         let opened = is_hidden.then(|| stock.open(&holding.entry).ok()).flatten();
@@ -89,10 +89,10 @@ pub(in crate::commands) fn link_restored_tenants(
         let shown = opened.as_ref().unwrap_or(&holding.tenants);
         let mut search = TenantSearch::default();
         search.add(restored.iter().copied());
-        let met = search.visit(shown, &BTreeSet::new());
+        let met = search.search_in_archive(shown, &BTreeSet::new());
         read_later.extend(met.held);
         inactive = shown.left_out.clone().unwrap_or_default();
-        AwaitedMark::change(&*storage, &holding.entry.file, |mark| {
+        AwaitedTenantsMark::update_file(&*storage, &holding.entry.file, |mark| {
             mark.restored.extend(met.unlisted);
         })?;
     }
@@ -109,10 +109,14 @@ impl Stock {
         let mut all = released_merges::awaited(self, jobs);
         for (place, it) in archives.iter().enumerate() {
             let file = &it.entry.file;
-            if !self.listing.names.contains_key(&AwaitedMark::key(file)) {
+            if !self
+                .listing
+                .names
+                .contains_key(&AwaitedTenantsMark::file_name(file))
+            {
                 continue;
             }
-            let servers = match AwaitedMark::read(&*self.storage, file) {
+            let servers = match AwaitedTenantsMark::read(&*self.storage, file) {
                 Ok(mark) => mark.awaited,
                 Err(error) if error.kind() == Kind::Difference => {
                     let left_out = it.tenants.left_out.clone().unwrap_or_default();
@@ -144,11 +148,13 @@ impl Stock {
         let mut found = BTreeSet::new();
         for at in [place]
             .into_iter()
-            .chain(self.holdings.searched_before(place))
+            .chain(self.holdings.earlier_holder_candidates(place))
         {
             let archive = &self.holdings.archives[at];
-            let held = search.visit(&archive.tenants, &archive.restored).held;
-            search.end_for(&held);
+            let held = search
+                .search_in_archive(&archive.tenants, &archive.restored)
+                .held;
+            search.stop_searching_for(&held);
             found.extend(held);
         }
         found
@@ -161,11 +167,11 @@ impl Stock {
         for it in all {
             by_archive.entry(it.place).or_default().extend(&it.tenants);
             // The server has refused the references to these tenants, so the collections that have them take part.
-            let run = holdings.timeline.run_of(it.place);
+            let run = holdings.timeline.run_that_made(it.place);
             let name = holdings.entry(it.place).collection.as_str();
             for (place, other) in holdings.archives.iter().enumerate() {
                 if run.is_some()
-                    && holdings.timeline.run_of(place) == run
+                    && holdings.timeline.run_that_made(place) == run
                     && other.references().any(|target| target == name)
                     && it
                         .tenants
@@ -180,7 +186,7 @@ impl Stock {
             let archive = self.open(holdings.entry(place)).ok().filter(shows_names)?;
             let names = archive.tenants().iter().map(|it| &it.name);
             let names = names.chain(archive.skipped_tenants());
-            let names = names.filter(|it| hashes.contains(&TenantHash::of(it)));
+            let names = names.filter(|it| hashes.contains(&TenantHash::from_name(it)));
             let references = holdings.archives[place].references();
             Some(TenantRestore {
                 collection: holdings.entry(place).collection.clone(),

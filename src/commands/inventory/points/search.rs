@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::record::{Gap, GapCause, TenantSources, UsedHolder};
 use crate::archive::{Archive, HeldTenants};
-use crate::catalog::{Condition, Holding, TenantHash, TenantSearch};
+use crate::catalog::{CatalogArchive, Condition, TenantHash, TenantSearch};
 use crate::commands::inventory::record;
 use crate::commands::inventory::stock::Stock;
 use crate::commands::inventory::tenants::{shows_names, tenants};
@@ -52,7 +52,7 @@ impl HolderSearch<'_> {
         let holdings = &self.stock.holdings;
         let names = |all: &[TenantHash]| BTreeSet::from_iter(all.iter().map(|it| &wanted[it]));
         let place = self.stock.place_of(self.newest);
-        let earlier = place.map(|at| holdings.searched_before(at));
+        let earlier = place.map(|at| holdings.earlier_holder_candidates(at));
         let mut search = TenantSearch::default();
         search.add(wanted.keys().copied());
         let mut sources = TenantSources {
@@ -64,21 +64,21 @@ impl HolderSearch<'_> {
         // For each tenant, the newest archive that has or may have it and is not used.
         let mut passed_over: BTreeMap<TenantHash, String> = BTreeMap::new();
         for holding in earlier.iter().flatten().map(|at| &holdings.archives[*at]) {
-            if search.passes(&holding.tenants) {
+            if search.can_skip_archive(&holding.tenants) {
                 continue;
             }
             self.session.stop.check()?;
             let opened = self.open(holding)?;
             let seen = opened.as_ref().ok().and_then(Option::as_ref).map(tenants);
             let shown = seen.as_ref().unwrap_or(&holding.tenants);
-            let held = search.visit(shown, &holding.restored).held;
+            let held = search.search_in_archive(shown, &holding.restored).held;
             if held.is_empty() {
                 continue;
             }
             let tenants = names(&held);
             let why = match self.examine(holding, opened, &tenants)? {
                 Candidate::Usable(part) => {
-                    search.end_for(&held);
+                    search.stop_searching_for(&held);
                     parts.extend(part);
                     holder_of.extend(held.iter().map(|it| (*it, &holding.entry)));
                     sources.holders.push(UsedHolder {
@@ -90,7 +90,7 @@ impl HolderSearch<'_> {
                     continue;
                 }
                 Candidate::Unusable(why) => {
-                    search.end_for(&held);
+                    search.stop_searching_for(&held);
                     why
                 }
                 Candidate::Damaged(why) => why,
@@ -126,7 +126,7 @@ impl HolderSearch<'_> {
     }
 
     /// Opens an earlier archive, unless the keys are missing altogether. The inner error concerns only that archive.
-    fn open(&self, holding: &Holding) -> Result<Result<Option<Archive>>> {
+    fn open(&self, holding: &CatalogArchive) -> Result<Result<Option<Archive>>> {
         if !shows_names(self.newest) {
             return Ok(Ok(None));
         }
@@ -140,7 +140,7 @@ impl HolderSearch<'_> {
 
     fn examine(
         &self,
-        holding: &Holding,
+        holding: &CatalogArchive,
         opened: Result<Option<Archive>>,
         tenants: &BTreeSet<&String>,
     ) -> Result<Candidate> {

@@ -56,7 +56,7 @@ impl Stock {
         let mut found = Vec::new();
         for (file, fate) in all {
             if let Some(stamp) = stamp_of(file, &entry.collection).filter(|it| *it < own)
-                && catalog::split_name(file).is_some()
+                && catalog::split_archive_name(file).is_some()
                 && self.may_be_of_cluster(file, &entry.cluster)
             {
                 found.push(UnseenArchive {
@@ -97,7 +97,7 @@ impl Stock {
         Ok(report.map(|report| {
             let all = report.tenants.into_iter().flatten();
             let read = all.filter(|it| it.objects > 0 || it.status == "HOT");
-            read.map(|it| TenantHash::of(&it.tenant)).collect()
+            read.map(|it| TenantHash::from_name(&it.tenant)).collect()
         }))
     }
 }

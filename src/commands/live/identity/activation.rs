@@ -4,9 +4,9 @@
 //! This is only for a job that may activate tenants anyway. The tenants are recorded in the job's folder before they
 //! are activated, so that a later attempt can deactivate them.
 
-use super::{Doubt, Marks, Same, look};
-use crate::commands::live::tenants::WINDOW;
-use crate::commands::live::tenants::presence::with_status;
+use super::{IdentityDoubt, Marks, Same, identify_without_retries};
+use crate::commands::live::tenants::TENANTS_PER_WINDOW;
+use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::error::Result;
 use crate::journal::JobFolder;
@@ -16,34 +16,34 @@ use crate::weaviate::{Client, TenantStatus};
 
 /// Decides whether the collection `name` is the one that a job has recorded in `marks`, with retries. If no witness in
 /// an active tenant proves it, activates a few inactive tenants with witnesses for the time of a second check.
-pub(crate) async fn ask_activating(
+pub(crate) async fn identify_activating_tenants(
     policy: &Policy,
     client: &Client,
     name: &CollectionName,
     marks: &Marks,
     folder: &JobFolder,
 ) -> Result<Same> {
-    let ask = || look(client, name, marks);
+    let ask = || identify_without_retries(client, name, marks);
     let same = policy.run("check the collection", ask).await?;
     if !matches!(
         same,
-        Same::Unknown(Doubt::Inactive(_) | Doubt::NotFound(..))
+        Same::Unknown(IdentityDoubt::Inactive(_) | IdentityDoubt::NotFound(..))
     ) {
         return Ok(same);
     }
     let tenants = marks.witness_tenants();
-    let find = || with_status(client, name, &tenants, TenantStatus::Cold);
+    let find = || tenants_with_status(client, name, &tenants, TenantStatus::Cold);
     let mut inactive = match policy.run("check tenants", find).await {
         // The collection that is there now may have no tenants.
         Err(error) if error.kind() == client.role().refused() => return Ok(same),
         inactive => inactive?,
     };
-    inactive.truncate(WINDOW);
+    inactive.truncate(TENANTS_PER_WINDOW);
     if inactive.is_empty() {
         return Ok(same);
     }
     let scope = TenantScope::new(policy, folder, client, name);
     scope
-        .with_active(&inactive, policy.run("check the collection", ask))
+        .with_tenants_active(&inactive, policy.run("check the collection", ask))
         .await
 }

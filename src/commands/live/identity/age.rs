@@ -4,10 +4,10 @@
 //! The server sets the creation time of each object. So a collection that holds an object from before the start of the
 //! job has not been re-created since. That says nothing about another server, so it counts only at the job's address.
 
-use super::is_home;
-use crate::commands::live::lookup::matching;
-use crate::commands::live::tenants::{WINDOW, owed};
-use crate::commands::session::notes::OWN_TIME;
+use super::is_at_job_address;
+use crate::commands::live::lookup::matching_tenants;
+use crate::commands::live::tenants::{TENANTS_PER_WINDOW, owed};
+use crate::commands::session::notes::LOCAL_START_TIME;
 use crate::error::Result;
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Tenant};
@@ -15,7 +15,7 @@ use crate::weaviate::{Client, Collection, TenantStatus};
 
 /// Whether a collection holds an object from before the start of a job, which proves that it was not re-created since.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Age {
+pub(crate) enum CollectionAge {
     /// The tenants that were examined have no objects, so there is no creation time to compare with the start of the
     /// job.
     Empty,
@@ -29,38 +29,38 @@ pub(crate) enum Age {
 /// With `may_activate`, also activates and searches the inactive tenants that the job has selected, a few at a time,
 /// until some of them have objects. The answer is unknown for a collection without tenants or at another address than
 /// the job's.
-pub(crate) async fn age(
+pub(crate) async fn age_of_collection(
     client: &Client,
     name: &CollectionName,
     folder: &JobFolder,
     may_activate: bool,
-) -> Result<Age> {
+) -> Result<CollectionAge> {
     let state = folder.state()?;
     match client.collection(name).await? {
-        Collection::Found(found) if is_home(&state, client) && found.has_tenants()? => {}
-        _ => return Ok(Age::Unknown),
+        Collection::Found(found) if is_at_job_address(&state, client) && found.has_tenants()? => {}
+        _ => return Ok(CollectionAge::Unknown),
     }
     let tenants = client.tenants(name).await?;
     let with = |status| {
         let some = tenants.iter().filter(|it| it.status == status);
         Vec::from_iter(some.map(|it| it.name.clone()))
     };
-    let of_active = age_of(client, name, &with(TenantStatus::Hot), &state).await?;
-    if of_active == Age::OlderThanJob || !may_activate {
+    let of_active = age_of_tenants(client, name, &with(TenantStatus::Hot), &state).await?;
+    if of_active == CollectionAge::OlderThanJob || !may_activate {
         return Ok(of_active);
     }
     let mut inactive = with(TenantStatus::Cold);
     let patterns = &state.spec.identity.tenants;
     if !patterns.is_empty() {
         let names = tenants.iter().map(|it| it.name.as_str());
-        let selected = matching(patterns, names, name.as_str())?;
+        let selected = matching_tenants(patterns, names, name.as_str())?;
         inactive.retain(|it| selected.contains(it));
     }
-    for some in inactive.chunks(WINDOW) {
+    for some in inactive.chunks(TENANTS_PER_WINDOW) {
         owed::activate(folder, client, name, some).await?;
-        let found = age_of(client, name, some, &state).await;
-        owed::deactivate_own(folder, client, name, some).await?;
-        if !matches!(found, Ok(Age::Empty)) {
+        let found = age_of_tenants(client, name, some, &state).await;
+        owed::deactivate_own_activations(folder, client, name, some).await?;
+        if !matches!(found, Ok(CollectionAge::Empty)) {
             return found;
         }
     }
@@ -69,22 +69,22 @@ pub(crate) async fn age(
 
 /// Searches the first objects of each of the given tenants, which must be active, for one that was created before the
 /// start of `job`.
-pub(crate) async fn age_of(
+pub(crate) async fn age_of_tenants(
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
     job: &State,
-) -> Result<Age> {
+) -> Result<CollectionAge> {
     // Earlier releases have recorded the start of the job only to the second, rounded down.
-    let start = OWN_TIME
+    let start = LOCAL_START_TIME
         .of(job)?
         .unwrap_or(job.started_at()?.as_millisecond());
-    let mut found = Age::Empty;
+    let mut found = CollectionAge::Empty;
     for tenant in tenants {
         let tenant = Tenant::named(tenant);
         match client.has_object_from_before(name, &tenant, start).await? {
-            Some(true) => return Ok(Age::OlderThanJob),
-            Some(false) => found = Age::Unknown,
+            Some(true) => return Ok(CollectionAge::OlderThanJob),
+            Some(false) => found = CollectionAge::Unknown,
             None => {}
         }
     }

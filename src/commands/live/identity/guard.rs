@@ -12,7 +12,10 @@ use std::time::{Duration, Instant};
 use futures_util::future::BoxFuture;
 use tokio::sync::RwLock;
 
-use super::{Doubt, Marks, Proof, Renewal, Same, Witness, ask_activating, look};
+use super::{
+    IdentityDoubt, Marks, Proof, Renewal, Same, Witness, identify_activating_tenants,
+    identify_without_retries,
+};
 use crate::commands::live::tenants::presence::Presence;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::JobKind;
@@ -24,12 +27,12 @@ use crate::weaviate::{Client, Recognise, Role};
 
 /// How long a successful check of a collection's identity is trusted. After that time, every lane checks before it goes
 /// on.
-const FRESH: Duration = Duration::from_secs(30);
+const CHECK_TRUSTED_FOR: Duration = Duration::from_secs(30);
 /// The age of the last identity check at which one lane repeats the check early while the other lanes go on, so that
 /// they need not all wait for a distant server.
-const AGEING: Duration = Duration::from_secs(25);
+const EARLY_CHECK_AFTER: Duration = Duration::from_secs(25);
 /// The number of candidate witnesses at which the guard stops collecting more until the next identity check.
-const GATHERED: usize = 16;
+const MAX_CANDIDATES: usize = 16;
 
 /// Checks again and again, while a job runs, that its collection was not deleted or replaced by another of the same
 /// name. The guard also collects and saves the witnesses for those checks.
@@ -37,7 +40,7 @@ pub(crate) struct Guard {
     client: Arc<Client>,
     name: CollectionName,
     folder: Arc<JobFolder>,
-    known: Mutex<Known>,
+    known: Mutex<GuardState>,
     /// The lock that keeps an identity check from mistaking the job's own writes for those of others. Lanes share it
     /// while they write, and a thorough check holds it exclusively; see [`Recognise::writes`].
     writes: RwLock<()>,
@@ -52,13 +55,13 @@ pub(crate) struct Guard {
 
 /// The part of a [`Guard`] that changes while the job runs: what identifies the collection, and when that was last
 /// checked.
-struct Known {
+struct GuardState {
     marks: Marks,
     /// Objects that the job has read or written since the last identity check. They become witnesses if the next check
     /// succeeds.
-    gathered: Vec<Witness>,
+    candidates: Vec<Witness>,
     /// The time of the last successful identity check; `None` if a new check is required.
-    trusted: Option<Instant>,
+    checked_at: Option<Instant>,
     /// How often candidate witnesses were added. After 1, 2, 4, 8, … times an identity check follows, so that the
     /// candidates soon become witnesses.
     offers: u64,
@@ -74,7 +77,7 @@ impl Guard {
         state: &State,
     ) -> Result<Self> {
         let marks = Marks::read(&folder, state, &name)?;
-        Ok(Guard::with(client, name, folder, marks))
+        Ok(Guard::from_marks(client, name, folder, marks))
     }
 
     /// Creates the guard of the source collection of a copy, from the shard names and witnesses that are stored in the
@@ -84,21 +87,21 @@ impl Guard {
         name: CollectionName,
         folder: Arc<JobFolder>,
     ) -> Result<Self> {
-        let marks = Marks::of_source(&folder, &name)?;
-        Ok(Guard::with(client, name, folder, marks))
+        let marks = Marks::read_for_copy_source(&folder, &name)?;
+        Ok(Guard::from_marks(client, name, folder, marks))
     }
 
     /// Creates a guard that identifies the collection by `marks` and has not checked it yet.
-    fn with(
+    fn from_marks(
         client: Arc<Client>,
         name: CollectionName,
         folder: Arc<JobFolder>,
         marks: Marks,
     ) -> Self {
-        let known = Known {
+        let known = GuardState {
             marks,
-            gathered: Vec::new(),
-            trusted: None,
+            candidates: Vec::new(),
+            checked_at: None,
             offers: 0,
         };
         Guard {
@@ -115,7 +118,7 @@ impl Guard {
 
     /// Returns this guard for a job that continues when applications delete or deactivate tenants. `presence` tells the
     /// guard which tenants are deleted, and whether it may activate tenants to check their witnesses.
-    pub fn following(self, presence: &Arc<Presence>) -> Self {
+    pub fn with_tenant_presence(self, presence: &Arc<Presence>) -> Self {
         Guard {
             presence: Some(presence.clone()),
             ..self
@@ -124,17 +127,17 @@ impl Guard {
 
     /// Returns this guard with a rule for accepting new creation times after applications have rewritten all witnesses.
     /// The job must then watch [`Guard::renewal_count`], and read or compare its objects again after a renewal.
-    pub fn renewing(self, renewal: Renewal) -> Self {
+    pub fn with_witness_renewal(self, renewal: Renewal) -> Self {
         Guard { renewal, ..self }
     }
 
     /// How often the job, in all its attempts, has accepted new creation times because applications had rewritten all
     /// its witnesses.
-    pub fn renewals(&self) -> u32 {
-        self.known().marks.renewals
+    pub fn renewal_count(&self) -> u32 {
+        self.lock_state().marks.renewals
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn lock_state(&self) -> MutexGuard<'_, GuardState> {
         self.known.lock()
     }
 
@@ -145,15 +148,15 @@ impl Guard {
 
     /// A copy of the shard names, witnesses and schema that currently identify the job's collection.
     pub fn marks(&self) -> Marks {
-        self.known().marks.clone()
+        self.lock_state().marks.clone()
     }
 
     /// The tenants that must stay active so that the collection can be identified: those of the first witness of each
     /// of the first two writes. If the process is killed while it repeats one of these writes, the other witness is
     /// still valid.
-    pub fn witness_tenants(&self) -> Vec<Tenant> {
-        let known = self.known();
-        let all = known.marks.witnesses.iter().chain(&known.gathered);
+    pub fn tenants_to_keep_active(&self) -> Vec<Tenant> {
+        let known = self.lock_state();
+        let all = known.marks.witnesses.iter().chain(&known.candidates);
         // Each write contributes two witnesses: its first and its last object.
         all.step_by(2)
             .take(2)
@@ -163,60 +166,66 @@ impl Guard {
 
     /// Applies `change` to the marks that identify the collection, and saves them in the job's folder. They are durable
     /// on return.
-    pub fn change(&self, change: impl FnOnce(&mut Marks)) -> Result<()> {
-        let mut known = self.known();
+    pub fn update_marks(&self, change: impl FnOnce(&mut Marks)) -> Result<()> {
+        let mut known = self.lock_state();
         change(&mut known.marks);
         known.marks.save(&self.folder)
     }
 
     /// Asks the server whether the collection is still that of the job, without retries. If no witness matches, the
     /// check is repeated with [`Guard::identify_thoroughly`].
-    pub async fn look(&self) -> Result<Same> {
-        let same = look(&self.client, &self.name, &self.marks()).await?;
-        if matches!(same, Same::Unknown(Doubt::NotFound(..))) {
-            return Box::pin(self.look_closely()).await;
+    pub async fn identify(&self) -> Result<Same> {
+        let same = identify_without_retries(&self.client, &self.name, &self.marks()).await?;
+        if matches!(same, Same::Unknown(IdentityDoubt::NotFound(..))) {
+            return Box::pin(self.identify_thoroughly()).await;
         }
-        Ok(self.unless_deleted(same))
+        Ok(self.count_deleted_tenants_as_not_found(same))
     }
 
     /// Asks the server whether the collection is still that of the job, while the job's own writes are paused.
     /// Witnesses in inactive tenants are checked too, if the job may activate tenants. If all witnesses were rewritten
     /// and the job's [`Renewal`] rule allows it, their new creation times are saved and the answer is yes.
-    pub async fn look_closely(&self) -> Result<Same> {
+    pub async fn identify_thoroughly(&self) -> Result<Same> {
         // Another lane may have rewritten the witnesses without having recorded their new times yet.
         let _no_writes = self.writes.write().await;
         let client = &self.client;
         let name = &self.name;
         let marks = &self.marks();
         let same = match self.presence.as_ref().filter(|it| it.may_activate) {
-            Some(it) => ask_activating(&it.live.policy, client, name, marks, &self.folder).await?,
-            None => look(client, name, marks).await?,
+            Some(it) => {
+                identify_activating_tenants(&it.live.policy, client, name, marks, &self.folder)
+                    .await?
+            }
+            None => identify_without_retries(client, name, marks).await?,
         };
-        if matches!(same, Same::Unknown(Doubt::NotFound(..))) {
-            let renewed = self.renewal.witnesses(client, name, marks).await?;
+        if matches!(same, Same::Unknown(IdentityDoubt::NotFound(..))) {
+            let renewed = self
+                .renewal
+                .read_renewed_witnesses(client, name, marks)
+                .await?;
             if !renewed.is_empty() {
-                self.known().gathered.clear();
-                self.change(|marks| {
-                    marks.add(renewed);
+                self.lock_state().candidates.clear();
+                self.update_marks(|marks| {
+                    marks.add_witnesses(renewed);
                     marks.renewals += 1;
                 })?;
                 return Ok(Same::Yes(Proof::Witness));
             }
         }
-        Ok(self.unless_deleted(same))
+        Ok(self.count_deleted_tenants_as_not_found(same))
     }
 
     /// Changes the answer "all witnesses are in inactive tenants" to "no witness was found" if all those tenants are
     /// known to be deleted. In a re-created collection, the tenants of all witnesses may seem merely deleted.
-    fn unless_deleted(&self, same: Same) -> Same {
-        let witnesses = &self.known().marks.witnesses;
+    fn count_deleted_tenants_as_not_found(&self, same: Same) -> Same {
+        let witnesses = &self.lock_state().marks.witnesses;
         match (&same, &self.presence) {
-            (Same::Unknown(Doubt::Inactive(name)), Some(presence))
+            (Same::Unknown(IdentityDoubt::Inactive(name)), Some(presence))
                 if witnesses
                     .iter()
                     .all(|it| presence.is_deleted(&it.key.tenant)) =>
             {
-                Same::Unknown(Doubt::NotFound(name.clone(), witnesses.len()))
+                Same::Unknown(IdentityDoubt::NotFound(name.clone(), witnesses.len()))
             }
             _ => same,
         }
@@ -226,32 +235,32 @@ impl Guard {
     /// identified.
     pub async fn check(&self) -> Result<()> {
         erased(async move {
-            let same = self.look().await?;
-            self.judge(same)
+            let same = self.identify().await?;
+            self.accept_identity_or_stop(same)
         })
         .await
     }
 
     /// Applies the result of an identity check to a running job. Returns the error that stops the job if the collection
     /// is a different one or no witness matches; otherwise records the check as successful.
-    pub fn judge(&self, same: Same) -> Result<()> {
+    pub fn accept_identity_or_stop(&self, same: Same) -> Result<()> {
         match same {
-            Same::Yes(_) => self.believe(true),
+            Same::Yes(_) => self.record_successful_check(true),
             // There is nothing to compare with yet.
-            Same::Unknown(Doubt::NoMarks(_)) => self.believe(true),
-            Same::Unknown(Doubt::Inactive(_)) => self.believe(false),
+            Same::Unknown(IdentityDoubt::NoMarks(_)) => self.record_successful_check(true),
+            Same::Unknown(IdentityDoubt::Inactive(_)) => self.record_successful_check(false),
             Same::Unknown(why) => {
                 let restart = Restart::start_over().followed_by(
                     "; only if you know that it was not deleted and created again, \
                      continue with --resume --moved",
                 );
                 Err(self
-                    .stopped(Kind::Mismatch, &why.to_string())
+                    .identity_lost_error(Kind::Mismatch, &why.to_string())
                     .with_restart_hint(restart))
             }
             Same::No(why) => {
                 let kind = self.client.role().refused();
-                let first = match self.is_filled_by_job()? {
+                let first = match self.is_target_created_by_job()? {
                     true => {
                         "if somebody deleted it, the server may have re-created it for this \
                          job's writes; if it holds nothing else, delete it and "
@@ -259,21 +268,23 @@ impl Guard {
                     false => "find out who changed it, then ",
                 };
                 let restart = Restart::start_over().preceded_by(first);
-                Err(self.stopped(kind, &why).with_restart_hint(restart))
+                Err(self
+                    .identity_lost_error(kind, &why)
+                    .with_restart_hint(restart))
             }
         }
     }
 
     /// True if the guarded collection is the target of a restore or a copy that does not merge, so that the job has
     /// created it. If such a collection is deleted, the server creates it again for the job's writes (auto-schema).
-    fn is_filled_by_job(&self) -> Result<bool> {
+    fn is_target_created_by_job(&self) -> Result<bool> {
         let job = self.folder.state()?.spec.identity;
         let writes = matches!(job.kind, JobKind::Restore | JobKind::Copy);
         Ok(self.client.role() == Role::Target && writes && !job.merge)
     }
 
     /// The error that stops a running job whose collection was replaced or can no longer be identified.
-    fn stopped(&self, kind: Kind, why: &str) -> Error {
+    fn identity_lost_error(&self, kind: Kind, why: &str) -> Error {
         Error::new(kind, format!("{why} after the start of the job"))
             // The collection may no longer hold what was written, so no count is given.
             .with_kept("the job stopped when it noticed this")
@@ -281,12 +292,12 @@ impl Guard {
 
     /// Records that an identity check has just succeeded. With `accepts_candidates`, the objects that were seen since
     /// the previous check become witnesses and are saved.
-    fn believe(&self, takes_gathered: bool) -> Result<()> {
-        let mut known = self.known();
-        known.trusted = Some(Instant::now());
-        if takes_gathered && !known.gathered.is_empty() {
-            let gathered = std::mem::take(&mut known.gathered);
-            known.marks.add(gathered);
+    fn record_successful_check(&self, takes_gathered: bool) -> Result<()> {
+        let mut known = self.lock_state();
+        known.checked_at = Some(Instant::now());
+        if takes_gathered && !known.candidates.is_empty() {
+            let gathered = std::mem::take(&mut known.candidates);
+            known.marks.add_witnesses(gathered);
             known.marks.save(&self.folder)?;
         }
         Ok(())
@@ -294,17 +305,17 @@ impl Guard {
 
     /// Records that the caller has just checked the identity of the collection itself, so that the guard's next check
     /// can wait.
-    pub fn trust(&self) -> Result<()> {
-        self.believe(false)
+    pub fn mark_as_just_checked(&self) -> Result<()> {
+        self.record_successful_check(false)
     }
 
     /// Checks the identity of the collection like [`Guard::check`], unless a check has succeeded recently. Shortly
     /// before that result expires, one caller repeats the check while the others go on.
     pub async fn check_if_stale(&self) -> Result<()> {
-        let age = self.known().trusted.map(|at| at.elapsed());
+        let age = self.lock_state().checked_at.map(|at| at.elapsed());
         match age {
-            Some(age) if age < AGEING => Ok(()),
-            Some(age) if age < FRESH => match self.early_check.try_lock() {
+            Some(age) if age < EARLY_CHECK_AFTER => Ok(()),
+            Some(age) if age < CHECK_TRUSTED_FOR => match self.early_check.try_lock() {
                 Ok(_alone) => self.check().await.inspect_err(|_| self.distrust()),
                 Err(_) => Ok(()),
             },
@@ -314,48 +325,48 @@ impl Guard {
 
     /// Forgets the last successful identity check, so that the next [`Guard::check_if_stale`] asks the server.
     pub fn distrust(&self) {
-        self.known().trusted = None;
+        self.lock_state().checked_at = None;
     }
 
     /// True if the guard has use for more witnesses: the shard names do not identify the collection, and the list of
     /// candidates is not full.
     pub fn wants_witnesses(&self) -> bool {
-        let known = self.known();
-        known.marks.need_witnesses() && known.gathered.len() < GATHERED
+        let known = self.lock_state();
+        known.marks.need_witnesses() && known.candidates.len() < MAX_CANDIDATES
     }
 
     /// Takes a few objects of a page that the job has read as candidate witnesses, if the guard has use for more.
-    pub fn saw(&self, page: &Page) -> Result<()> {
+    pub fn take_witnesses_from_page(&self, page: &Page) -> Result<()> {
         if page.keys.is_empty() || !self.wants_witnesses() {
             return Ok(());
         }
-        self.gather(witnesses_in(page)?)
+        self.add_candidate_witnesses(sample_witnesses_of_page(page)?)
     }
 
     /// Saves a few objects of a page as witnesses, for a page from tenants that the job has just activated. After a
     /// kill these tenants may be the only active ones, so their witnesses are valid at once. If the job has earlier
     /// marks, they are checked first, and the call fails if the page may be from another collection.
-    pub async fn saw_activated(&self, page: &Page) -> Result<()> {
-        if self.known().marks.know_anything() {
+    pub async fn take_witnesses_from_activated_tenants(&self, page: &Page) -> Result<()> {
+        if self.lock_state().marks.has_any_evidence() {
             self.check().await?;
         }
-        let witnesses = witnesses_in(page)?;
-        self.change(|marks| marks.add(witnesses))
+        let witnesses = sample_witnesses_of_page(page)?;
+        self.update_marks(|marks| marks.add_witnesses(witnesses))
     }
 
     /// Adds objects to the candidates that become witnesses after the next successful identity check. If the job has no
     /// witnesses yet, the objects are saved as witnesses at once.
-    fn gather(&self, witnesses: Vec<Witness>) -> Result<()> {
-        let mut known = self.known();
+    fn add_candidate_witnesses(&self, witnesses: Vec<Witness>) -> Result<()> {
+        let mut known = self.lock_state();
         let readable = witnesses.into_iter().filter(|witness| witness.created != 0);
         if known.marks.witnesses.is_empty() {
-            known.marks.add(readable);
+            known.marks.add_witnesses(readable);
             return known.marks.save(&self.folder);
         }
-        known.gathered.extend(readable);
+        known.candidates.extend(readable);
         known.offers += 1;
         if known.offers.is_power_of_two() {
-            known.trusted = None;
+            known.checked_at = None;
         }
         Ok(())
     }
@@ -363,27 +374,30 @@ impl Guard {
     /// Updates the witnesses after the job has written the objects `keys`, by reading their new creation times.
     /// Witnesses that the job has rewritten are valid at once, since nobody else changed them. The first and the last
     /// object of the batch become witnesses with the next successful identity check.
-    async fn read_back(&self, keys: &[Key]) -> Result<()> {
+    async fn update_witnesses_after_write(&self, keys: &[Key]) -> Result<()> {
         let marks = self.marks();
         if !marks.need_witnesses() {
             return Ok(());
         }
         let is_known = |key: &&Key| marks.witnesses.iter().any(|witness| witness.key == **key);
-        let rewritten = self.created(keys.iter().filter(is_known)).await?;
+        let rewritten = self.read_as_witnesses(keys.iter().filter(is_known)).await?;
         if !rewritten.is_empty() {
-            self.change(|marks| marks.add(rewritten))?;
+            self.update_marks(|marks| marks.add_witnesses(rewritten))?;
         }
         match self.wants_witnesses() {
             true => {
                 let ends = [keys.first(), keys.last()].into_iter().flatten();
-                self.gather(self.created(ends).await?)
+                self.add_candidate_witnesses(self.read_as_witnesses(ends).await?)
             }
             false => Ok(()),
         }
     }
 
     /// Reads the current creation time of each object in `keys`, and returns the objects that exist as witnesses.
-    async fn created<'k>(&self, keys: impl Iterator<Item = &'k Key>) -> Result<Vec<Witness>> {
+    async fn read_as_witnesses<'k>(
+        &self,
+        keys: impl Iterator<Item = &'k Key>,
+    ) -> Result<Vec<Witness>> {
         let mut witnesses = Vec::new();
         for key in keys {
             if let Some(created) = self.client.created(&self.name, key).await? {
@@ -397,7 +411,7 @@ impl Guard {
 
 /// Chooses the first, the middle and the last object of a page as witnesses, except those whose creation time is
 /// unknown.
-fn witnesses_in(page: &Page) -> Result<Vec<Witness>> {
+fn sample_witnesses_of_page(page: &Page) -> Result<Vec<Witness>> {
     let objects = page.times()?;
     let count = page.keys.len();
     let places = BTreeSet::from([0, count / 2, count.saturating_sub(1)]);
@@ -419,11 +433,11 @@ impl Recognise for Guard {
     }
 
     fn wants_written(&self) -> bool {
-        self.known().marks.need_witnesses()
+        self.lock_state().marks.need_witnesses()
     }
 
     fn knows_any(&self, keys: &mut dyn Iterator<Item = &Key>) -> bool {
-        let known = self.known();
+        let known = self.lock_state();
         if !known.marks.need_witnesses() {
             return false;
         }
@@ -440,7 +454,7 @@ impl Recognise for Guard {
     }
 
     fn wrote(&self, keys: Vec<Key>) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move { self.read_back(&keys).await })
+        Box::pin(async move { self.update_witnesses_after_write(&keys).await })
     }
 }
 
@@ -471,7 +485,7 @@ mod tests {
                 tuning: Tuning::default(),
             };
             let jobs = StateDir::open(state.path()).unwrap();
-            let guard = Guard::with(
+            let guard = Guard::from_marks(
                 Arc::new(Client::new(&sandbox.connection(), Role::Target).unwrap()),
                 CollectionName::parse("Article").unwrap(),
                 Arc::new(jobs.create(&spec, StoreKind::File).unwrap()),
@@ -484,7 +498,10 @@ mod tests {
                 _state: state,
             };
             it.upsert();
-            it.guard.read_back(&it.keys).await.unwrap();
+            it.guard
+                .update_witnesses_after_write(&it.keys)
+                .await
+                .unwrap();
             it
         }
 
@@ -506,7 +523,7 @@ mod tests {
             while guard.writes().try_read().is_ok() {
                 tokio::task::yield_now().await;
             }
-            guard.read_back(&it.keys).await.unwrap();
+            guard.update_witnesses_after_write(&it.keys).await.unwrap();
             drop(writing);
             Ok(())
         };
@@ -521,7 +538,7 @@ mod tests {
     async fn an_old_result_is_not_trusted() {
         let it = Fixture::new().await;
         it.upsert();
-        it.guard.known().trusted = Some(Instant::now() - 2 * FRESH);
+        it.guard.lock_state().checked_at = Some(Instant::now() - 2 * CHECK_TRUSTED_FOR);
         let error = it.guard.check_if_stale().await.unwrap_err();
         assert_eq!(error.kind(), Kind::Mismatch);
         let why = "`Article` cannot be identified";
@@ -548,7 +565,7 @@ mod tests {
             bytes: 0,
             is_last: true,
         };
-        it.guard.saw(&page).unwrap();
+        it.guard.take_witnesses_from_page(&page).unwrap();
         assert_eq!(it.guard.marks().witnesses.len(), 1);
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use crate::commands::listing::reconcile;
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::tenants::WINDOW;
+use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::error::Result;
 use crate::job::Member;
@@ -16,7 +16,7 @@ use crate::journal::JobFolder;
 
 /// True if a target collection holds only objects of the batches that the job was writing when it was interrupted. The
 /// check covers the active tenants and the tenants of those batches, of which a limited number is activated for it.
-pub(crate) async fn holds_only_intended(
+pub(crate) async fn holds_only_unfinished_batches(
     live: &Handle,
     folder: &JobFolder,
     member: Member,
@@ -28,12 +28,17 @@ pub(crate) async fn holds_only_intended(
         intended.extend(batch.into_iter().flat_map(|batch| batch.keys));
     }
     let tenants = BTreeSet::from_iter(intended.iter().filter_map(|it| it.tenant.name()));
-    let tenants = Vec::from_iter(tenants.into_iter().take(WINDOW).map(str::to_owned));
+    let tenants = Vec::from_iter(
+        tenants
+            .into_iter()
+            .take(TENANTS_PER_WINDOW)
+            .map(str::to_owned),
+    );
     let list = Box::pin(async {
         let source = live.source(Fields::Keys, live.active_tenants().await?);
         reconcile::first(&live.policy, &source, intended.len() + 1).await
     });
     let scope = TenantScope::new(&live.policy, folder, &live.client, &live.name);
-    let there = scope.with_active(&tenants, list).await?;
+    let there = scope.with_tenants_active(&tenants, list).await?;
     Ok(there.iter().all(|(key, _)| intended.contains(key)))
 }

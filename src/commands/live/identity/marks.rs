@@ -20,11 +20,11 @@ const VERSION: u32 = 1;
 /// a request.
 const MAX_WITNESSES: usize = 64;
 /// How many of the earliest witnesses stay when there are too many. The other places go to the latest witnesses.
-const FIRST: usize = 16;
+const EARLIEST_WITNESSES_KEPT: usize = 16;
 
 /// The key under which the marks of a copy's source are stored in the job's folder. It cannot collide with the key of a
 /// target, because the names of collections begin with a capital.
-const SOURCE: &str = "source";
+const SOURCE_KEY: &str = "source";
 
 /// An object that a job has read or written, with its creation time. As long as the object has that creation time, its
 /// collection was not deleted and re-created.
@@ -38,7 +38,7 @@ pub(crate) struct Witness {
 /// The tenants and object counts of a target collection after a restore or a copy has written everything. A repeated
 /// command compares them with the server to see whether the target has changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Left {
+pub(crate) struct FinishedContents {
     /// All tenants of the target with their states at the end of the job; empty for a collection without tenants.
     pub tenants: Vec<TenantState>,
     /// The number of objects at the end of the job, for each tenant of the target that was counted.
@@ -59,7 +59,7 @@ pub(crate) struct Marks {
     /// schema on the server fails the identity check.
     pub definition: Option<Definition>,
     /// The tenants and object counts of the target collection, which are set once the job has written everything to it.
-    pub left: Option<Left>,
+    pub left: Option<FinishedContents>,
     /// The key under which these marks are stored in the job's folder. It says to which of the job's collections they
     /// belong, and is `None` if the job has only one.
     #[serde(skip)]
@@ -111,7 +111,7 @@ impl Marks {
     }
 
     /// True if the job has recorded anything about the collection's identity: shard names, a witness or a schema.
-    pub fn know_anything(&self) -> bool {
+    pub fn has_any_evidence(&self) -> bool {
         !self.shards.is_empty() || !self.witnesses.is_empty() || self.definition.is_some()
     }
 
@@ -122,7 +122,7 @@ impl Marks {
 
     /// Adds witnesses to the marks, and replaces the creation time of those that are already known. If there are too
     /// many, the earliest and the latest witnesses stay.
-    pub fn add(&mut self, witnesses: impl IntoIterator<Item = Witness>) {
+    pub fn add_witnesses(&mut self, witnesses: impl IntoIterator<Item = Witness>) {
         for witness in witnesses {
             let is_known = |other: &Witness| other.key == witness.key;
             match self.witnesses.iter().position(is_known) {
@@ -132,7 +132,8 @@ impl Marks {
         }
         let too_many = self.witnesses.len().saturating_sub(MAX_WITNESSES);
         if too_many > 0 {
-            self.witnesses.drain(FIRST..FIRST + too_many);
+            self.witnesses
+                .drain(EARLIEST_WITNESSES_KEPT..EARLIEST_WITNESSES_KEPT + too_many);
         }
     }
 
@@ -161,7 +162,7 @@ impl Marks {
     /// Reads the marks of the collection `name` from the job's folder. Jobs of earlier releases recorded only shard
     /// names, in the job's state; those are used if there is no file.
     pub fn read(folder: &JobFolder, state: &State, name: &CollectionName) -> Result<Self> {
-        let of = Marks::key(&state.spec.identity, name);
+        let of = Marks::storage_key(&state.spec.identity, name);
         let text = folder.identity(of.as_deref())?;
         let marks = match text {
             Some(text) => Marks::parse(&text)?,
@@ -172,21 +173,21 @@ impl Marks {
 
     /// Reads the marks of the source collection `name` of a copy from the job's folder; they are empty if none were
     /// saved. The other marks of the job are those of its targets.
-    pub fn of_source(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
+    pub fn read_for_copy_source(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         let job = folder.state()?.spec.identity;
-        let unknown = Marks::default().at_source(&job, name);
+        let unknown = Marks::default().keyed_as_copy_source(&job, name);
         match folder.identity(unknown.of.as_deref())? {
-            Some(text) => Ok(Marks::parse(&text)?.at_source(&job, name)),
+            Some(text) => Ok(Marks::parse(&text)?.keyed_as_copy_source(&job, name)),
             None => Ok(unknown),
         }
     }
 
     /// Returns these marks with the storage key of the source collection `name` of a copy, so that saving them does not
     /// overwrite the marks of a target.
-    pub fn at_source(self, job: &Identity, name: &CollectionName) -> Self {
-        let of = match Marks::key(job, name) {
-            Some(name) => format!("{SOURCE}-{name}"),
-            None => SOURCE.to_owned(),
+    pub fn keyed_as_copy_source(self, job: &Identity, name: &CollectionName) -> Self {
+        let of = match Marks::storage_key(job, name) {
+            Some(name) => format!("{SOURCE_KEY}-{name}"),
+            None => SOURCE_KEY.to_owned(),
         };
         Marks {
             of: Some(of),
@@ -196,7 +197,7 @@ impl Marks {
 
     /// The key under which the marks of the collection `name` are stored in the job's folder; `None` in a job with one
     /// collection.
-    pub fn key(job: &Identity, name: &CollectionName) -> Option<String> {
+    pub fn storage_key(job: &Identity, name: &CollectionName) -> Option<String> {
         job.is_group().then(|| name.to_string())
     }
 
@@ -239,13 +240,13 @@ mod tests {
     fn the_first_and_the_last_witnesses_are_kept() {
         let mut marks = Marks::default();
         for number in 0..200 {
-            marks.add([witness(number, 1)]);
+            marks.add_witnesses([witness(number, 1)]);
         }
         assert_eq!(marks.witnesses.len(), MAX_WITNESSES);
         assert_eq!(marks.witnesses[0], witness(0, 1));
-        assert_eq!(marks.witnesses[FIRST - 1], witness(15, 1));
+        assert_eq!(marks.witnesses[EARLIEST_WITNESSES_KEPT - 1], witness(15, 1));
         assert_eq!(marks.witnesses[MAX_WITNESSES - 1], witness(199, 1));
-        marks.add([witness(3, 9)]);
+        marks.add_witnesses([witness(3, 9)]);
         assert_eq!(
             (marks.witnesses.len(), marks.witnesses[3].created),
             (MAX_WITNESSES, 9)
@@ -255,7 +256,7 @@ mod tests {
     #[test]
     fn marks_are_read_as_written_and_another_version_is_refused() {
         let mut marks = Marks::of_shards(vec!["a".into()]);
-        marks.add([witness(1, 2)]);
+        marks.add_witnesses([witness(1, 2)]);
         let text = marks.to_text().unwrap();
         assert_eq!(Marks::parse(&text).unwrap().to_text().unwrap(), text);
         let newer = text.replacen("\"version\":1", "\"version\":2", 1);

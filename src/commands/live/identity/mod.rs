@@ -27,23 +27,23 @@ mod writers;
 
 use std::fmt;
 
-use crate::commands::live::tenants::presence::with_status;
+use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Definition};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Incarnation, TenantStatus, definitions_match};
-pub(crate) use activation::ask_activating;
-pub(crate) use age::{Age, age, age_of};
+pub(crate) use activation::identify_activating_tenants;
+pub(crate) use age::{CollectionAge, age_of_collection, age_of_tenants};
 pub(crate) use guard::Guard;
-pub(crate) use intended::holds_only_intended;
-pub(crate) use marks::{LastDeletion, Left, Marks, Witness};
+pub(crate) use intended::holds_only_unfinished_batches;
+pub(crate) use marks::{FinishedContents, LastDeletion, Marks, Witness};
 pub(crate) use place::{are_different_clusters, check_address};
 pub(crate) use rewritten::Renewal;
 pub use source::as_source;
-pub(crate) use source::{note_source, record_source_move};
-pub(crate) use witness::{MAX_FIRST_WITNESSES, first_witnesses, spread_witnesses};
+pub(crate) use source::{record_source_address, record_source_move};
+pub(crate) use witness::{MAX_FIRST_WITNESSES, first_witnesses, witnesses_across_tenants};
 pub(crate) use writers::{unfinished_writers, warn_of_unfinished_writers};
 
 /// The answer to the question whether the collection on the server is still the one that a job has worked on.
@@ -55,12 +55,12 @@ pub(crate) enum Same {
     /// reason for the user.
     No(String),
     /// Nothing proves or disproves that the collection is the one that the job has worked on. The value says why.
-    Unknown(Doubt),
+    Unknown(IdentityDoubt),
 }
 
 /// The reason why a job cannot tell whether the collection on the server is still the one that it has worked on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Doubt {
+pub(crate) enum IdentityDoubt {
     /// The collection cannot be identified, because its shard names cannot be compared and the job has recorded no
     /// witness.
     NoMarks(CollectionName),
@@ -72,16 +72,16 @@ pub(crate) enum Doubt {
     NotFound(CollectionName, usize),
 }
 
-impl fmt::Display for Doubt {
+impl fmt::Display for IdentityDoubt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Doubt::NoMarks(name) => write!(f, "collection `{name}` cannot be identified"),
-            Doubt::Inactive(name) => write!(
+            IdentityDoubt::NoMarks(name) => write!(f, "collection `{name}` cannot be identified"),
+            IdentityDoubt::Inactive(name) => write!(
                 f,
                 "collection `{name}` cannot be identified: the tenants that the job remembers \
                  are inactive or deleted"
             ),
-            Doubt::NotFound(name, asked) => write!(
+            IdentityDoubt::NotFound(name, asked) => write!(
                 f,
                 "collection `{name}` cannot be identified: every object that the job remembers \
                  was changed or deleted ({asked} checked)"
@@ -114,7 +114,7 @@ impl Same {
 
     /// The reason, as a text for the user, why the collection is not proven to be that of the job. The text is empty if
     /// the identity is proven.
-    pub fn why_not(&self) -> String {
+    pub fn reason_unproven(&self) -> String {
         match self {
             Same::Yes(_) => String::new(),
             Same::No(why) => why.clone(),
@@ -124,29 +124,36 @@ impl Same {
 
     /// True if the identity of the collection is unknown because no witness could be compared: the job has recorded
     /// none, or only some in inactive tenants.
-    pub fn is_untested(&self) -> bool {
-        matches!(self, Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)))
+    pub fn is_unknown_without_comparison(&self) -> bool {
+        matches!(
+            self,
+            Same::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_))
+        )
     }
 }
 
 /// Decides whether the collection `name` is the one that a job has recorded in `marks`. Failed requests are retried by
 /// `policy`.
-pub(crate) async fn ask(
+pub(crate) async fn identify_collection(
     policy: &Policy,
     client: &Client,
     name: &CollectionName,
     marks: &Marks,
 ) -> Result<Same> {
-    let look = || look(client, name, marks);
+    let look = || identify_without_retries(client, name, marks);
     policy.run("check the collection", look).await
 }
 
 /// Decides whether the collection `name` is the one that a job has recorded in `marks`, without retrying failed
 /// requests. This variant is for callers that are retried as a whole.
-pub(crate) async fn look(client: &Client, name: &CollectionName, marks: &Marks) -> Result<Same> {
+pub(crate) async fn identify_without_retries(
+    client: &Client,
+    name: &CollectionName,
+    marks: &Marks,
+) -> Result<Same> {
     let here = client.address();
     match client.collection(name).await? {
-        Collection::Found(found) => look_at(client, name, &found, marks).await,
+        Collection::Found(found) => identify_existing_collection(client, name, &found, marks).await,
         Collection::Missing => Ok(Same::No(format!(
             "there is no collection `{name}` at {here}"
         ))),
@@ -158,7 +165,7 @@ pub(crate) async fn look(client: &Client, name: &CollectionName, marks: &Marks) 
 
 /// Decides whether an existing collection is the one that a job has recorded in `marks`, by its shard names, its schema
 /// and its witnesses. `found` is the schema that the caller has just read. Failed requests are not retried.
-pub(crate) async fn look_at(
+pub(crate) async fn identify_existing_collection(
     client: &Client,
     name: &CollectionName,
     found: &Definition,
@@ -184,10 +191,12 @@ pub(crate) async fn look_at(
         return Ok(Same::Yes(Proof::Shards));
     }
     match (
-        check_witnesses(client, name, found, marks).await?,
+        identify_by_witnesses(client, name, found, marks).await?,
         &marks.last_deletion,
     ) {
-        (Same::Unknown(_), Some(last)) if is_as_emptied(client, name, found, last).await? => {
+        (Same::Unknown(_), Some(last))
+            if is_unchanged_since_last_deletion(client, name, found, last).await? =>
+        {
             Ok(Same::Yes(Proof::Emptied))
         }
         (same, _) => Ok(same),
@@ -195,7 +204,7 @@ pub(crate) async fn look_at(
 }
 
 /// True if the collection has the same schema and tenant names as when the job was about to delete its last witnesses.
-async fn is_as_emptied(
+async fn is_unchanged_since_last_deletion(
     client: &Client,
     name: &CollectionName,
     found: &Definition,
@@ -214,14 +223,14 @@ async fn is_as_emptied(
 
 /// Identifies a collection by its witnesses: the answer is yes as soon as one still has its recorded creation time, and
 /// unknown otherwise. Witnesses in inactive tenants are skipped, because a request would activate the tenant, or fail.
-async fn check_witnesses(
+async fn identify_by_witnesses(
     client: &Client,
     name: &CollectionName,
     found: &Definition,
     marks: &Marks,
 ) -> Result<Same> {
     if marks.witnesses.is_empty() {
-        return Ok(Same::Unknown(Doubt::NoMarks(name.clone())));
+        return Ok(Same::Unknown(IdentityDoubt::NoMarks(name.clone())));
     }
     let has_tenants = found.has_tenants()?;
     let tenants = if has_tenants {
@@ -236,7 +245,7 @@ async fn check_witnesses(
     for some in tenants.chunks(at_once) {
         let mut active = some.to_vec();
         if has_tenants {
-            active = with_status(client, name, some, TenantStatus::Hot).await?;
+            active = tenants_with_status(client, name, some, TenantStatus::Hot).await?;
         }
         for witness in &marks.witnesses {
             if active.iter().any(|it| it == witness.key.tenant.as_str()) {
@@ -251,14 +260,14 @@ async fn check_witnesses(
         client.expect_index(name).await?;
     }
     Ok(Same::Unknown(match asked {
-        0 => Doubt::Inactive(name.clone()),
-        _ => Doubt::NotFound(name.clone(), asked),
+        0 => IdentityDoubt::Inactive(name.clone()),
+        _ => IdentityDoubt::NotFound(name.clone(), asked),
     }))
 }
 
 /// How a resumed job goes on after the identity of its collection was checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Continue {
+pub(crate) enum Resumption {
     /// The job continues where it has stopped, because the collection is the same or the user vouches for it with
     /// `--moved`.
     AsItIs,
@@ -280,14 +289,16 @@ pub(crate) fn is_vouched_for(
         && match same {
             Same::Yes(_) => true,
             Same::No(_) => false,
-            Same::Unknown(Doubt::NotFound(..) | Doubt::Inactive(_)) => is_home(state, client),
-            Same::Unknown(Doubt::NoMarks(_)) => true,
+            Same::Unknown(IdentityDoubt::NotFound(..) | IdentityDoubt::Inactive(_)) => {
+                is_at_job_address(state, client)
+            }
+            Same::Unknown(IdentityDoubt::NoMarks(_)) => true,
         }
 }
 
 /// True if `client` is connected to the server address that the job has recorded, or if the job has recorded no
 /// address.
-pub(crate) fn is_home(state: &State, client: &Client) -> bool {
+pub(crate) fn is_at_job_address(state: &State, client: &Client) -> bool {
     let home = state.address.as_deref();
     home.is_none_or(|home| home == client.address())
 }
@@ -295,45 +306,47 @@ pub(crate) fn is_home(state: &State, client: &Client) -> bool {
 /// True if the user vouches for the collection with `--moved` (see [`is_vouched_for`]) and the server still has the
 /// job's address. Callers use this where `--moved` takes the place of a confirmation: at a new address the user must
 /// see the plan.
-pub(crate) fn is_vouched_at_home(
+pub(crate) fn is_vouched_for_at_job_address(
     session: &Session,
     state: &State,
     client: &Client,
     same: &Same,
 ) -> bool {
-    is_home(state, client) && is_vouched_for(session, state, client, same)
+    is_at_job_address(state, client) && is_vouched_for(session, state, client, same)
 }
 
 /// Decides from the identity check `same` whether a resumed job continues, makes a new plan, or is refused with an
 /// error. `has_committed` is true if the journal already records work of the job.
-pub(crate) fn may_continue(
+pub(crate) fn decide_resumption(
     session: &Session,
     (state, client): (&State, &Client),
     same: &Same,
     has_committed: bool,
-) -> Result<Continue> {
+) -> Result<Resumption> {
     match same {
-        Same::Yes(_) => Ok(Continue::AsItIs),
+        Same::Yes(_) => Ok(Resumption::AsItIs),
         Same::No(why) => {
             let otherwise = format!(
                 "; if there is none, run `elysiactl jobs cancel {}`",
                 state.job
             );
             let restart = Restart::pass_to("start over with the current collection");
-            Err(refused(state, why).with_restart_hint(restart.followed_by(&otherwise)))
+            Err(cannot_continue_error(state, why)
+                .with_restart_hint(restart.followed_by(&otherwise)))
         }
-        Same::Unknown(_) if !has_committed => Ok(Continue::PlanAgain),
+        Same::Unknown(_) if !has_committed => Ok(Resumption::PlanAgain),
         Same::Unknown(why) if is_vouched_for(session, state, client, same) => {
             session.warn(&format!("{why}; continuing because of --moved"));
-            Ok(Continue::AsItIs)
+            Ok(Resumption::AsItIs)
         }
         Same::Unknown(why) if session.is_moved => {
-            Err(refused(state, &why.to_string()).with_restart_hint(Restart::pass_to("start over")))
+            Err(cannot_continue_error(state, &why.to_string())
+                .with_restart_hint(Restart::pass_to("start over")))
         }
         Same::Unknown(why) => {
             let first = "if you know that it is the same collection, pass --moved; otherwise ";
             let restart = Restart::start_over().preceded_by(first);
-            Err(refused(state, &why.to_string()).with_restart_hint(restart))
+            Err(cannot_continue_error(state, &why.to_string()).with_restart_hint(restart))
         }
     }
 }
@@ -360,7 +373,7 @@ pub(crate) async fn record_move(
     match same.is_yes() {
         true => Ok(()),
         false => {
-            mark_again(
+            adopt_current_collection(
                 session,
                 folder,
                 client,
@@ -374,7 +387,7 @@ pub(crate) async fn record_move(
 
 /// Records the collection that is on the server now as that of the job, because the user vouches for it: saves `marks`
 /// with the current shard names and without the old witnesses.
-async fn mark_again(
+async fn adopt_current_collection(
     session: &Session,
     folder: &JobFolder,
     client: &Client,
@@ -393,7 +406,7 @@ async fn mark_again(
 }
 
 /// The error for a job that cannot continue with the collection or server that it has found, for the reason `why`.
-pub(crate) fn refused(state: &State, why: &str) -> Error {
+pub(crate) fn cannot_continue_error(state: &State, why: &str) -> Error {
     Error::new(
         Kind::Mismatch,
         format!("job {} cannot continue: {why}", state.job),

@@ -3,7 +3,7 @@
 //! The address is checked before the identity of a collection. At another address, equal shard names and witnesses
 //! prove nothing, because a server that was restored from a physical backup has them too.
 
-use super::refused;
+use super::cannot_continue_error;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
@@ -22,7 +22,7 @@ pub(crate) fn check_address(session: &Session, state: &State, client: &Client) -
             ));
             Ok(())
         }
-        Some(began) if began != here => Err(elsewhere(state, began, here)),
+        Some(began) if began != here => Err(other_server_error(state, began, here)),
         _ => Ok(()),
     }
 }
@@ -41,12 +41,12 @@ pub(crate) async fn are_different_clusters(
 }
 
 /// The error for a job that has started at the server address `began`, when the command connects to the address `here`.
-fn elsewhere(state: &State, began: &str, here: &str) -> Error {
-    refused(
+fn other_server_error(state: &State, began: &str, here: &str) -> Error {
+    cannot_continue_error(
         state,
         &format!(
             "it belongs to `{}` at {began}, and this command connects to {here}",
-            subject(state)
+            live_collection_name(state)
         ),
     )
     .with_hint(match state.spec.identity.kind {
@@ -62,7 +62,7 @@ fn elsewhere(state: &State, began: &str, here: &str) -> Error {
 
 /// The name of the job's collection on the server, for a message: the target of a restore or a copy, and the source of
 /// any other job.
-fn subject(state: &State) -> &str {
+fn live_collection_name(state: &State) -> &str {
     let identity = &state.spec.identity;
     match identity.kind {
         JobKind::Restore | JobKind::Copy => &identity.target,

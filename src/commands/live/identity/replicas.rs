@@ -15,7 +15,7 @@ const DEGRADED: Note<String> = Note::named("degraded");
 
 /// Warns about the missing replicas that the client has noticed, and about collections whose replicas are slow to
 /// compare. Each warning is given only once.
-pub(crate) fn tell(session: &Session, client: &Client) {
+pub(crate) fn warn_of_missing_or_slow_replicas(session: &Session, client: &Client) {
     for (name, why) in client.news_of_slow_comparisons() {
         session.warn(&format!(
             "{why}, comparing the replicas of `{name}` takes a request for each object, about \
@@ -30,8 +30,12 @@ pub(crate) fn tell(session: &Session, client: &Client) {
 
 /// Warns about missing replicas and records them in the job's state. The record keeps the job incomplete even if a
 /// later attempt finds all replicas.
-pub(crate) fn keep(session: &Session, client: &Client, folder: &JobFolder) -> Result<()> {
-    tell(session, client);
+pub(crate) fn record_missing_replicas(
+    session: &Session,
+    client: &Client,
+    folder: &JobFolder,
+) -> Result<()> {
+    warn_of_missing_or_slow_replicas(session, client);
     let Some(why) = client.degraded() else {
         return Ok(());
     };
@@ -45,7 +49,10 @@ pub(crate) fn keep(session: &Session, client: &Client, folder: &JobFolder) -> Re
 
 /// Returns the verdict `Incomplete` and adds the reason to `notes` if the job has recorded missing replicas. Otherwise
 /// returns `Complete`.
-pub(crate) fn note(folder: &JobFolder, notes: &mut Vec<String>) -> Result<Verdict> {
+pub(crate) fn verdict_on_missing_replicas(
+    folder: &JobFolder,
+    notes: &mut Vec<String>,
+) -> Result<Verdict> {
     let state = folder.state()?;
     let Some(why) = DEGRADED.of(&state)? else {
         return Ok(Verdict::Complete);

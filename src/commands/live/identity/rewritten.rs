@@ -5,7 +5,7 @@
 //! it then reads or compares everything once more.
 
 use super::{Marks, Witness};
-use crate::commands::live::tenants::presence::with_status;
+use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::error::Result;
 use crate::model::CollectionName;
 use crate::weaviate::{Client, TenantStatus};
@@ -27,7 +27,7 @@ pub(crate) enum Renewal {
 impl Renewal {
     /// Reads the witnesses in active tenants again, and returns those that were rewritten, with their new creation
     /// times. The list is empty if this rule does not let the job accept the new times.
-    pub(super) async fn witnesses(
+    pub(super) async fn read_renewed_witnesses(
         self,
         client: &Client,
         name: &CollectionName,
@@ -39,7 +39,7 @@ impl Renewal {
         }
         let mut active = marks.witness_tenants();
         if !active.is_empty() {
-            active = with_status(client, name, &active, TenantStatus::Hot).await?;
+            active = tenants_with_status(client, name, &active, TenantStatus::Hot).await?;
         }
         for old in &marks.witnesses {
             let key = old.key.clone();

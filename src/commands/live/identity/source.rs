@@ -3,7 +3,7 @@
 //! A copy works on two live collections. The job's state records the server of the target, as for a restore. This
 //! module stores the server of the source beside it, and lets the same checks run on the source.
 
-use super::{Marks, Same, mark_again};
+use super::{Marks, Same, adopt_current_collection};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::journal::{JobFolder, Note, Reached, State};
@@ -11,11 +11,11 @@ use crate::model::CollectionName;
 use crate::weaviate::Client;
 
 /// The note in the state of a copy that holds the address of the source server.
-const ADDRESS: Note<String> = Note::named("source address");
+const SOURCE_ADDRESS: Note<String> = Note::named("source address");
 
 /// Records in the state of a copy the address of the source server, and how the command has reached that server.
-pub(crate) fn note_source(state: &mut State, client: &Client, reached: Option<&Reached>) {
-    ADDRESS.set(state, &client.address().to_owned());
+pub(crate) fn record_source_address(state: &mut State, client: &Client, reached: Option<&Reached>) {
+    SOURCE_ADDRESS.set(state, &client.address().to_owned());
     state.source_reached = reached.cloned();
 }
 
@@ -23,7 +23,7 @@ pub(crate) fn note_source(state: &mut State, client: &Client, reached: Option<&R
 /// of address and identity, which read the target's fields, then apply to the source.
 pub fn as_source(state: &State) -> Result<State> {
     let mut state = state.clone();
-    state.address = ADDRESS.of(&state)?;
+    state.address = SOURCE_ADDRESS.of(&state)?;
     state.reached = state.source_reached.take();
     let identity = &mut state.spec.identity;
     identity.target.clone_from(&identity.source);
@@ -43,16 +43,16 @@ pub(crate) async fn record_source_move(
     if !session.is_moved {
         return Ok(());
     }
-    folder.update_state(|state| note_source(state, client, reached))?;
+    folder.update_state(|state| record_source_address(state, client, reached))?;
     match same.is_yes() {
         true => Ok(()),
         false => {
-            mark_again(
+            adopt_current_collection(
                 session,
                 folder,
                 client,
                 name,
-                Marks::of_source(folder, name)?,
+                Marks::read_for_copy_source(folder, name)?,
             )
             .await
         }

@@ -25,16 +25,19 @@ pub(crate) async fn first_witnesses(
     source: &CollectionSource,
 ) -> Result<Vec<Witness>> {
     let first = reconcile::first(policy, source, MAX_FIRST_WITNESSES).await?;
-    Ok(witnesses(first).collect())
+    Ok(objects_as_witnesses(first).collect())
 }
 
 /// Chooses witnesses from the first objects of several of the given active tenants, which are picked from all over the
 /// list. So an application that rewrites or deletes one tenant does not destroy all witnesses.
-pub(crate) async fn spread_witnesses(live: &Handle, tenants: &[Tenant]) -> Result<Vec<Witness>> {
+pub(crate) async fn witnesses_across_tenants(
+    live: &Handle,
+    tenants: &[Tenant],
+) -> Result<Vec<Witness>> {
     if tenants == [Tenant::NONE] {
         return first_witnesses(
             &live.policy,
-            &live.source(Fields::ListedKeys, [Tenant::NONE]),
+            &live.source(Fields::KeysOverRest, [Tenant::NONE]),
         )
         .await;
     }
@@ -46,7 +49,7 @@ pub(crate) async fn spread_witnesses(live: &Handle, tenants: &[Tenant]) -> Resul
     let mut found = Vec::new();
     order.sort_by_key(|at| at % tenants.len().div_ceil(MAX_FIRST_WITNESSES));
     for at in order {
-        let source = live.source(Fields::ListedKeys, [tenants[at].clone()]);
+        let source = live.source(Fields::KeysOverRest, [tenants[at].clone()]);
         match Pages::of(
             &live.policy,
             "read objects",
@@ -57,7 +60,7 @@ pub(crate) async fn spread_witnesses(live: &Handle, tenants: &[Tenant]) -> Resul
         .next()
         .await
         {
-            Ok(Some(page)) => found.extend(witnesses(page.times()?)),
+            Ok(Some(page)) => found.extend(objects_as_witnesses(page.times()?)),
             Err(error) if error.kind() != live.client.role().refused() => return Err(error),
             // The tenant was deactivated or deleted. Any other refusal occurs again when the job reads the objects.
             _ => {}
@@ -70,7 +73,7 @@ pub(crate) async fn spread_witnesses(live: &Handle, tenants: &[Tenant]) -> Resul
 }
 
 /// Turns listed objects into witnesses, except those whose creation time is unknown.
-fn witnesses(objects: Vec<(Key, Times)>) -> impl Iterator<Item = Witness> {
+fn objects_as_witnesses(objects: Vec<(Key, Times)>) -> impl Iterator<Item = Witness> {
     let readable = objects.into_iter().filter(|(_, times)| times.created != 0);
     readable.map(|(key, times)| Witness {
         key,

@@ -3,7 +3,7 @@
 //! Such a collection may be only partly filled, which matters to a job that is about to read or change it. Only the
 //! jobs of this state directory are known.
 
-use crate::commands::live::identity::{Marks, Same, ask};
+use crate::commands::live::identity::{Marks, Same, identify_collection};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::job::{JobId, JobKind};
@@ -28,7 +28,7 @@ pub(crate) async fn unfinished_writers(
             && matches!(job.kind, JobKind::Restore | JobKind::Copy)
             && !job.is_repair()
             && job.targets().any(|target| target == name.as_str())
-            && writes_to(session, &state, client, name).await?
+            && job_writes_to_collection(session, &state, client, name).await?
         {
             writers.push(state);
         }
@@ -63,14 +63,14 @@ pub(crate) async fn warn_of_unfinished_writers(
 /// True if the job `state`, which has a target called `name`, still writes to the collection of that name on the server
 /// of `client`. The job may know that server under another address. If the collection cannot be identified, the address
 /// decides.
-async fn writes_to(
+async fn job_writes_to_collection(
     session: &Session,
     state: &State,
     client: &Client,
     name: &CollectionName,
 ) -> Result<bool> {
     let is_same_address = state.address.as_deref() == Some(client.address());
-    let key = Marks::key(&state.spec.identity, name);
+    let key = Marks::storage_key(&state.spec.identity, name);
     let text = session.state.identity_of(&state.job, key.as_deref());
     // A damaged job must not stop others; it reports the damage when it is resumed.
     let Ok(Some(marks)) = text.and_then(|text| text.as_deref().map(Marks::parse).transpose())
@@ -81,7 +81,7 @@ async fn writes_to(
     if marks.left.is_some() {
         return Ok(false);
     }
-    let same = ask(&session.context().policy, client, name, &marks).await?;
+    let same = identify_collection(&session.context().policy, client, name, &marks).await?;
     Ok(match same {
         Same::Yes(_) => true,
         Same::No(_) => false,

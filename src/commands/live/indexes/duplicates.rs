@@ -13,13 +13,13 @@ use crate::model::Key;
 use crate::weaviate::{Client, Embedding, Hit, Index, Query};
 
 /// The number of objects with the same vector from which even a healthy HNSW graph may fail to lead to every object.
-pub(super) const CROWD: usize = 32;
+pub(super) const HARMFUL_DUPLICATE_COUNT: usize = 32;
 /// The cosine distance within which an HFresh index may confuse two vectors. Weaviate 1.39 was seen to do so up to
 /// 0.014.
-const NEAR: f32 = 0.05;
+const NEAR_DUPLICATE_DISTANCE: f32 = 0.05;
 
 /// The largest group of search results that have the same distance. `hits` must be sorted by distance.
-fn largest_tie(hits: &[Hit]) -> &[Hit] {
+fn largest_group_with_equal_distance(hits: &[Hit]) -> &[Hit] {
     let ties = hits.chunk_by(|one, two| one.distance == two.distance);
     ties.max_by_key(|it| it.len()).unwrap_or_default()
 }
@@ -28,7 +28,7 @@ impl IndexCheck<'_> {
     /// True if near-duplicates of `vector` have taken the place of nearly every candidate in a search of an HFresh
     /// index, whose results are `hits`. `own` is the distance that the server reports for the wanted object itself.
     /// False for other indexes.
-    pub(super) fn is_filled_by_duplicates(
+    pub(super) fn are_results_filled_by_duplicates(
         &self,
         (index, vector): (&Index, &Embedding),
         own: f32,
@@ -43,14 +43,16 @@ impl IndexCheck<'_> {
             "l2-squared" => 2.0 * vector.numbers.iter().map(|it| it * it).sum::<f32>(),
             _ => 1.0,
         };
-        let near = hits.iter().filter(|it| it.distance - own <= NEAR * scale);
+        let near = hits
+            .iter()
+            .filter(|it| it.distance - own <= NEAR_DUPLICATE_DISTANCE * scale);
         // A few candidates may be other vectors, or deleted.
-        near.count() * 10 >= candidates.clamp(CROWD, super::PAGE) * 9
+        near.count() * 10 >= candidates.clamp(HARMFUL_DUPLICATE_COUNT, super::IDS_PER_SEARCH) * 9
     }
 
     /// The size of the largest group of equal vectors that one search with the highest limit finds in the tenant of
     /// `key`; 0 if the group is too small to harm the graph. The answer is cached for each tenant and index.
-    pub(super) async fn duplicates(
+    pub(super) async fn largest_duplicate_group_size(
         &self,
         node: &Client,
         key: &Key,
@@ -63,17 +65,17 @@ impl IndexCheck<'_> {
         }
         let wide = Query {
             with_distances: true,
-            ..self.query(key, by)
+            ..self.unfiltered_query(key, by)
         };
         let hits = self.search(node, wide).await?.unwrap_or_default();
-        let tie = largest_tie(&hits);
+        let tie = largest_group_with_equal_distance(&hits);
         let mut count = 0;
-        if tie.len() >= CROWD {
+        if tie.len() >= HARMFUL_DUPLICATE_COUNT {
             // Different vectors can have the same distance, above all with `hamming`.
             let some = tie[..2]
                 .iter()
                 .map(|it| Key::of(it.id).in_tenant(&key.tenant));
-            let mut stored = self.read(BTreeSet::from_iter(some));
+            let mut stored = self.object_reader(BTreeSet::from_iter(some));
             let mut values = Vec::new();
             while let Some(objects) = stored.next().await? {
                 values.extend(

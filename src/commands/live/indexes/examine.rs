@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::Fields;
-use crate::commands::live::indexes::{Findings, IndexCheck, Miss, PAGE, for_each};
+use crate::commands::live::indexes::{
+    Findings, IDS_PER_SEARCH, IndexCheck, Miss, map_concurrently,
+};
 use crate::error::{Reaction, Result};
 use crate::job::Bounds;
 use crate::model::{Key, ObjectId};
@@ -17,33 +19,36 @@ use crate::pipe::{Budget, Page, Suspicion};
 use crate::weaviate::{Client, CollectionSource, Embedding, Index, Points, VectorIndex};
 
 /// The size of a page when the index check reads a range of objects with their vectors.
-const READ: Budget = Budget::of(PAGE as u32, 4 << 20);
+const READ_BUDGET: Budget = Budget::of(IDS_PER_SEARCH as u32, 4 << 20);
 /// The maximum number of objects that the index check reads by their ids at once.
-const BY_ID: usize = 32;
+const OBJECTS_READ_BY_ID_AT_ONCE: usize = 32;
 /// The number of objects between two updates of the progress, while each object needs a search of its own.
-const COUNTED: usize = 200;
+const OBJECTS_PER_PROGRESS_STEP: usize = 200;
 /// The index check reads at most this many objects of a range of ids for each object that it wants. It reads the
 /// remaining objects by id.
-const MAX_DENSITY: usize = 8;
+const MAX_SCANNED_PER_WANTED_OBJECT: usize = 8;
 
 /// True if a single search that is filtered to the ids of a page shows which of those objects the index has.
-fn answers_for_pages(index: &VectorIndex) -> bool {
+fn can_check_page_in_one_search(index: &VectorIndex) -> bool {
     index
         .looks_up_below
-        .is_some_and(|cutoff| cutoff > PAGE as u64)
+        .is_some_and(|cutoff| cutoff > IDS_PER_SEARCH as u64)
 }
 
 /// Divides sorted keys into pages that each belong to one tenant and fit into one search.
-fn pages(keys: &[Key]) -> Vec<&[Key]> {
+fn split_into_pages(keys: &[Key]) -> Vec<&[Key]> {
     let tenants = keys.chunk_by(|one, two| one.tenant == two.tenant);
     tenants
-        .flat_map(|of_tenant| of_tenant.chunks(PAGE))
+        .flat_map(|of_tenant| of_tenant.chunks(IDS_PER_SEARCH))
         .collect()
 }
 
 /// The objects that have a finite vector or coordinates for this index, each with that value. Only such objects can be
 /// searched for.
-fn having<'p>(objects: &'p [Points], index: &Index) -> Vec<(&'p Points, &'p Embedding)> {
+fn objects_with_searchable_value<'p>(
+    objects: &'p [Points],
+    index: &Index,
+) -> Vec<(&'p Points, &'p Embedding)> {
     let values = objects
         .iter()
         .filter_map(|it| Some((it, it.values.get(index)?)));
@@ -51,7 +56,7 @@ fn having<'p>(objects: &'p [Points], index: &Index) -> Vec<(&'p Points, &'p Embe
 }
 
 /// Builds a [`Miss`] in `index` for each of `objects` whose key is among `keys`, which must be sorted.
-fn misses_of(objects: &[Points], index: &Index, keys: &[Key]) -> Vec<Miss> {
+fn misses_for_keys(objects: &[Points], index: &Index, keys: &[Key]) -> Vec<Miss> {
     let missed = objects
         .iter()
         .filter(|it| keys.binary_search(&it.key).is_ok());
@@ -69,21 +74,21 @@ impl IndexCheck<'_> {
     /// Checks the objects with these sorted `keys`, and adds to `found` those that searches miss or that are not
     /// stored. With `are_suspects`, each object also gets a search of its own in the graphs that must lead to every
     /// object.
-    pub(super) async fn examine(
+    pub(super) async fn examine_objects(
         &self,
         keys: &[Key],
         are_suspects: bool,
         found: &mut Findings,
     ) -> Result<()> {
-        self.let_settle().await?;
+        self.wait_for_indexes_to_settle().await?;
         let expires = self.live.definition.has_ttl()?;
-        for page in pages(keys) {
-            let mut stored = self.read(self.not_shown(page).await?);
+        for page in split_into_pages(keys) {
+            let mut stored = self.object_reader(self.keys_not_found_by_probes(page).await?);
             let before = found.misses.len();
             while let Some(objects) = stored.next().await? {
                 let mut misses = BTreeSet::new();
                 for node in self.live.client.searchers(&self.live.name) {
-                    misses.extend(self.misses_at(node, &objects, expires).await?);
+                    misses.extend(self.misses_at_node(node, &objects, expires).await?);
                 }
                 found.misses.extend(misses);
             }
@@ -96,7 +101,7 @@ impl IndexCheck<'_> {
             let mut suspects = if are_suspects {
                 page.iter().cloned().collect()
             } else {
-                Box::pin(self.outside_of_small_graphs(page)).await?
+                Box::pin(self.keys_unreachable_in_small_graphs(page)).await?
             };
             for key in found.misses[before..]
                 .iter()
@@ -105,9 +110,10 @@ impl IndexCheck<'_> {
             {
                 suspects.remove(key);
             }
-            found
-                .misses
-                .extend(Box::pin(self.cut_off(suspects, &self.exact_graphs())).await?);
+            found.misses.extend(
+                Box::pin(self.find_unreachable_in_tenant(suspects, &self.lossless_graph_indexes()))
+                    .await?,
+            );
             found.absent.append(&mut stored.absent);
         }
         Ok(())
@@ -115,7 +121,7 @@ impl IndexCheck<'_> {
 
     /// The keys of a page that need a closer check, because searches with the remembered probe vectors do not show them
     /// to be in every index. Returns all keys if a probe is missing or the collection has a geo index.
-    async fn not_shown(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
+    async fn keys_not_found_by_probes(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
         let probe = |it: &VectorIndex| {
             let index = Index::Vector(it.name.clone());
             let (tenant, probe) = self.probes.lock().get(&index)?.clone();
@@ -131,7 +137,10 @@ impl IndexCheck<'_> {
         let mut open = BTreeSet::new();
         for node in self.live.client.searchers(&self.live.name) {
             for (index, probe) in &probes {
-                open.extend(self.lacked(node, (index, probe), page.to_vec()).await?);
+                open.extend(
+                    self.keys_not_found_by_id_filter(node, (index, probe), page.to_vec())
+                        .await?,
+                );
             }
         }
         Ok(open)
@@ -139,7 +148,7 @@ impl IndexCheck<'_> {
 
     /// Finds which of `objects`, all of one tenant, the indexes of one node lack. `expires` is true if the collection
     /// has a time to live.
-    async fn misses_at(
+    async fn misses_at_node(
         &self,
         node: &Client,
         objects: &[Points],
@@ -150,18 +159,19 @@ impl IndexCheck<'_> {
         let mut not_by_id: BTreeSet<Key> = objects.iter().map(|it| it.key.clone()).collect();
         for vector in &self.indexes.vectors {
             let index = Index::Vector(vector.name.clone());
-            let values = having(objects, &index);
+            let values = objects_with_searchable_value(objects, &index);
             let keys = match values.first() {
-                Some((first, probe)) if answers_for_pages(vector) => {
+                Some((first, probe)) if can_check_page_in_one_search(vector) => {
                     let known = (first.key.tenant.clone(), (*probe).clone());
                     self.probes.lock().insert(index.clone(), known);
                     let keys: Vec<Key> = values.iter().map(|it| it.0.key.clone()).collect();
                     not_by_id.retain(|key| keys.binary_search(key).is_err());
-                    self.lacked(node, (&index, probe), keys).await?
+                    self.keys_not_found_by_id_filter(node, (&index, probe), keys)
+                        .await?
                 }
                 _ => {
                     let trusts_ids = vector.looks_up_below.is_some();
-                    self.not_found_alone(node, &index, objects, trusts_ids)
+                    self.keys_not_found_by_own_value(node, &index, objects, trusts_ids)
                         .await?
                 }
             };
@@ -169,13 +179,19 @@ impl IndexCheck<'_> {
         }
         for property in &self.indexes.geo {
             let index = Index::Geo(property.clone());
-            let keys = self.not_found_alone(node, &index, objects, false).await?;
+            let keys = self
+                .keys_not_found_by_own_value(node, &index, objects, false)
+                .await?;
             lacked.push((index, keys));
         }
         if expires {
             not_by_id = lacked.iter().flat_map(|it| it.1.clone()).collect();
         }
-        let hidden = self.lacked(node, (&Index::Ids, &no_value), Vec::from_iter(not_by_id));
+        let hidden = self.keys_not_found_by_id_filter(
+            node,
+            (&Index::Ids, &no_value),
+            Vec::from_iter(not_by_id),
+        );
         let hidden = hidden.await?;
         if expires {
             // Every search leaves out an object that has expired.
@@ -187,21 +203,21 @@ impl IndexCheck<'_> {
         }
         Ok(lacked
             .iter()
-            .flat_map(|(index, keys)| misses_of(objects, index, keys))
+            .flat_map(|(index, keys)| misses_for_keys(objects, index, keys))
             .collect())
     }
 
     /// The keys of those `objects` that a search for the object's own vector or coordinates does not find in `index`.
-    async fn not_found_alone(
+    async fn keys_not_found_by_own_value(
         &self,
         node: &Client,
         index: &Index,
         objects: &[Points],
         trusts_ids: bool,
     ) -> Result<Vec<Key>> {
-        let values = having(objects, index);
-        let finds = for_each(&values, |(it, value)| {
-            self.finds(node, &it.key, (index, value), trusts_ids)
+        let values = objects_with_searchable_value(objects, index);
+        let finds = map_concurrently(&values, |(it, value)| {
+            self.is_found_by_own_value(node, &it.key, (index, value), trusts_ids)
         });
         let finds = finds.await?;
         let missed = values.iter().zip(finds).filter(|(_, is_found)| !is_found);
@@ -210,19 +226,21 @@ impl IndexCheck<'_> {
 
     /// Searches for each object with its own vector, and returns those that a graph index does not lead to. `keys` must
     /// be sorted. A quantized graph may have some such objects even if it is healthy.
-    pub async fn unreachable(&self, keys: &[Key]) -> Result<Vec<Miss>> {
+    pub async fn find_unreachable_objects(&self, keys: &[Key]) -> Result<Vec<Miss>> {
         let graphs = self.indexes.vectors.iter().filter(|it| it.is_metric_graph);
         let graphs: Vec<Index> = graphs.map(|it| Index::Vector(it.name.clone())).collect();
         let mut found = BTreeSet::new();
         let keys = if graphs.is_empty() { &[] } else { keys };
-        let mut counter = self.count("search for single objects", keys.len());
-        for page in pages(keys)
+        let mut counter = self.start_counter("search for single objects", keys.len());
+        for page in split_into_pages(keys)
             .into_iter()
-            .flat_map(|it| it.chunks(COUNTED))
+            .flat_map(|it| it.chunks(OBJECTS_PER_PROGRESS_STEP))
             .collect::<Vec<_>>()
         {
-            let misses = Box::pin(self.cut_off(page.iter().cloned().collect(), &graphs)).await?;
-            counter.add(page.len());
+            let misses =
+                Box::pin(self.find_unreachable_in_tenant(page.iter().cloned().collect(), &graphs))
+                    .await?;
+            counter.add_done(page.len());
             found.extend(misses);
         }
         Ok(Vec::from_iter(found))
@@ -230,22 +248,32 @@ impl IndexCheck<'_> {
 
     /// Searches for each of these objects of one tenant with its own vector, and returns those that one of `graphs`
     /// does not lead to.
-    async fn cut_off(&self, mut keys: BTreeSet<Key>, graphs: &[Index]) -> Result<BTreeSet<Miss>> {
+    async fn find_unreachable_in_tenant(
+        &self,
+        mut keys: BTreeSet<Key>,
+        graphs: &[Index],
+    ) -> Result<BTreeSet<Miss>> {
         keys.retain(|_| !graphs.is_empty());
-        let mut stored = self.read(keys);
+        let mut stored = self.object_reader(keys);
         let mut misses = BTreeSet::new();
         while let Some(objects) = stored.next().await? {
             for node in self.live.client.searchers(&self.live.name) {
                 for index in graphs {
-                    let keys = self.not_found_alone(node, index, &objects, false).await?;
-                    let mut values = having(&objects, index).into_iter();
+                    let keys = self
+                        .keys_not_found_by_own_value(node, index, &objects, false)
+                        .await?;
+                    let mut values = objects_with_searchable_value(&objects, index).into_iter();
                     let Some((first, value)) = values.find(|it| keys.contains(&it.0.key)) else {
                         continue;
                     };
-                    let duplicates =
-                        Box::pin(self.duplicates(node, &first.key, (index, value))).await?;
+                    let duplicates = Box::pin(self.largest_duplicate_group_size(
+                        node,
+                        &first.key,
+                        (index, value),
+                    ))
+                    .await?;
                     misses.extend(
-                        misses_of(&objects, index, &keys)
+                        misses_for_keys(&objects, index, &keys)
                             .into_iter()
                             .map(|it| Miss {
                                 is_cut_off: true,
@@ -260,10 +288,10 @@ impl IndexCheck<'_> {
     }
 
     /// Returns those of the sorted `keys` whose objects were updated at or after `time`, by the server's clock.
-    pub async fn updated_since(&self, keys: &[Key], time: i64) -> Result<Vec<Key>> {
+    pub async fn keys_updated_since(&self, keys: &[Key], time: i64) -> Result<Vec<Key>> {
         let mut found = BTreeSet::new();
-        for page in pages(keys) {
-            let mut stored = self.read(page.iter().cloned().collect());
+        for page in split_into_pages(keys) {
+            let mut stored = self.object_reader(page.iter().cloned().collect());
             while let Some(objects) = stored.next().await? {
                 found.extend(
                     objects
@@ -277,7 +305,7 @@ impl IndexCheck<'_> {
     }
 
     /// Returns a reader for the vectors and coordinates of the `wanted` objects, which must belong to one tenant.
-    pub(super) fn read(&self, wanted: BTreeSet<Key>) -> StoredObjects<'_> {
+    pub(super) fn object_reader(&self, wanted: BTreeSet<Key>) -> StoredObjectReader<'_> {
         let tenant = wanted.first().map(|key| key.tenant.clone());
         let source = Arc::new(self.live.source(Fields::All, tenant));
         let before = |key: &Key| {
@@ -286,15 +314,15 @@ impl IndexCheck<'_> {
         };
         let (after, until) = (wanted.first().and_then(before), wanted.last().cloned());
         let range = vec![Bounds::Keys { after, until }];
-        StoredObjects {
+        StoredObjectReader {
             check: self,
-            range: self.live.pages(source.clone(), range, READ),
-            allowance: if wanted.len() > MAX_DENSITY {
-                wanted.len() * MAX_DENSITY
+            range: self.live.pages(source.clone(), range, READ_BUDGET),
+            allowance: if wanted.len() > MAX_SCANNED_PER_WANTED_OBJECT {
+                wanted.len() * MAX_SCANNED_PER_WANTED_OBJECT
             } else {
                 0
             },
-            by_id: BY_ID,
+            by_id: OBJECTS_READ_BY_ID_AT_ONCE,
             source,
             wanted,
             absent: Vec::new(),
@@ -304,7 +332,7 @@ impl IndexCheck<'_> {
 
 /// Reads chosen objects of one tenant, page by page. It scans their range of ids while enough of the objects there are
 /// wanted, and reads the rest by id.
-pub(super) struct StoredObjects<'a> {
+pub(super) struct StoredObjectReader<'a> {
     check: &'a IndexCheck<'a>,
     source: Arc<CollectionSource>,
     range: Pages<Arc<CollectionSource>>,
@@ -319,7 +347,7 @@ pub(super) struct StoredObjects<'a> {
     absent: Vec<Key>,
 }
 
-impl StoredObjects<'_> {
+impl StoredObjectReader<'_> {
     /// Reads the next group of wanted objects, sorted by key; `None` once all have been read. A group may be empty.
     pub async fn next(&mut self) -> Result<Option<Vec<Points>>> {
         self.check.session.stop.check()?;
@@ -330,7 +358,7 @@ impl StoredObjects<'_> {
             && let Some(page) = self.range.next().await?
         {
             self.allowance = self.allowance.saturating_sub(page.objects_read());
-            return self.take(&page).map(Some);
+            return self.take_wanted_objects(&page).map(Some);
         }
         let most = self.by_id.min(self.check.live.rate.most_objects());
         let mut keys: Vec<Key> = self.wanted.iter().take(most).cloned().collect();
@@ -345,7 +373,7 @@ impl StoredObjects<'_> {
                 self.by_id = keys.len() / 2;
                 keys.truncate(self.by_id);
             } else if suspicion.grows_certain(&error) && error.reaction() == Reaction::Suspect {
-                self.skip(&keys[0]);
+                self.skip_unreadable_object(&keys[0]);
                 return Ok(Some(Vec::new()));
             } else {
                 tries.pause(error).await?;
@@ -356,25 +384,27 @@ impl StoredObjects<'_> {
             .rate
             .wait(&page, &self.check.live.policy)
             .await?;
-        let objects = self.take(&page)?;
+        let objects = self.take_wanted_objects(&page)?;
         self.absent
             .extend(keys.iter().filter_map(|key| self.wanted.take(key)));
         Ok(Some(objects))
     }
 
     /// Returns the vectors and coordinates of the wanted objects in a page, and marks those objects as read.
-    fn take(&mut self, page: &Page) -> Result<Vec<Points>> {
-        page.unreadable.iter().for_each(|it| self.skip(&it.key));
+    fn take_wanted_objects(&mut self, page: &Page) -> Result<Vec<Points>> {
+        page.unreadable
+            .iter()
+            .for_each(|it| self.skip_unreadable_object(&it.key));
         let mut objects = Points::of(&*page.objects, &self.check.indexes.geo)?;
         objects.retain(|it| self.wanted.remove(&it.key));
         Ok(objects)
     }
 
     /// Gives up on an object that the server cannot return, and notes that the check has left out such objects.
-    fn skip(&mut self, key: &Key) {
+    fn skip_unreadable_object(&mut self, key: &Key) {
         if self.wanted.remove(key) {
             self.check
-                .note("objects that the server cannot return were not searched for".to_owned());
+                .note_gap("objects that the server cannot return were not searched for".to_owned());
         }
     }
 }

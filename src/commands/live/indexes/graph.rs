@@ -15,7 +15,7 @@ use crate::weaviate::Index;
 impl IndexCheck<'_> {
     /// The graph indexes that must lead to every object, so that it is a fault if a search for an object's own vector
     /// does not find it.
-    pub(super) fn exact_graphs(&self) -> Vec<Index> {
+    pub(super) fn lossless_graph_indexes(&self) -> Vec<Index> {
         let graphs = self
             .indexes
             .vectors
@@ -26,19 +26,22 @@ impl IndexCheck<'_> {
 
     /// Forgets which objects the small graphs were seen to lead to. Call this before the same objects are checked
     /// again.
-    pub fn forget_graphs(&self) {
+    pub fn forget_reachable_ids(&self) {
         *self.reached.lock() = None;
     }
 
     /// The keys of a page that a small graph index did not lead to when the check first searched their tenant. A graph
     /// is small if one search returns all that it leads to. The page must have been examined, which provides the
     /// vectors to search with.
-    pub(super) async fn outside_of_small_graphs(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
+    pub(super) async fn keys_unreachable_in_small_graphs(
+        &self,
+        page: &[Key],
+    ) -> Result<BTreeSet<Key>> {
         let tenant = &page[0].tenant;
         let known = self.reached.lock().take().filter(|it| it.0 == *tenant);
         let reached = match known {
             Some((_, reached)) => reached,
-            None => self.reached_in_tenant_of(&page[0]).await?,
+            None => self.reachable_ids_per_small_graph(&page[0]).await?,
         };
         let is_outside = |key: &&Key| reached.iter().any(|ids| !ids.contains(&key.id));
         let outside = page.iter().filter(is_outside).cloned().collect();
@@ -48,18 +51,20 @@ impl IndexCheck<'_> {
 
     /// The ids that each graph index leads to in the tenant of `key`, as one set for each graph and server address. A
     /// graph that is too large for one search to list is left out.
-    async fn reached_in_tenant_of(&self, key: &Key) -> Result<Vec<HashSet<ObjectId>>> {
+    async fn reachable_ids_per_small_graph(&self, key: &Key) -> Result<Vec<HashSet<ObjectId>>> {
         let mut all = Vec::new();
-        for index in self.exact_graphs() {
+        for index in self.lossless_graph_indexes() {
             let probe = self.probes.lock().get(&index).cloned();
             let Some((_, probe)) = probe.filter(|it| it.0 == key.tenant) else {
                 continue;
             };
             for node in self.live.client.searchers(&self.live.name) {
-                let hits = self.search(node, self.query(key, (&index, &probe))).await?;
+                let hits = self
+                    .search(node, self.unfiltered_query(key, (&index, &probe)))
+                    .await?;
                 // An answer that reaches the limit may be a little shorter than that, because it lacks the objects that
                 // applications have changed during the search.
-                let whole = hits.filter(|hits| hits.len() < self.limit() / 10 * 9);
+                let whole = hits.filter(|hits| hits.len() < self.max_search_results() / 10 * 9);
                 all.extend(whole.map(|hits| hits.iter().map(|it| it.id).collect()));
             }
         }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::session::Session;
-use crate::commands::session::counter::Counter;
+use crate::commands::session::counter::ProgressCounter;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::JobKind;
@@ -37,7 +37,7 @@ pub(crate) fn recorded_doubts(folder: &JobFolder, collection: &str) -> Result<Do
 
 /// Creates the `Mender` that has objects of one collection indexed again, and that keeps its doubts in the job's
 /// folder. An attempt must have only one for each collection.
-pub(crate) fn mender_of(
+pub(crate) fn open_mender(
     client: &Arc<Client>,
     folder: &Arc<JobFolder>,
     definition: &Definition,
@@ -52,7 +52,7 @@ pub(crate) fn mender_of(
 
 /// The targets of a job in which an object may still have a nudged vector or coordinates, each with its recorded
 /// doubts.
-fn with_nudges(folder: &JobFolder) -> Result<Vec<(CollectionName, Doubts)>> {
+fn targets_with_nudges(folder: &JobFolder) -> Result<Vec<(CollectionName, Doubts)>> {
     let mut all = Vec::new();
     let identity = folder.state()?.spec.identity;
     for name in identity
@@ -69,19 +69,19 @@ fn with_nudges(folder: &JobFolder) -> Result<Vec<(CollectionName, Doubts)>> {
 
 /// True if the job may have left an object with a nudged value, so that `undo_nudges` needs the server.
 pub(crate) fn has_nudges(folder: &JobFolder) -> Result<bool> {
-    Ok(!with_nudges(folder)?.is_empty())
+    Ok(!targets_with_nudges(folder)?.is_empty())
 }
 
 /// Restores the true vector or coordinates of every object that the job has left with a nudge. Call this before the
 /// job's objects are compared with anything, and before the job is deleted. The collection needs no identity check,
 /// because the nudged value itself proves that the object is the job's.
-pub(crate) async fn put_back(
+pub(crate) async fn undo_nudges(
     session: &Session,
     client: &Arc<Client>,
     folder: &JobFolder,
 ) -> Result<()> {
-    for (name, doubts) in with_nudges(folder)? {
-        let policy = session.first_contact();
+    for (name, doubts) in targets_with_nudges(folder)? {
+        let policy = session.first_contact_policy();
         ServerHandle::new(&policy, client).meta().await?;
         let found = ServerHandle::new(&policy, client).collection(&name);
         let Collection::Found(definition) = found.await? else {
@@ -93,9 +93,9 @@ pub(crate) async fn put_back(
         let tenants: Vec<&[Key]> = keys.chunk_by(|one, two| one.tenant == two.tenant).collect();
         let policy = session.context().policy;
         let scope = TenantScope::new(&policy, folder, client, &name);
-        let mut counter = Counter::start(session, "repair interrupted writes", keys.len());
+        let mut counter = ProgressCounter::start(session, "repair interrupted writes", keys.len());
         for keys in tenants {
-            Box::pin(put_back_in_tenant(
+            Box::pin(undo_nudges_in_tenant(
                 &scope,
                 &policy,
                 &mender,
@@ -110,12 +110,12 @@ pub(crate) async fn put_back(
 
 /// Restores the true values of nudged objects of one tenant, and activates the tenant for that if necessary. A tenant
 /// that was activated is deactivated again even after a failure.
-async fn put_back_in_tenant(
+async fn undo_nudges_in_tenant(
     scope: &TenantScope<'_>,
     policy: &Policy,
     mender: &Mender,
     keys: &[Key],
-    counter: &mut Counter<'_>,
+    counter: &mut ProgressCounter<'_>,
 ) -> Result<()> {
     let tenants = Vec::from_iter(keys[0].tenant.name().map(str::to_owned));
     let work = async {
@@ -123,16 +123,16 @@ async fn put_back_in_tenant(
             policy
                 .run("put vectors back", || mender.put_back(some))
                 .await?;
-            counter.add(some.len());
+            counter.add_done(some.len());
         }
         Ok(())
     };
-    scope.with_active(&tenants, work).await
+    scope.with_tenants_active(&tenants, work).await
 }
 
 /// Tells the user who cancels an unfinished job that searches may miss objects in its targets, and how to find those
 /// objects. The `missing` collections are not mentioned.
-pub(crate) fn warn_of_holes(
+pub(crate) fn warn_of_unindexed_objects(
     session: &Session,
     folder: &JobFolder,
     missing: &[CollectionName],

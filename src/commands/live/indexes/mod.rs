@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::live::handle::Handle;
 use crate::commands::session::Session;
-use crate::commands::session::counter::Counter;
+use crate::commands::session::counter::ProgressCounter;
 use crate::count::counted;
 use crate::engine::Permit;
 use crate::error::{Error, Result};
@@ -32,40 +32,40 @@ use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
 pub(crate) use interrupted::{
-    DOUBTS, has_nudges, mender_of, put_back, recorded_doubts, warn_of_holes,
+    DOUBTS, has_nudges, open_mender, recorded_doubts, undo_nudges, warn_of_unindexed_objects,
 };
-pub(crate) use training::{Filled, Trainer};
+pub(crate) use training::{FillProgress, Trainer};
 pub(crate) use training_sink::{EarlyTraining, SourceTraining, TrainingSink};
 
 /// The maximum number of ids in the filter of one search.
-const PAGE: usize = 1_000;
+const IDS_PER_SEARCH: usize = 1_000;
 /// The server's default limit for the results of a search.
 const MAX_RESULTS: usize = 10_000;
 /// The number of keys that the index check takes from its input and sorts together, before it divides them into pages.
-const SORTED: usize = 4 * PAGE;
+const KEYS_SORTED_AT_ONCE: usize = 4 * IDS_PER_SEARCH;
 /// The number of findings at which the index check stops and returns them as one portion, which bounds its memory.
-const PORTION: usize = 10_000;
+const FINDINGS_PER_PORTION: usize = 10_000;
 /// The number of small requests that the index check sends at the same time.
-const AT_ONCE: usize = 8;
+const CONCURRENT_REQUESTS: usize = 8;
 /// How often an object that searches miss is indexed again before it is reported as a finding.
 pub(crate) const MAX_MENDS: usize = 3;
 /// The number of consecutive rounds of checking and mending without progress after which the repair of an index gives
 /// up. A round makes progress if it has to mend fewer objects than every round before it.
-const IDLE_ROUNDS: usize = 8;
+const MAX_ROUNDS_WITHOUT_PROGRESS: usize = 8;
 /// The message for an index whose repair was given up, because each round of mending made searches miss other objects.
-pub(crate) const UNSTABLE: &str =
+pub(crate) const UNSTABLE_INDEX_MESSAGE: &str =
     "searches miss other objects after each repair; copy the collection to a new name";
 
 /// The words with which jobs, drills and `col check` report a stored object that an index lacks. This finding counts as
 /// damage.
-pub(crate) const MISSING: &str = "missing from the index";
+pub(crate) const MISSING_FROM_INDEX: &str = "missing from the index";
 /// The words with which jobs, drills and `col check` report an object that an index has, but that its graph does not
 /// lead to. This finding does not count as damage.
-pub(crate) const UNREACHED: &str = "indexed, but not reached by a search";
+pub(crate) const UNREACHED_BY_SEARCH: &str = "indexed, but not reached by a search";
 
 /// A message that names duplicate vectors as the reason why searches do not reach some objects. `count` is the number
 /// of objects with the same vector.
-pub(crate) fn blame_duplicates(count: usize) -> String {
+pub(crate) fn duplicate_vectors_message(count: usize) -> String {
     format!(
         "{} have the same vector, and such duplicates cut other objects off in an HNSW index, \
          whoever writes them; remove the duplicates, or use a flat index",
@@ -78,22 +78,22 @@ pub(crate) fn blame_duplicates(count: usize) -> String {
 /// Several rounds are needed because each mend may cost another object its place in the index: a graph can cut that
 /// object off, and before Weaviate 1.38.2 the update of a multi-vector removes a row of an older one.
 #[derive(Default)]
-pub(crate) struct Rounds {
+pub(crate) struct RepairRounds {
     /// The lowest number of objects that any round has had to mend.
     fewest: Option<u64>,
     /// The number of rounds since one had to mend fewer objects than all before it.
     idle: usize,
 }
 
-impl Rounds {
+impl RepairRounds {
     /// Records a round that has mended this many objects, and returns true if another round of checking and mending is
     /// worthwhile.
-    pub fn converge(&mut self, mended: u64) -> bool {
+    pub fn is_another_round_worthwhile(&mut self, mended: u64) -> bool {
         self.idle += 1;
         if self.fewest.is_none_or(|fewest| mended < fewest) {
             (self.fewest, self.idle) = (Some(mended), 0);
         }
-        self.idle < IDLE_ROUNDS
+        self.idle < MAX_ROUNDS_WITHOUT_PROGRESS
     }
 }
 
@@ -115,13 +115,13 @@ pub(crate) struct Miss {
 impl Miss {
     /// True if it is worthwhile to write the missed object more than once. The first rewrite repairs what a crash has
     /// left, but in a graph with many duplicates a further one would only cut off this or another object.
-    pub fn is_worth_repeating(&self) -> bool {
+    pub fn is_worth_rewriting_again(&self) -> bool {
         self.duplicates == 0
     }
 }
 
 /// The keys of the objects that searches have missed, sorted and without repeats.
-pub(crate) fn keys_of(misses: &[Miss]) -> Vec<Key> {
+pub(crate) fn keys_of_misses(misses: &[Miss]) -> Vec<Key> {
     Vec::from_iter(BTreeSet::from_iter(misses.iter().map(|it| it.key.clone())))
 }
 
@@ -145,7 +145,7 @@ pub(crate) type OnFound<'a> = &'a mut (dyn FnMut(&[Key]) -> Result<()> + Send);
 /// What an index check was unable to verify, as sentences for the user.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Gaps {
+pub(crate) struct CheckGaps {
     /// Sentences about what was not checked because of limits of the method, of the API key's permissions, or of the
     /// known node addresses.
     pub notes: BTreeSet<String>,
@@ -155,8 +155,8 @@ pub(crate) struct Gaps {
     pub failures: BTreeSet<String>,
 }
 
-impl Gaps {
-    pub fn add(&mut self, other: Gaps) {
+impl CheckGaps {
+    pub fn add(&mut self, other: CheckGaps) {
         self.notes.extend(other.notes);
         self.refusals.extend(other.refusals);
         self.failures.extend(other.failures);
@@ -180,7 +180,7 @@ pub(crate) struct IndexCheck<'a> {
     given_up: Mutex<BTreeSet<(String, Index)>>,
     /// For each tenant and index, the cached size of its largest group of equal vectors; 0 if that group is harmless.
     duplicates: Mutex<BTreeMap<(Tenant, Index), usize>>,
-    gaps: Mutex<Gaps>,
+    gaps: Mutex<CheckGaps>,
     checked: AtomicU64,
     /// The number of objects that the progress display shows as checked, and their total if it is known.
     shown: Mutex<(u64, Option<u64>)>,
@@ -214,19 +214,19 @@ impl<'a> IndexCheck<'a> {
     }
 
     /// The number of keys that the index check has taken from its input so far.
-    pub fn checked(&self) -> u64 {
+    pub fn checked_key_count(&self) -> u64 {
         self.checked.load(Ordering::Relaxed)
     }
 
     /// Makes the progress display of the index check continue from `done` of `total` objects.
-    pub fn show_from(&self, done: u64, total: Option<u64>) {
+    pub fn set_progress(&self, done: u64, total: Option<u64>) {
         *self.shown.lock() = (done, total);
     }
 
     /// What the index check has been unable to verify so far, as sentences for the user.
-    pub fn gaps(&self) -> Gaps {
+    pub fn gaps(&self) -> CheckGaps {
         let mut gaps = self.gaps.lock().clone();
-        if self.checked() > 0 && self.has_unseen_replicas() {
+        if self.checked_key_count() > 0 && self.has_unchecked_replicas() {
             let note = "the indexes of the replicas were not checked one by one; \
                 `elysiactl col check` does that with a --node-url for each node";
             gaps.notes.insert(note.to_owned());
@@ -236,14 +236,14 @@ impl<'a> IndexCheck<'a> {
 
     /// True if the collection has more replicas than the check has node addresses. The index of a replica may then lack
     /// objects without any search of this check showing it.
-    pub fn has_unseen_replicas(&self) -> bool {
+    pub fn has_unchecked_replicas(&self) -> bool {
         let nodes = self.live.client.searchers(&self.live.name).len() - 1;
         let replication = self.live.client.replication(&self.live.name);
         replication.is_some_and(|it| nodes < it.factor)
     }
 
     /// Adds a sentence for the user about something that the index check could not verify.
-    pub fn note(&self, sentence: String) {
+    pub fn note_gap(&self, sentence: String) {
         self.gaps.lock().notes.insert(sentence);
     }
 
@@ -254,31 +254,32 @@ impl<'a> IndexCheck<'a> {
     }
 
     /// Announces to the user what is being done now, as a new stage.
-    fn say(&self, doing: &str) {
+    fn announce_stage(&self, doing: &str) {
         self.announce_again();
         self.session.reporter.event(&Event::Stage { doing });
     }
 
     /// Starts the progress counter of an activity with `total` items that interrupts the index check. The check
     /// announces itself again afterwards.
-    fn count(&self, doing: &str, total: usize) -> Counter<'a> {
+    fn start_counter(&self, doing: &str, total: usize) -> ProgressCounter<'a> {
         if total > 0 {
             self.announce_again();
         }
-        Counter::start(self.session, doing, total)
+        ProgressCounter::start(self.session, doing, total)
     }
 
     /// Checks the next `keys`, which may come in any order, until it has a full portion of findings or the keys end.
     /// Returns `None` once the keys have ended and no findings are left.
-    pub async fn next(
+    pub async fn next_findings(
         &self,
         keys: &mut impl KeyStream<Error = Error>,
         on_found: OnFound<'_>,
     ) -> Result<Option<Findings>> {
         let mut found = Findings::default();
-        while found.around.len().max(found.misses.len()) + found.absent.len() < PORTION {
+        while found.around.len().max(found.misses.len()) + found.absent.len() < FINDINGS_PER_PORTION
+        {
             let mut some = BTreeSet::new();
-            while some.len() < SORTED
+            while some.len() < KEYS_SORTED_AT_ONCE
                 && let Some((key, _)) = keys.next().await?
             {
                 some.insert(key);
@@ -289,7 +290,7 @@ impl<'a> IndexCheck<'a> {
             }
             self.checked.fetch_add(some.len() as u64, Ordering::Relaxed);
             if !self.is_announced.load(Ordering::Relaxed) {
-                self.say(&format!(
+                self.announce_stage(&format!(
                     "check that searches find the objects of `{}`",
                     self.live.name
                 ));
@@ -298,7 +299,7 @@ impl<'a> IndexCheck<'a> {
                 self.session.reporter.notice(Notice::Counted(done, total));
             }
             let some = Vec::from_iter(some);
-            self.examine(&some, false, &mut found).await?;
+            self.examine_objects(&some, false, &mut found).await?;
             if found.misses.is_empty() && found.absent.is_empty() {
                 on_found(&some)?;
             }
@@ -316,11 +317,11 @@ impl<'a> IndexCheck<'a> {
 
     /// Waits until the server has indexed its queued vectors, searches for the objects with these sorted `keys` again,
     /// and returns the misses, sorted.
-    pub async fn look_again(&self, keys: &[Key]) -> Result<Vec<Miss>> {
+    pub async fn search_again(&self, keys: &[Key]) -> Result<Vec<Miss>> {
         let mut found = Findings::default();
         let tenants = keys.iter().map(|it| it.tenant.clone());
-        self.wait_for_queue(&tenants.collect()).await?;
-        Box::pin(self.examine(keys, true, &mut found)).await?;
+        self.wait_for_indexing_queue(&tenants.collect()).await?;
+        Box::pin(self.examine_objects(keys, true, &mut found)).await?;
         found.misses.sort();
         Ok(found.misses)
     }
@@ -329,7 +330,11 @@ impl<'a> IndexCheck<'a> {
     ///
     /// Another program's batch is stored before it is indexed. So a miss counts only once the object is older than
     /// `grace`, or has been watched for that long.
-    pub async fn confirm(&self, mut misses: Vec<Miss>, grace: Duration) -> Result<Vec<Miss>> {
+    pub async fn confirm_misses(
+        &self,
+        mut misses: Vec<Miss>,
+        grace: Duration,
+    ) -> Result<Vec<Miss>> {
         let began = Instant::now();
         let mut confirmed = Vec::new();
         while !misses.is_empty() {
@@ -340,14 +345,19 @@ impl<'a> IndexCheck<'a> {
                 old = now.await?.unwrap_or(0) - grace.as_millis() as i64;
             }
             misses.sort();
-            let again = self.look_again(&keys_of(&misses)).await?.into_iter();
+            let again = self
+                .search_again(&keys_of_misses(&misses))
+                .await?
+                .into_iter();
             let is_sure = |it: &Miss| it.updated < old && misses.binary_search(it).is_ok();
             let (sure, open): (Vec<Miss>, Vec<Miss>) = again.partition(is_sure);
             confirmed.extend(sure);
             misses = if is_last { Vec::new() } else { open };
             if !misses.is_empty() {
-                self.pause(began.elapsed().min(grace.saturating_sub(began.elapsed())))
-                    .await?;
+                self.sleep_unless_stopped(
+                    began.elapsed().min(grace.saturating_sub(began.elapsed())),
+                )
+                .await?;
             }
         }
         confirmed.sort();
@@ -357,7 +367,7 @@ impl<'a> IndexCheck<'a> {
 
     /// Has the objects of confirmed misses indexed again, several times if necessary, and returns those that searches
     /// still miss. `is_first` is true unless an earlier round has mended the tenant.
-    pub async fn mend(
+    pub async fn reindex_until_found(
         &self,
         mender: &Mender,
         mut misses: Vec<Miss>,
@@ -366,13 +376,13 @@ impl<'a> IndexCheck<'a> {
         let mut left = Vec::new();
         for attempt in 0..MAX_MENDS {
             if attempt > 0 || !is_first {
-                left.extend(misses.extract_if(.., |it| !it.is_worth_repeating()));
+                left.extend(misses.extract_if(.., |it| !it.is_worth_rewriting_again()));
             }
-            let keys = keys_of(&misses);
+            let keys = keys_of_misses(&misses);
             if self.index_again(mender, &keys).await? == 0 {
                 break;
             }
-            misses = self.look_again(&keys).await?;
+            misses = self.search_again(&keys).await?;
         }
         misses.append(&mut left);
         misses.sort();
@@ -386,45 +396,45 @@ impl<'a> IndexCheck<'a> {
         let mut done = 0;
         let doing = format!("index objects of `{}` again", self.live.name);
         if !keys.is_empty() {
-            self.note_writes();
-            self.say(&doing);
+            self.note_unsettled_writes();
+            self.announce_stage(&doing);
         }
-        let mut counter = self.count(&doing, keys.len());
-        for some in keys.chunks(self.mended_at_once()) {
+        let mut counter = self.start_counter(&doing, keys.len());
+        for some in keys.chunks(self.reindex_batch_size()) {
             self.session.stop.check()?;
-            let _permit = self.before_mending(some).await?;
+            let _permit = self.wait_for_write_permit(some).await?;
             let stuck = self
                 .live
                 .policy
                 .run("index objects again", || Box::pin(mender.mend(some)));
             done += some.len() - stuck.await?.len();
-            counter.add(some.len());
+            counter.add_done(some.len());
         }
         Ok(done)
     }
 
     /// Repairs the objects with these keys, whose writes were interrupted, so that their doubts are ended.
-    pub async fn resolve(&self, mender: &Mender, keys: &[Key]) -> Result<()> {
-        let mut counter = self.count("repair interrupted writes", keys.len());
-        for some in keys.chunks(self.mended_at_once()) {
+    pub async fn repair_interrupted_writes(&self, mender: &Mender, keys: &[Key]) -> Result<()> {
+        let mut counter = self.start_counter("repair interrupted writes", keys.len());
+        for some in keys.chunks(self.reindex_batch_size()) {
             self.session.stop.check()?;
-            let _permit = self.before_mending(some).await?;
+            let _permit = self.wait_for_write_permit(some).await?;
             self.live
                 .policy
                 .run("index objects again", || mender.resolve(some))
                 .await?;
-            counter.add(some.len());
+            counter.add_done(some.len());
         }
         Ok(())
     }
 
     /// The number of objects that are indexed again in one step, within the limit of `--rate`.
-    fn mended_at_once(&self) -> usize {
+    fn reindex_batch_size(&self) -> usize {
         Mender::AT_ONCE.min(self.live.rate.most_objects())
     }
 
     /// Waits until `--rate` allows these objects to be written again, and returns the permit for the write.
-    async fn before_mending(&self, keys: &[Key]) -> Result<Permit<'_>> {
+    async fn wait_for_write_permit(&self, keys: &[Key]) -> Result<Permit<'_>> {
         let rate = &self.live.rate;
         rate.before_write(rate.estimate(keys.len()), &self.live.policy.stop)
             .await
@@ -432,21 +442,21 @@ impl<'a> IndexCheck<'a> {
 
     /// Notes that objects were written, so that the next search waits until the indexes show the lasting effect of the
     /// writes.
-    pub fn note_writes(&self) {
+    pub fn note_unsettled_writes(&self) {
         self.is_unsettled.store(true, Ordering::Relaxed);
     }
 
     /// Waits until the indexes show the lasting effect of the writes, if objects were written since the last search.
-    async fn let_settle(&self) -> Result<()> {
+    async fn wait_for_indexes_to_settle(&self) -> Result<()> {
         let time = self.indexes.settling_time(&self.live.client);
         if self.is_unsettled.swap(false, Ordering::Relaxed) && !time.is_zero() {
-            self.pause(time).await?;
+            self.sleep_unless_stopped(time).await?;
         }
         Ok(())
     }
 
     /// Sleeps for `time`, unless the job is stopped first.
-    async fn pause(&self, time: Duration) -> Result<()> {
+    async fn sleep_unless_stopped(&self, time: Duration) -> Result<()> {
         let pause = async {
             tokio::time::sleep(time).await;
             Ok(())
@@ -456,17 +466,19 @@ impl<'a> IndexCheck<'a> {
 }
 
 /// Runs `call` for each item, a few calls at the same time, and returns the results in the order of the items.
-fn for_each<'i, T: 'i, R, F: Future<Output = Result<R>>>(
+fn map_concurrently<'i, T: 'i, R, F: Future<Output = Result<R>>>(
     items: impl IntoIterator<Item = &'i T>,
     call: impl Fn(&'i T) -> F,
-) -> Calls<F, R> {
+) -> ConcurrentCalls<F, R> {
     use futures_util::{StreamExt, TryStreamExt, stream};
     let calls: Vec<F> = items.into_iter().map(call).collect();
-    stream::iter(calls).buffered(AT_ONCE).try_collect()
+    stream::iter(calls)
+        .buffered(CONCURRENT_REQUESTS)
+        .try_collect()
 }
 
 /// A future that runs several calls concurrently, and collects their results in order.
-type Calls<F, R> = futures_util::stream::TryCollect<
+type ConcurrentCalls<F, R> = futures_util::stream::TryCollect<
     futures_util::stream::Buffered<futures_util::stream::Iter<std::vec::IntoIter<F>>>,
     Vec<R>,
 >;
@@ -477,9 +489,15 @@ mod tests {
 
     #[test]
     fn rounds_go_on_while_fewer_objects_need_mending() {
-        let mut rounds = Rounds::default();
-        assert!((5..50).rev().all(|mended| rounds.converge(mended)));
-        let idle = (0..100).take_while(|_| rounds.converge(5)).count();
-        assert_eq!(idle, IDLE_ROUNDS - 1);
+        let mut rounds = RepairRounds::default();
+        assert!(
+            (5..50)
+                .rev()
+                .all(|mended| rounds.is_another_round_worthwhile(mended))
+        );
+        let idle = (0..100)
+            .take_while(|_| rounds.is_another_round_worthwhile(5))
+            .count();
+        assert_eq!(idle, MAX_ROUNDS_WITHOUT_PROGRESS - 1);
     }
 }

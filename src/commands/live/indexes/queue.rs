@@ -7,21 +7,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use crate::commands::live::indexes::{IndexCheck, for_each};
+use crate::commands::live::indexes::{IndexCheck, map_concurrently};
 use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::Tenant;
 use crate::weaviate::ShardIndexes;
 
 /// The time between two progress messages while the job waits for the server's indexing queue.
-const PROGRESS: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// An indexing queue whose length the API key may not see counts as stalled only after the wait has lasted this many
 /// times as long as the attempt before it.
-const BLIND_PATIENCE: u32 = 100;
+const UNSEEN_QUEUE_PATIENCE_FACTOR: u32 = 100;
 
 /// The delay before the server is polled again, in a wait that started at `began`. It grows with the wait, and is short
 /// at first because a migration may be blocking writes.
-pub(super) fn interval(began: Instant) -> Duration {
+pub(super) fn poll_interval(began: Instant) -> Duration {
     (began.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_secs(2))
 }
 
@@ -29,11 +29,11 @@ pub(super) fn interval(began: Instant) -> Duration {
 /// shard. Applications may keep a queue from ever being empty, but the server works it off in order, by at least as
 /// much as it shrinks.
 #[derive(Default)]
-struct Backlog(BTreeMap<(String, String), Queue>);
+struct Backlog(BTreeMap<(String, String), ShardQueue>);
 
 /// The indexing queue of one replica of a shard, as it was last seen.
 #[derive(Clone, Copy)]
-struct Queue {
+struct ShardQueue {
     /// The number of vectors in the indexing queue when it was last seen.
     length: u64,
     /// The most vectors that can still be in the indexing queue of those that it held at the start.
@@ -43,19 +43,19 @@ struct Queue {
 impl Backlog {
     /// Takes in the current lengths of the indexing queues, and returns how many of the vectors that were queued at the
     /// start may still be waiting.
-    fn left_after(&mut self, shards: Vec<ShardIndexes>) -> u64 {
+    fn update_and_count_remaining(&mut self, shards: Vec<ShardIndexes>) -> u64 {
         let mut left = 0;
         for shard in shards {
             let length = shard.vector_queue_length;
             let queue = self.0.entry((shard.node, shard.name));
-            let queue = queue.or_insert(Queue {
+            let queue = queue.or_insert(ShardQueue {
                 length,
                 ours: length,
             });
             let ours = queue
                 .ours
                 .saturating_sub(queue.length.saturating_sub(length));
-            *queue = Queue { length, ours };
+            *queue = ShardQueue { length, ours };
             left += ours;
         }
         left
@@ -64,7 +64,10 @@ impl Backlog {
 
 impl IndexCheck<'_> {
     /// The state of the indexes in each replica of the shards of these tenants; `None` if the API key may not see that.
-    async fn shards(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<Vec<ShardIndexes>>> {
+    async fn shard_indexes_of_tenants(
+        &self,
+        tenants: &BTreeSet<Tenant>,
+    ) -> Result<Option<Vec<ShardIndexes>>> {
         let shards = self.live.server().shard_indexes(&self.live.name).await?;
         let is_wanted = |it: &ShardIndexes| {
             tenants.contains(&Tenant::NONE) || tenants.contains(&Tenant::named(&it.name))
@@ -79,7 +82,7 @@ impl IndexCheck<'_> {
             Err(error) if error.reaction() == Reaction::Forbidden => {
                 let note = "not checked whether the server still builds the index: the key lacks \
                     the permission read_nodes";
-                self.note(note.to_owned());
+                self.note_gap(note.to_owned());
                 Ok(false)
             }
             answer => answer,
@@ -88,17 +91,17 @@ impl IndexCheck<'_> {
 
     /// How many vectors of these tenants wait in the server's indexing queues: `None` if none do, and `Some(0)` if some
     /// do but their number is unknown.
-    pub async fn queued(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<u64>> {
-        let Some(shards) = self.shards(tenants).await? else {
+    pub async fn queued_vector_count(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<u64>> {
+        let Some(shards) = self.shard_indexes_of_tenants(tenants).await? else {
             return Ok(self.is_indexing().await?.then_some(0));
         };
-        let left = Backlog::default().left_after(shards);
+        let left = Backlog::default().update_and_count_remaining(shards);
         Ok((left > 0).then_some(left))
     }
 
     /// Waits until the server has indexed the vectors of these tenants that are queued now. Returns true if the server
     /// was seen to have an indexing queue. Fails with [`Kind::Exhausted`] if a queue stalls.
-    pub async fn wait_for_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+    pub async fn wait_for_indexing_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         if self.indexes.is_empty() || tenants.is_empty() {
             return Ok(false);
         }
@@ -111,12 +114,12 @@ impl IndexCheck<'_> {
         let mut said = None::<Instant>;
         loop {
             let retries = self.live.policy.progress.retries();
-            let shards = self.shards(tenants).await?;
+            let shards = self.shard_indexes_of_tenants(tenants).await?;
             let has_queue = shards.iter().flatten().any(|it| it.has_queue);
-            let left = shards.map(|it| backlog.left_after(it));
+            let left = shards.map(|it| backlog.update_and_count_remaining(it));
             if self.live.policy.progress.retries() > retries {
                 // After a restart, a shard reports an empty queue until a request has loaded it.
-                self.load(tenants).await?;
+                self.load_shards(tenants).await?;
                 backlog = Backlog::default();
                 continue;
             }
@@ -127,14 +130,14 @@ impl IndexCheck<'_> {
                 moved = Instant::now();
             }
             let vectors = left.map_or("some vectors".to_owned(), |it| counted(it, "vector"));
-            if said.is_none_or(|at| at.elapsed() > PROGRESS) {
-                self.say(&format!(
+            if said.is_none_or(|at| at.elapsed() > PROGRESS_INTERVAL) {
+                self.announce_stage(&format!(
                     "wait until the server has indexed {vectors} of `{name}`"
                 ));
                 said = Some(Instant::now());
             }
-            if self.is_overdue(moved)
-                && (left.is_some() || began.elapsed() > worked * BLIND_PATIENCE)
+            if self.is_retry_time_exceeded(moved)
+                && (left.is_some() || began.elapsed() > worked * UNSEEN_QUEUE_PATIENCE_FACTOR)
             {
                 let message = format!(
                     "the server does not finish the index of `{name}`: it still has {vectors} in \
@@ -144,23 +147,23 @@ impl IndexCheck<'_> {
                     "look at the server's log and memory, or pass a longer --retry-for",
                 ));
             }
-            self.pause(interval(began)).await?;
+            self.sleep_unless_stopped(poll_interval(began)).await?;
         }
     }
 
     /// Flushes the indexes of these tenants, waits for the server's indexing queue, and flushes again if there is a
     /// queue: the server does not flush what the queue adds to a flat index. Returns false if the server does not allow
     /// the flush.
-    pub async fn drain_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
-        let is_flushed = self.flush(tenants).await?;
-        if self.wait_for_queue(tenants).await? {
-            return self.flush(tenants).await;
+    pub async fn drain_queue_and_flush(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        let is_flushed = self.flush_indexes(tenants).await?;
+        if self.wait_for_indexing_queue(tenants).await? {
+            return self.flush_indexes(tenants).await;
         }
         Ok(is_flushed)
     }
 
     /// True if more time has passed since `since` than `--retry-for` allows.
-    fn is_overdue(&self, since: Instant) -> bool {
+    fn is_retry_time_exceeded(&self, since: Instant) -> bool {
         self.live
             .policy
             .patience
@@ -168,14 +171,14 @@ impl IndexCheck<'_> {
     }
 
     /// Makes the server load the shards of these tenants, by listing one key of each.
-    async fn load(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    async fn load_shards(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let list = |tenant| self.live.server().first_keys(&self.live.name, tenant, 1);
-        for_each(tenants, list).await.map(drop)
+        map_concurrently(tenants, list).await.map(drop)
     }
 
     /// Has the server write the index logs of these tenants to their files, so that the indexes survive a crash of the
     /// server. Returns false if the server does not allow that.
-    pub async fn flush(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+    pub async fn flush_indexes(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         if self.indexes.is_empty() {
             return Ok(true);
         }
@@ -184,9 +187,9 @@ impl IndexCheck<'_> {
             let flush = move || Box::pin(self.live.client.flush(&self.live.name, tenant, shards));
             self.live.policy.run("flush the indexes", flush)
         };
-        let is_refused = for_each(tenants, flush).await?.contains(&false);
+        let is_refused = map_concurrently(tenants, flush).await?.contains(&false);
         if is_refused {
-            self.note(format!(
+            self.note_gap(format!(
                 "the indexes were not flushed, which needs writable shards and the permission \
                  delete_data; if the server crashes before the next write, run \
                  `elysiactl col check {}`",
@@ -198,11 +201,11 @@ impl IndexCheck<'_> {
 
     /// True if a crash of the server can lose vectors that its indexing queue has added to an index, although their
     /// batch was flushed.
-    pub async fn has_unsafe_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+    pub async fn can_crash_lose_queued_vectors(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         if self.indexes.are_flushed_by_queue(&self.live.client) {
             return Ok(false);
         }
-        let shards = self.shards(tenants).await?;
+        let shards = self.shard_indexes_of_tenants(tenants).await?;
         Ok(shards.is_none_or(|all| all.iter().any(|it| it.has_queue)))
     }
 }

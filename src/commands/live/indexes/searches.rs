@@ -7,27 +7,27 @@
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
-use crate::commands::live::indexes::duplicates::CROWD;
-use crate::commands::live::indexes::{IndexCheck, PAGE};
+use crate::commands::live::indexes::duplicates::HARMFUL_DUPLICATE_COUNT;
+use crate::commands::live::indexes::{IDS_PER_SEARCH, IndexCheck};
 use crate::error::{Kind, Reaction, Result};
 use crate::model::{Key, ObjectId};
 use crate::weaviate::{Client, Embedding, Hit, Index, Query};
 
 /// The number of results that the first search for an object's own vector asks for. The object is almost always among
 /// them.
-const FEW: u32 = 10;
+const FIRST_SEARCH_LIMIT: u32 = 10;
 /// How often a search that fails while the server is up is retried, before the failure is reported.
-const FAILURES: u32 = 8;
+const MAX_SEARCH_FAILURES: u32 = 8;
 
 impl IndexCheck<'_> {
     /// The most results that a search may ask for at this server, as far as the check has learnt.
-    pub(super) fn limit(&self) -> usize {
+    pub(super) fn max_search_results(&self) -> usize {
         self.limit.load(Ordering::Relaxed)
     }
 
     /// Builds a search of `index` for the value `near` in the tenant of `key`, without a filter and for as many results
     /// as possible.
-    pub(super) fn query<'q>(
+    pub(super) fn unfiltered_query<'q>(
         &'q self,
         key: &'q Key,
         (index, near): (&'q Index, &'q Embedding),
@@ -45,7 +45,7 @@ impl IndexCheck<'_> {
 
     /// Returns those of `keys`, all of one tenant, that a search filtered to their ids does not return. Their order is
     /// kept. Returns none if this node cannot search the index.
-    pub(super) async fn lacked(
+    pub(super) async fn keys_not_found_by_id_filter(
         &self,
         node: &Client,
         by: (&Index, &Embedding),
@@ -53,12 +53,12 @@ impl IndexCheck<'_> {
     ) -> Result<Vec<Key>> {
         let mut is_first = true;
         while let Some(key) = keys.first() {
-            let among = &spellings(&keys, !is_first);
+            let among = &id_spellings(&keys, !is_first);
             let limit = keys.len() as u32;
             let query = Query {
                 among,
                 limit,
-                ..self.query(key, by)
+                ..self.unfiltered_query(key, by)
             };
             let Some(hits) = self.search(node, query).await? else {
                 return Ok(Vec::new());
@@ -76,7 +76,7 @@ impl IndexCheck<'_> {
     /// True if a search for an object's own vector or coordinates finds the object, or if the results prove nothing
     /// because near-duplicates fill them. `trusts_ids` says that a search filtered to one id asks the index, so that a
     /// hit there is enough.
-    pub(super) async fn finds(
+    pub(super) async fn is_found_by_own_value(
         &self,
         node: &Client,
         key: &Key,
@@ -87,23 +87,23 @@ impl IndexCheck<'_> {
         let without_it =
             |hits: Option<Vec<Hit>>| hits.filter(|all| all.iter().all(|it| it.id != key.id));
         let few = Query {
-            limit: FEW,
-            ..self.query(key, by)
+            limit: FIRST_SEARCH_LIMIT,
+            ..self.unfiltered_query(key, by)
         };
         if is_vector && without_it(self.search(node, few).await?).is_none() {
             return Ok(true);
         }
         let many = Query {
-            limit: PAGE as u32,
+            limit: IDS_PER_SEARCH as u32,
             with_distances: is_vector,
-            ..self.query(key, by)
+            ..self.unfiltered_query(key, by)
         };
         let Some(others) = without_it(self.search(node, many).await?) else {
             return Ok(true);
         };
         let mut own = 0.0;
         if is_vector {
-            let among = &spellings(std::slice::from_ref(key), true);
+            let among = &id_spellings(std::slice::from_ref(key), true);
             match self
                 .search(
                     node,
@@ -124,11 +124,11 @@ impl IndexCheck<'_> {
         let tolerance = 1e-6 * f32::max(own.abs(), 1.0);
         let nearer = others.iter().filter(|it| it.distance <= own + tolerance);
         let twins = nearer.clone().filter(|it| it.distance >= own - tolerance);
-        let is_hidden = twins.count() >= CROWD
-            || nearer.count() >= self.limit().min(PAGE)
-            || self.is_filled_by_duplicates(by, own, &others);
+        let is_hidden = twins.count() >= HARMFUL_DUPLICATE_COUNT
+            || nearer.count() >= self.max_search_results().min(IDS_PER_SEARCH)
+            || self.are_results_filled_by_duplicates(by, own, &others);
         if is_hidden {
-            self.note(format!(
+            self.note_gap(format!(
                 "some objects could not be checked, because near-duplicates fill the results of \
                  searches by {}",
                 by.0
@@ -148,7 +148,7 @@ impl IndexCheck<'_> {
             if self.given_up.lock().contains(&place) {
                 return Ok(None);
             }
-            let limit = query.limit.min(self.limit() as u32);
+            let limit = query.limit.min(self.max_search_results() as u32);
             let error =
                 match Box::pin(self.live.client.hits_at(node, Query { limit, ..query })).await {
                     Ok(hits) => return Ok(hits),
@@ -160,7 +160,7 @@ impl IndexCheck<'_> {
             } else if error.is_unavailable() || error.kind() == Kind::Unauthorised && !is_forbidden
             {
                 tries.pause(error).await?;
-            } else if !is_forbidden && failures < FAILURES {
+            } else if !is_forbidden && failures < MAX_SEARCH_FAILURES {
                 failures += 1;
                 tries.pause(error.with_reaction(Reaction::Suspect)).await?;
             } else if self.given_up.lock().insert(place.clone()) {
@@ -180,7 +180,7 @@ impl IndexCheck<'_> {
 
 /// The ids of `keys` as text for a search filter: in lower case, and with `with_upper_case` in upper case too. The
 /// server's index of ids keeps the spelling of an object's first write, which may be in upper case.
-fn spellings(keys: &[Key], with_upper_case: bool) -> Vec<String> {
+fn id_spellings(keys: &[Key], with_upper_case: bool) -> Vec<String> {
     let lower = keys.iter().map(|key| key.id.to_string());
     let upper = lower
         .clone()

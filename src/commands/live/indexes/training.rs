@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 use crate::archive::Training;
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::{Guard, first_witnesses};
-use crate::commands::live::indexes::queue::interval;
-use crate::commands::live::obligations::definition::active;
-use crate::commands::live::quantizers::how_to_train;
+use crate::commands::live::indexes::queue::poll_interval;
+use crate::commands::live::obligations::definition::active_tenants_among;
+use crate::commands::live::quantizers::advice_on_training;
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::live::tenants::paused;
 use crate::commands::session::Session;
@@ -27,12 +27,17 @@ use crate::weaviate::{Collection, Quantizers, ShardIndexes};
 
 /// How often the training of a vector compression is requested at most. A shard that has just been loaded ignores the
 /// request.
-const REQUESTS: u32 = 3;
+const MAX_TRAINING_REQUESTS: u32 = 3;
 
 /// True if the vector compression of a tenant with this many `objects` should be trained now. `source` says whether it
 /// is trained in the source, if that is known. `limit` is the `trainingLimit`, and `is_whole` is true if the job writes
 /// no more objects to the tenant.
-pub(super) fn is_due(source: Option<bool>, objects: u64, limit: u64, is_whole: bool) -> bool {
+pub(super) fn is_training_due(
+    source: Option<bool>,
+    objects: u64,
+    limit: u64,
+    is_whole: bool,
+) -> bool {
     match source {
         Some(true) => objects >= limit || is_whole && objects > 0,
         Some(false) => false,
@@ -42,7 +47,7 @@ pub(super) fn is_due(source: Option<bool>, objects: u64, limit: u64, is_whole: b
 
 /// How far a job has got with writing the objects of the tenants whose vector compression may be trained.
 #[derive(Clone, Copy)]
-pub(crate) enum Filled<'a> {
+pub(crate) enum FillProgress<'a> {
     /// The job is still writing. The map has the final number of objects of each tenant for which that is known.
     Partly(&'a BTreeMap<Tenant, u64>),
     /// The job has written all objects.
@@ -51,19 +56,21 @@ pub(crate) enum Filled<'a> {
     Earlier,
 }
 
-impl Filled<'_> {
+impl FillProgress<'_> {
     /// True if a tenant that holds this many `objects` gets no more from the job.
-    pub(super) fn is_whole(self, tenant: &Tenant, objects: u64) -> bool {
+    pub(super) fn has_all_objects(self, tenant: &Tenant, objects: u64) -> bool {
         match self {
-            Filled::Partly(totals) => totals.get(tenant).is_some_and(|total| objects >= *total),
-            Filled::Wholly | Filled::Earlier => true,
+            FillProgress::Partly(totals) => {
+                totals.get(tenant).is_some_and(|total| objects >= *total)
+            }
+            FillProgress::Wholly | FillProgress::Earlier => true,
         }
     }
 }
 
 /// The outcome of one call that trains the vector compression of a collection's tenants.
 #[derive(Default)]
-pub(crate) struct Trained {
+pub(crate) struct TrainingOutcome {
     /// True if the trainer has set out to update the collection's schema, which is how a training is requested.
     pub is_changed: bool,
     /// The tenants whose vector compression is not due for training yet, each with its number of objects.
@@ -89,25 +96,27 @@ impl Trainer {
         &self,
         source: &Training,
         only: Option<&BTreeSet<Tenant>>,
-        filled: Filled<'_>,
-    ) -> Result<Trained> {
+        filled: FillProgress<'_>,
+    ) -> Result<TrainingOutcome> {
         let name = &self.live.name;
-        let mut outcome = Trained::default();
-        let _unchanged = self.inactive.freeze().await;
-        self.end_pause().await?;
+        let mut outcome = TrainingOutcome::default();
+        let _unchanged = self.inactive.block_state_changes().await;
+        self.activate_paused_tenants().await?;
         let is_wanted = |it: &Tenant| source.is_trained(it) != Some(false);
         if only.is_some_and(|only| !only.iter().any(is_wanted)) {
             return Ok(outcome);
         }
         let shards = self.live.server().shard_indexes(name).await?;
-        let trained = self.trained(shards.as_deref());
-        if trained.is_none() && matches!(filled, Filled::Earlier) {
+        let trained = self.trained_tenants(shards.as_deref());
+        if trained.is_none() && matches!(filled, FillProgress::Earlier) {
             // The server does not show which tenants are trained, so every sync would request the training again.
             return Ok(outcome);
         }
         let mut untrained = BTreeSet::from([Tenant::NONE]);
         if self.live.definition.has_tenants()? {
-            untrained = BTreeSet::from_iter(active(&self.live.server().tenants(name).await?));
+            untrained = BTreeSet::from_iter(active_tenants_among(
+                &self.live.server().tenants(name).await?,
+            ));
         }
         untrained = &untrained - &trained.unwrap_or_default();
         let open = untrained.iter().filter(|it| is_wanted(it));
@@ -115,12 +124,12 @@ impl Trainer {
         let has_queue = shards.iter().flatten().any(|it| it.has_queue);
         let limit = self.quantizers.limit();
         let mut due = BTreeSet::new();
-        for (tenant, objects) in self.count(open.cloned().collect()).await? {
+        for (tenant, objects) in self.object_counts(open.cloned().collect()).await? {
             let state = source.is_trained(&tenant);
-            let is_whole = filled.is_whole(&tenant, objects);
-            if !is_due(state, objects, limit, is_whole) {
-                if objects > 0 && !has_queue && matches!(filled, Filled::Wholly) {
-                    outcome.notes.insert(self.untrained(&format!(
+            let is_whole = filled.has_all_objects(&tenant, objects);
+            if !is_training_due(state, objects, limit, is_whole) {
+                if objects > 0 && !has_queue && matches!(filled, FillProgress::Wholly) {
+                    outcome.notes.insert(self.untrained_note(&format!(
                         "where it has fewer than {} objects (`trainingLimit`) and the state of \
                          the source is unknown",
                         grouped(limit)
@@ -137,7 +146,7 @@ impl Trainer {
                     )
                 }));
             } else if objects < self.quantizers.least() {
-                outcome.notes.insert(self.untrained(TOO_FEW));
+                outcome.notes.insert(self.untrained_note(TOO_FEW_VECTORS));
             } else {
                 due.insert(tenant);
             }
@@ -145,10 +154,10 @@ impl Trainer {
         if !due.is_empty() {
             let spared = Vec::from_iter(&untrained - &due);
             outcome.is_changed = true;
-            match Box::pin(self.train_sparing(&due, spared, filled)).await {
+            match Box::pin(self.train_with_others_paused(&due, spared, filled)).await {
                 Err(error) if error.reaction() == Reaction::Forbidden => {
                     let why = "because the key may not update the schema or its tenants";
-                    outcome.notes.insert(self.untrained(why));
+                    outcome.notes.insert(self.untrained_note(why));
                 }
                 note => outcome.notes.extend(note?),
             }
@@ -158,19 +167,19 @@ impl Trainer {
 
     /// Activates the tenants that were deactivated to keep them out of a training, including those that an interrupted
     /// training has left inactive.
-    pub async fn end_pause(&self) -> Result<()> {
+    pub async fn activate_paused_tenants(&self) -> Result<()> {
         let Handle { client, name, .. } = &self.live;
-        let end = || Box::pin(paused::end(&self.folder, client, name));
+        let end = || Box::pin(paused::activate_paused_tenants(&self.folder, client, name));
         self.live.policy.run("activate tenants", end).await
     }
 
     /// Trains the vector compression of the `due` tenants, while the `spared` tenants are inactive so that they stay
     /// untrained. Returns a note for the user unless all due tenants are seen to be trained.
-    async fn train_sparing(
+    async fn train_with_others_paused(
         &self,
         due: &BTreeSet<Tenant>,
         mut spared: Vec<Tenant>,
-        filled: Filled<'_>,
+        filled: FillProgress<'_>,
     ) -> Result<Option<String>> {
         let client = &self.live.client;
         let name = &self.live.name;
@@ -178,24 +187,28 @@ impl Trainer {
         let doing = &format!("train the compression of `{name}`");
         self.session.reporter.event(&Event::Stage { doing });
         // An interrupted attempt may have requested the training already.
-        if self.wait().await?.is_some_and(|it| it.is_superset(due)) {
+        if self
+            .wait_for_training()
+            .await?
+            .is_some_and(|it| it.is_superset(due))
+        {
             return Ok(None);
         }
         // The index of an emptied tenant may still hold vectors.
-        if !matches!(filled, Filled::Earlier) {
-            let counts = self.count(spared).await?.into_iter();
+        if !matches!(filled, FillProgress::Earlier) {
+            let counts = self.object_counts(spared).await?.into_iter();
             spared = counts.filter(|it| it.1 > 0).map(|it| it.0).collect();
         }
         policy
             .run("check the collection", || self.guard.check())
             .await?;
         if !spared.is_empty() {
-            self.add_witness(due).await?;
+            self.ensure_witness_in_due_tenants(due).await?;
         }
         let spared = Vec::from_iter(spared.iter().map(Tenant::to_string));
-        let pause = || Box::pin(paused::begin(&self.folder, client, name, &spared));
+        let pause = || Box::pin(paused::pause_tenants(&self.folder, client, name, &spared));
         let outcome = match policy.run("deactivate tenants", pause).await {
-            Ok(()) => self.request(due).await,
+            Ok(()) => self.request_training(due).await,
             Err(error) => Err(error),
         };
         if outcome
@@ -205,12 +218,12 @@ impl Trainer {
             // The next attempt activates the paused tenants, so that this one does not wait for the server twice.
             return outcome;
         }
-        self.end_pause().await.and(outcome)
+        self.activate_paused_tenants().await.and(outcome)
     }
 
     /// Makes sure that one of the `due` tenants, which stay active during the training, holds a witness. After a crash,
     /// the next attempt can identify the collection only by objects in active tenants.
-    async fn add_witness(&self, due: &BTreeSet<Tenant>) -> Result<()> {
+    async fn ensure_witness_in_due_tenants(&self, due: &BTreeSet<Tenant>) -> Result<()> {
         let marks = self.guard.marks();
         if marks
             .witnesses
@@ -219,25 +232,25 @@ impl Trainer {
         {
             return Ok(());
         }
-        let source = self.live.source(Fields::ListedKeys, due.first().cloned());
+        let source = self.live.source(Fields::KeysOverRest, due.first().cloned());
         let found = first_witnesses(&self.live.policy, &source).await?;
         self.guard
-            .change(|marks| marks.add(found.into_iter().take(2)))
+            .update_marks(|marks| marks.add_witnesses(found.into_iter().take(2)))
     }
 
     /// Requests the training by sending the unchanged schema, several times if necessary, and waits for it. Returns a
     /// note for the user unless all `due` tenants are seen to be trained.
-    async fn request(&self, due: &BTreeSet<Tenant>) -> Result<Option<String>> {
+    async fn request_training(&self, due: &BTreeSet<Tenant>) -> Result<Option<String>> {
         let name = &self.live.name;
         let began = Instant::now();
-        for _ in 0..REQUESTS {
+        for _ in 0..MAX_TRAINING_REQUESTS {
             // The schema is read again, because the written objects may have added properties.
             let Collection::Found(now) = self.live.server().collection(name).await? else {
                 let what = format!("collection `{name}` no longer exists");
                 return Err(Error::new(Kind::TargetRefused, what));
             };
             self.live.server().update(name, &now.value()?).await?;
-            match self.wait().await? {
+            match self.wait_for_training().await? {
                 Some(trained) if trained.is_superset(due) => return Ok(None),
                 Some(_) => {}
                 None => {
@@ -247,18 +260,23 @@ impl Trainer {
                     return Ok(Some(note.to_owned()));
                 }
             }
-            self.sleep(began, self.live.policy.first_delay).await?;
+            self.sleep_until_next_poll(began, self.live.policy.first_delay)
+                .await?;
             // Another replica may have begun its training only now.
-            if self.wait().await?.is_some_and(|it| it.is_superset(due)) {
+            if self
+                .wait_for_training()
+                .await?
+                .is_some_and(|it| it.is_superset(due))
+            {
                 return Ok(None);
             }
         }
-        Ok(Some(self.untrained(TOO_FEW)))
+        Ok(Some(self.untrained_note(TOO_FEW_VECTORS)))
     }
 
     /// Waits until no shard of the collection is read-only, as a shard is while it trains its vector compression.
     /// Returns the trained tenants, if the server shows them.
-    async fn wait(&self) -> Result<Option<BTreeSet<Tenant>>> {
+    async fn wait_for_training(&self) -> Result<Option<BTreeSet<Tenant>>> {
         let client = &self.live.client;
         let name = &self.live.name;
         let began = Instant::now();
@@ -269,7 +287,7 @@ impl Trainer {
                 None => (client.read_only_shards(name).await).is_ok_and(|it| !it.is_empty()),
             };
             if !is_busy {
-                return Ok(self.trained(shards.as_deref()));
+                return Ok(self.trained_tenants(shards.as_deref()));
             }
             if (self.live.policy.patience).is_some_and(|patience| began.elapsed() > patience) {
                 let message = format!(
@@ -279,7 +297,7 @@ impl Trainer {
                 return Err(Error::new(Kind::Exhausted, message)
                     .with_hint("look at the server's log, or pass a longer --retry-for"));
             }
-            self.sleep(began, Duration::ZERO).await?;
+            self.sleep_until_next_poll(began, Duration::ZERO).await?;
             // The server answers, so the time of the training is no outage.
             self.live.policy.progress.touch();
         }
@@ -287,9 +305,9 @@ impl Trainer {
 
     /// Sleeps until the next poll of a wait that started at `began`, and for `at_least` that long, unless the job is
     /// stopped first.
-    async fn sleep(&self, began: Instant, at_least: Duration) -> Result<()> {
+    async fn sleep_until_next_poll(&self, began: Instant, at_least: Duration) -> Result<()> {
         let sleep = async {
-            tokio::time::sleep(interval(began).max(at_least)).await;
+            tokio::time::sleep(poll_interval(began).max(at_least)).await;
             Ok(())
         };
         self.session.stop.cuts_short(sleep).await
@@ -297,11 +315,11 @@ impl Trainer {
 
     /// The tenants whose vector compression is trained, according to the states of their shards; `None` if the server
     /// does not show that.
-    fn trained(&self, shards: Option<&[ShardIndexes]>) -> Option<BTreeSet<Tenant>> {
+    fn trained_tenants(&self, shards: Option<&[ShardIndexes]>) -> Option<BTreeSet<Tenant>> {
         self.quantizers.trained_by_update(shards?)
     }
 
-    async fn count(&self, tenants: Vec<Tenant>) -> Result<Vec<(Tenant, u64)>> {
+    async fn object_counts(&self, tenants: Vec<Tenant>) -> Result<Vec<(Tenant, u64)>> {
         if tenants.is_empty() {
             return Ok(Vec::new());
         }
@@ -312,15 +330,15 @@ impl Trainer {
 
     /// A note for the user that the vector compression is not trained, with the reason `why` and advice on how to train
     /// it.
-    fn untrained(&self, why: &str) -> String {
+    fn untrained_note(&self, why: &str) -> String {
         let name = &self.live.name;
         format!(
             "the {} compression of `{name}` is not trained {why}; {}",
             self.quantizers.names(),
-            how_to_train(name)
+            advice_on_training(name)
         )
     }
 }
 
 /// The reason in a note about a vector compression that is not trained because a tenant has too few vectors.
-const TOO_FEW: &str = "where it has too few vectors for that";
+const TOO_FEW_VECTORS: &str = "where it has too few vectors for that";

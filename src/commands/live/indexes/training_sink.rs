@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::{RwLock, RwLockReadGuard};
 
 use crate::archive::Training;
-use crate::commands::live::indexes::training::{Filled, Trainer, is_due};
+use crate::commands::live::indexes::training::{FillProgress, Trainer, is_training_due};
 use crate::error::Result;
 use crate::job::Lane;
 use crate::model::Tenant;
@@ -38,13 +38,13 @@ pub(crate) struct EarlyTraining {
     totals: BTreeMap<Tenant, u64>,
     /// The lock that keeps writes and training apart. Each write holds it shared, and a training holds it exclusively.
     gate: RwLock<()>,
-    fill: Mutex<Fill>,
+    fill: Mutex<WrittenObjects>,
 }
 
 /// How many objects each tenant of the target holds as far as this attempt knows, and which tenants are due for
 /// training. The trainer counts the objects again before it trains.
 #[derive(Default)]
-struct Fill {
+struct WrittenObjects {
     source: Training,
     objects: BTreeMap<Tenant, u64>,
     /// The tenants that are due for training and wait for it.
@@ -66,10 +66,10 @@ impl EarlyTraining {
         totals: BTreeMap<Tenant, u64>,
         has_begun: bool,
     ) -> Result<Self> {
-        let fill = Fill {
+        let fill = WrittenObjects {
             source: source()?,
             is_unknown: has_begun,
-            ..Fill::default()
+            ..WrittenObjects::default()
         };
         Ok(EarlyTraining {
             gate: RwLock::new(()),
@@ -82,15 +82,15 @@ impl EarlyTraining {
 
     /// Adds the objects of a written batch to the numbers of their tenants, and notes the tenants that become due for
     /// training.
-    fn add(&self, written: Vec<(Tenant, u64)>) {
+    fn count_written_objects(&self, written: Vec<(Tenant, u64)>) {
         let mut fill = self.fill.lock();
         let limit = self.trainer.quantizers.limit();
         for (tenant, more) in written {
             let objects = fill.objects.entry(tenant.clone()).or_default();
             *objects += more;
             let objects = *objects;
-            let is_whole = Filled::Partly(&self.totals).is_whole(&tenant, objects);
-            if is_due(fill.source.is_trained(&tenant), objects, limit, is_whole)
+            let is_whole = FillProgress::Partly(&self.totals).has_all_objects(&tenant, objects);
+            if is_training_due(fill.source.is_trained(&tenant), objects, limit, is_whole)
                 && !fill.settled.contains(&tenant)
                 && fill.due.insert(tenant)
             {
@@ -108,7 +108,7 @@ impl EarlyTraining {
 
     /// Trains the vector compression if that is due, and returns once a batch may be written. No training starts until
     /// the returned guard is dropped.
-    async fn enter(&self) -> Result<RwLockReadGuard<'_, ()>> {
+    async fn train_if_due_and_admit_write(&self) -> Result<RwLockReadGuard<'_, ()>> {
         let shared = self.gate.read().await;
         if !self.must_train() {
             return Ok(shared);
@@ -116,13 +116,13 @@ impl EarlyTraining {
         drop(shared);
         let alone = self.gate.write().await;
         if self.must_train() {
-            Box::pin(self.train()).await?;
+            Box::pin(self.train_due_tenants()).await?;
         }
         Ok(alone.downgrade())
     }
 
     /// Trains the tenants that are due, and updates the numbers of objects from the trainer's counts.
-    async fn train(&self) -> Result<()> {
+    async fn train_due_tenants(&self) -> Result<()> {
         let session = &self.trainer.session;
         let source = (self.source)()?;
         session.stop.check()?;
@@ -130,7 +130,7 @@ impl EarlyTraining {
             let fill = self.fill.lock();
             (!fill.is_unknown).then(|| fill.due.clone())
         };
-        let filled = Filled::Partly(&self.totals);
+        let filled = FillProgress::Partly(&self.totals);
         // The notes of the outcome are dropped: the stage that makes the objects searchable tries again, and reports
         // what is left.
         let outcome = self.trainer.train(&source, only.as_ref(), filled).await?;
@@ -172,12 +172,12 @@ impl<K: Sink> Sink for TrainingSink<K> {
 
     async fn apply(&self, (batch, counts): &mut Self::Batch) -> Result<Applied> {
         let _writing = match &self.early {
-            Some(early) => Some(early.enter().await?),
+            Some(early) => Some(early.train_if_due_and_admit_write().await?),
             None => None,
         };
         let applied = self.sink.apply(batch).await?;
         if let Some(early) = &self.early {
-            early.add(std::mem::take(counts));
+            early.count_written_objects(std::mem::take(counts));
         }
         Ok(applied)
     }

@@ -24,15 +24,15 @@ use crate::weaviate::{
 
 /// The note in a job's state that holds, as JSON, the property names that each collection had when the job blocked its
 /// writes.
-const PROPERTIES: Note<String> = Note::named("properties at block");
+const PROPERTIES_AT_BLOCK: Note<String> = Note::named("properties at block");
 
 /// How many times in a row, without a delay, a job lists the writable shards and makes them read-only. Each round may
 /// find tenants that were created in the meantime.
-const ROUNDS: usize = 5;
+const MAX_BLOCK_ROUNDS: usize = 5;
 /// How long a job waits after it has blocked a replicated collection, so that writes in progress can finish. A
 /// replicated write has two phases, and a replica that has accepted the first one carries out the second one even if it
 /// is read-only by then (Weaviate 1.40).
-const SECOND_PHASE: Duration = Duration::from_millis(250);
+const SECOND_PHASE_WAIT: Duration = Duration::from_millis(250);
 
 /// Blocks writes to one collection on behalf of a job, by making its shards read-only, and checks that the block holds.
 pub(crate) struct WriteBlock<'a> {
@@ -46,19 +46,19 @@ impl WriteBlock<'_> {
     /// Blocks all writes to the collection, and records the changes so that they can be undone. On return, no shard
     /// accepts writes. Safe to repeat.
     pub async fn block(&self, policy: &Policy) -> Result<()> {
-        let block = || self.block_all();
+        let block = || self.make_shards_read_only();
         if policy.run("block writes", block).await? {
-            let mut all = self.properties_at_block()?;
+            let mut all = self.property_names_when_blocked()?;
             let names = policy
-                .run("find the collection", || self.properties())
+                .run("find the collection", || self.current_property_names())
                 .await?;
             all.insert(self.name.to_string(), names);
             let text = serde_json::json!(all).to_string();
             self.folder
-                .update_state(|state| PROPERTIES.set(state, &text))?;
+                .update_state(|state| PROPERTIES_AT_BLOCK.set(state, &text))?;
         }
         if self.client.checks_replicas(self.name) && !self.client.is_blocked(self.name) {
-            tokio::time::sleep(SECOND_PHASE).await;
+            tokio::time::sleep(SECOND_PHASE_WAIT).await;
             self.client.note_blocked(self.name);
         }
         Ok(())
@@ -66,15 +66,15 @@ impl WriteBlock<'_> {
 
     /// Makes all writable shards read-only and switches off the automatic creation and activation of tenants, in rounds
     /// until no shard accepts writes. Returns true if anything had to be changed.
-    async fn block_all(&self) -> Result<bool> {
+    async fn make_shards_read_only(&self) -> Result<bool> {
         let mut on = match self.client.collection(self.name).await? {
-            Collection::Found(found) if !needs_training(&found)? => {
+            Collection::Found(found) if !has_quantizer_to_train(&found)? => {
                 Some((automation(&found)?, found))
             }
             _ => None,
         };
-        for round in 0..ROUNDS {
-            let ready = self.ready().await?;
+        for round in 0..MAX_BLOCK_ROUNDS {
+            let ready = self.writable_shards().await?;
             let on = on.take().filter(|(on, _)| !on.is_empty());
             if ready.is_empty() && on.is_none() {
                 return Ok(round > 0);
@@ -83,7 +83,7 @@ impl WriteBlock<'_> {
                 on.iter().map(|flag| (flag.clone(), value)).collect()
             };
             let before = on.as_ref().map(|(on, _)| flags(on, true));
-            self.record(ready.clone(), before.unwrap_or_default())?;
+            self.record_block_obligation(ready.clone(), before.unwrap_or_default())?;
             if let Some((on, found)) = on {
                 let body = with_automation(&found, &flags(&on, false))?;
                 self.client.update(self.name, &body).await?;
@@ -97,7 +97,7 @@ impl WriteBlock<'_> {
     }
 
     /// The names of the properties that the collection has now; empty if the collection does not exist.
-    async fn properties(&self) -> Result<BTreeSet<String>> {
+    async fn current_property_names(&self) -> Result<BTreeSet<String>> {
         let Collection::Found(found) = self.client.collection(self.name).await? else {
             return Ok(BTreeSet::new());
         };
@@ -106,8 +106,8 @@ impl WriteBlock<'_> {
 
     /// The property names that each collection of the job had when its writes were blocked, by the name of the
     /// collection.
-    fn properties_at_block(&self) -> Result<BTreeMap<String, BTreeSet<String>>> {
-        let text = PROPERTIES.of(&self.folder.state()?)?;
+    fn property_names_when_blocked(&self) -> Result<BTreeMap<String, BTreeSet<String>>> {
+        let text = PROPERTIES_AT_BLOCK.of(&self.folder.state()?)?;
         Ok(text
             .and_then(|text| serde_json::from_str(&text).ok())
             .unwrap_or_default())
@@ -116,11 +116,14 @@ impl WriteBlock<'_> {
     /// Returns a warning if properties were added to the collection while its writes were blocked. A refused write with
     /// a new property still adds that property to the schema, but a read-only shard creates no index for it (Weaviate
     /// 1.40). Call this right before the block ends.
-    pub async fn damage(&self) -> Result<Option<String>> {
-        let Some(before) = self.properties_at_block()?.remove(self.name.as_str()) else {
+    pub async fn describe_unindexed_new_properties(&self) -> Result<Option<String>> {
+        let Some(before) = self
+            .property_names_when_blocked()?
+            .remove(self.name.as_str())
+        else {
             return Ok(None);
         };
-        let now = self.properties().await?;
+        let now = self.current_property_names().await?;
         let new: Vec<String> = now
             .difference(&before)
             .map(|name| format!("`{name}`"))
@@ -142,7 +145,9 @@ impl WriteBlock<'_> {
         let shards = ServerHandle::new(policy, self.client)
             .shard_states(name)
             .await?;
-        if shards.iter().any(|it| it.status == ShardStatus::ReadOnly) && !self.is_recorded()? {
+        if shards.iter().any(|it| it.status == ShardStatus::ReadOnly)
+            && !self.is_blocked_by_this_job()?
+        {
             let warning = format!(
                 "`{name}` already has read-only shards, and this job will not allow writes to \
                  them; another job may have blocked them"
@@ -153,7 +158,7 @@ impl WriteBlock<'_> {
     }
 
     /// The names of the collection's shards that accept writes on some node.
-    pub async fn ready(&self) -> Result<Vec<String>> {
+    pub async fn writable_shards(&self) -> Result<Vec<String>> {
         let shards = self.client.shard_states(self.name).await?.into_iter();
         let ready = shards.filter(|shard| shard.status.accepts_writes());
         let mut ready: BTreeSet<String> = ready.map(|shard| shard.name).collect();
@@ -166,14 +171,14 @@ impl WriteBlock<'_> {
     /// The name of a tenant that the server may have created or activated for a write since the block began: its shard
     /// accepts writes, and the job has never blocked it. Returns `None` if there is no such tenant, or if the server
     /// does not create or activate tenants automatically.
-    pub async fn new_tenant(&self) -> Result<Option<String>> {
+    pub async fn find_tenant_added_since_block(&self) -> Result<Option<String>> {
         let Collection::Found(found) = self.client.collection(self.name).await? else {
             return Ok(None);
         };
         if automation(&found)?.is_empty() {
             return Ok(None);
         }
-        let mut ready = BTreeSet::from_iter(self.ready().await?);
+        let mut ready = BTreeSet::from_iter(self.writable_shards().await?);
         for owed in self.folder.obligations()? {
             if let Obligation::BlockedWrites {
                 collection, shards, ..
@@ -187,16 +192,20 @@ impl WriteBlock<'_> {
     }
 
     /// True if the job's obligations record that it has blocked writes to this collection.
-    fn is_recorded(&self) -> Result<bool> {
+    fn is_blocked_by_this_job(&self) -> Result<bool> {
         let place = Some((self.client.address(), self.name.as_str()));
-        let is_it = |owed: &Obligation| is_block(owed) && owed.place() == place;
+        let is_it = |owed: &Obligation| is_write_block(owed) && owed.place() == place;
         Ok(self.folder.obligations()?.iter().any(is_it))
     }
 
     /// Records as an obligation that `shards` are about to become read-only, with the previous values of the tenant
     /// settings in `flags`. Before the first such record for a collection, tells the user how to undo the block.
-    fn record(&self, shards: Vec<String>, flags: Vec<(String, bool)>) -> Result<()> {
-        if !self.is_recorded()? {
+    fn record_block_obligation(
+        &self,
+        shards: Vec<String>,
+        flags: Vec<(String, bool)>,
+    ) -> Result<()> {
+        if !self.is_blocked_by_this_job()? {
             let name = self.name;
             let job = self.folder.id();
             self.session.reporter.event(&Event::Note(&format!(
@@ -215,8 +224,8 @@ impl WriteBlock<'_> {
 
     /// Marks the job's blocks of writes to outlast the job, so that the collection stays read-only. Only `jobs cancel`
     /// allows writes again.
-    pub fn stay(&self) -> Result<()> {
-        if !self.is_recorded()? {
+    pub fn keep_blocked_after_job(&self) -> Result<()> {
+        if !self.is_blocked_by_this_job()? {
             let warning = format!(
                 "`{}` refused writes before this job; whoever blocked them may allow them \
                  again at any time",
@@ -224,30 +233,31 @@ impl WriteBlock<'_> {
             );
             self.session.warn(&warning);
         }
-        mark(self.folder, true)
+        set_blocks_outlast_job(self.folder, true)
     }
 }
 
 /// True if the schema has a quantizer that must be trained (PQ or SQ), which an update of the collection would train
 /// for good.
-fn needs_training(definition: &Definition) -> Result<bool> {
+fn has_quantizer_to_train(definition: &Definition) -> Result<bool> {
     Ok(Quantizers::of(definition)?.is_some())
 }
 
 /// Marks all blocks of writes of a job as temporary, so that even those that were meant to outlast the job are undone.
-pub(crate) fn must_end(folder: &JobFolder) -> Result<()> {
-    mark(folder, false)
+pub(crate) fn mark_blocks_as_temporary(folder: &JobFolder) -> Result<()> {
+    set_blocks_outlast_job(folder, false)
 }
 
 /// Opens the folders of the backups that have ended with writes to the collection `name` still blocked, so that a clear
 /// can follow without losing a write.
-pub(crate) fn left_for_clear(
+pub(crate) fn backups_blocking_until_clear(
     session: &Session,
     client: &Client,
     name: &CollectionName,
 ) -> Result<Vec<JobFolder>> {
     let place = Some((client.address(), name.as_str()));
-    let is_left = |owed: &Obligation| is_block(owed) && owed.may_stay() && owed.place() == place;
+    let is_left =
+        |owed: &Obligation| is_write_block(owed) && owed.may_stay() && owed.place() == place;
     let is_backup = |state: &State| state.spec.identity.kind == JobKind::Backup;
     let mut folders = Vec::new();
     for listed in session.state.unsettled_jobs()? {
@@ -267,20 +277,28 @@ pub(crate) fn left_for_clear(
 
 /// Moves the obligations for blocked writes from the folders of backups into the `folder` of the clear that follows
 /// them. The blocks become temporary, so the clear must undo them.
-pub(crate) fn take_over(folder: &JobFolder, left: &[JobFolder]) -> Result<()> {
+pub(crate) fn take_over_blocks_from_backups(folder: &JobFolder, left: &[JobFolder]) -> Result<()> {
     for backup in left {
-        for owed in backup.obligations()?.iter().filter(|owed| is_block(owed)) {
+        for owed in backup
+            .obligations()?
+            .iter()
+            .filter(|owed| is_write_block(owed))
+        {
             folder.save_obligation(owed)?;
             backup.discharge(owed)?;
         }
     }
-    must_end(folder)
+    mark_blocks_as_temporary(folder)
 }
 
 /// Removes a job's obligations for blocked writes without a request to the server, because the blocked collection is
 /// deleted.
-pub(crate) fn forget(folder: &JobFolder) -> Result<()> {
-    for owed in folder.obligations()?.iter().filter(|owed| is_block(owed)) {
+pub(crate) fn forget_write_blocks(folder: &JobFolder) -> Result<()> {
+    for owed in folder
+        .obligations()?
+        .iter()
+        .filter(|owed| is_write_block(owed))
+    {
         folder.discharge(owed)?;
     }
     Ok(())
@@ -288,7 +306,7 @@ pub(crate) fn forget(folder: &JobFolder) -> Result<()> {
 
 /// Returns the schema `found` of a blocked collection with the automatic tenant settings that it had before the job
 /// blocked its writes.
-pub(crate) fn before(folder: &JobFolder, found: Definition) -> Result<Definition> {
+pub(crate) fn definition_before_block(folder: &JobFolder, found: Definition) -> Result<Definition> {
     let mut found = found;
     for owed in folder.obligations()? {
         if let Obligation::BlockedWrites { flags, .. } = owed
@@ -301,12 +319,12 @@ pub(crate) fn before(folder: &JobFolder, found: Definition) -> Result<Definition
 }
 
 /// True if the obligation records that a job has blocked writes to a collection.
-pub(crate) fn is_block(owed: &Obligation) -> bool {
+pub(crate) fn is_write_block(owed: &Obligation) -> bool {
     matches!(owed, Obligation::BlockedWrites { .. })
 }
 
 /// Records for every block of writes of a job whether it is meant to outlast the job.
-fn mark(folder: &JobFolder, is_to_stay: bool) -> Result<()> {
+fn set_blocks_outlast_job(folder: &JobFolder, is_to_stay: bool) -> Result<()> {
     for owed in folder.obligations()? {
         let mut marked = owed.clone();
         if let Obligation::BlockedWrites { stays, .. } = &mut marked {
@@ -328,7 +346,7 @@ pub(super) async fn are_any_blocked(
     name: &CollectionName,
     shards: &[String],
 ) -> Result<bool> {
-    match blocked_among(client, name, shards).await {
+    match read_only_shards_among(client, name, shards).await {
         Ok(blocked) => Ok(!blocked.is_empty()),
         Err(error) if error.is_transient() => Err(error),
         // The collection may be deleted.
@@ -337,7 +355,7 @@ pub(super) async fn are_any_blocked(
 }
 
 /// The names of those of the given shards that are read-only on at least one replica.
-async fn blocked_among(
+async fn read_only_shards_among(
     client: &Client,
     name: &CollectionName,
     shards: &[String],
@@ -364,7 +382,7 @@ pub(super) async fn unblock(
     shards: &[String],
     flags: &[(String, bool)],
 ) -> Result<()> {
-    let blocked = blocked_among(client, name, shards).await?;
+    let blocked = read_only_shards_among(client, name, shards).await?;
     client.set_shards(name, &blocked, false).await?;
     client.repair_disputed(name).await;
     let is_on = automation(found)?;

@@ -16,15 +16,15 @@ const VERSION: u32 = 2;
 /// The schema and tenants that a clear saves in `definition.json`, so that it can re-create the collection after
 /// deleting it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Kept {
+pub(crate) struct SavedSchema {
     pub version: u32,
     pub definition: Definition,
     pub tenants: Vec<TenantState>,
 }
 
-impl Kept {
+impl SavedSchema {
     pub fn new(definition: Definition, tenants: Vec<TenantState>) -> Self {
-        Kept {
+        SavedSchema {
             version: VERSION,
             definition,
             tenants,
@@ -42,7 +42,7 @@ impl Kept {
         let Some(text) = folder.definition()? else {
             return Ok(None);
         };
-        let kept: Kept = serde_json::from_str(&text).map_err(|cause| {
+        let kept: SavedSchema = serde_json::from_str(&text).map_err(|cause| {
             let path = folder.path().join("definition.json");
             Error::new(
                 Kind::JournalDamaged,
@@ -63,13 +63,13 @@ impl Kept {
 
 /// Extracts the collection's schema from the text of a clear's `definition.json`; `None` if the text is not such a
 /// file.
-pub(crate) fn definition_in(text: &str) -> Option<Definition> {
-    let kept: Kept = serde_json::from_str(text).ok()?;
+pub(crate) fn parse_saved_definition(text: &str) -> Option<Definition> {
+    let kept: SavedSchema = serde_json::from_str(text).ok()?;
     Some(kept.definition)
 }
 
 /// The active tenants among `tenants`, which can be read and counted without activation.
-pub(crate) fn active(tenants: &[TenantState]) -> Vec<Tenant> {
+pub(crate) fn active_tenants_among(tenants: &[TenantState]) -> Vec<Tenant> {
     let active = tenants
         .iter()
         .filter(|tenant| tenant.status == TenantStatus::Hot);

@@ -17,14 +17,14 @@ use crate::weaviate::{Capability, Client, ShardState, ShardStatus};
 
 /// The note in a job's state that says how long to wait, in milliseconds, before writes to the source are allowed
 /// again. Zero means that no wait is pending.
-const PENDING: Note<u64> = Note::named("pending drain");
+const PENDING_WAIT: Note<u64> = Note::named("pending drain");
 /// The note in a job's state that says why the source may have accepted writes during the wait of `--drain`. It is
 /// empty if the source stayed blocked.
-const DOUBT: Note<String> = Note::named("doubt about drain");
+const LOST_BLOCK_REASON: Note<String> = Note::named("doubt about drain");
 
 /// The default of `--drain`: how long a server of this `version` may still work on a write that it has received.
 /// `may_wait` is true if the write can wait for another node or for a vectorizer.
-pub(crate) fn default_time(may_wait: bool, version: Option<(u32, u32)>) -> Duration {
+pub(crate) fn default_drain_time(may_wait: bool, version: Option<(u32, u32)>) -> Duration {
     match (may_wait, Capability::ShortWriteRetries.is_in(version)) {
         (false, _) => Duration::from_millis(500),
         // A node of 1.40 gives up after about 11 seconds, and one of 1.32 after a minute.
@@ -35,19 +35,23 @@ pub(crate) fn default_time(may_wait: bool, version: Option<(u32, u32)>) -> Durat
 
 /// Records in the job's state that the source must stay blocked for `time` before writes are allowed again, whichever
 /// process allows them. Call this before an alias is switched.
-pub(crate) fn require(folder: &JobFolder, time: Duration) -> Result<()> {
+pub(crate) fn require_wait(folder: &JobFolder, time: Duration) -> Result<()> {
     let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     folder.update_state(|state| {
-        PENDING.set(state, &millis);
-        DOUBT.set(state, &String::new());
+        PENDING_WAIT.set(state, &millis);
+        LOST_BLOCK_REASON.set(state, &String::new());
     })?;
     Ok(())
 }
 
 /// Keeps the source blocked for the time that [`require_wait`] has recorded, if any, once for all collections of the
 /// job. Then checks that the collections are still blocked; if not, warns and records the reason.
-pub(crate) async fn wait(session: &Session, folder: &JobFolder, source: &Client) -> Result<()> {
-    let time = Duration::from_millis(PENDING.of(&folder.state()?)?.unwrap_or(0));
+pub(crate) async fn wait_before_unblocking(
+    session: &Session,
+    folder: &JobFolder,
+    source: &Client,
+) -> Result<()> {
+    let time = Duration::from_millis(PENDING_WAIT.of(&folder.state()?)?.unwrap_or(0));
     if time.is_zero() {
         return Ok(());
     }
@@ -65,15 +69,15 @@ pub(crate) async fn wait(session: &Session, folder: &JobFolder, source: &Client)
             "the source could not be checked at the end of --drain: {error}"
         ))
     };
-    let doubt = find_lost_block(session, folder, source)
+    let doubt = find_shard_no_longer_blocked(session, folder, source)
         .await
         .unwrap_or_else(failed);
     if let Some(doubt) = &doubt {
         session.warn(doubt);
     }
     let recorded = folder.update_state(|state| {
-        PENDING.set(state, &0);
-        DOUBT.set(state, &doubt.unwrap_or_default());
+        PENDING_WAIT.set(state, &0);
+        LOST_BLOCK_REASON.set(state, &doubt.unwrap_or_default());
     });
     if let Err(error) = recorded {
         // A full disk must not leave the source blocked.
@@ -84,12 +88,12 @@ pub(crate) async fn wait(session: &Session, folder: &JobFolder, source: &Client)
 
 /// Checks that the collections which the job has blocked are still blocked. Returns a message about the first shard
 /// that accepts writes, or that the job has blocked and that was deactivated since; `None` if there is no such shard.
-async fn find_lost_block(
+async fn find_shard_no_longer_blocked(
     session: &Session,
     folder: &JobFolder,
     source: &Client,
 ) -> Result<Option<String>> {
-    let policy = session.first_contact();
+    let policy = session.first_contact_policy();
     for owed in folder.obligations()? {
         let Obligation::BlockedWrites {
             collection, shards, ..
@@ -119,8 +123,10 @@ async fn find_lost_block(
 
 /// The recorded reason why the source of a copy may have stored writes that were meant for the target; `None` if the
 /// source was blocked for the whole wait of `--drain`.
-pub(crate) fn doubt(folder: &JobFolder) -> Result<Option<String>> {
-    Ok(DOUBT.of(&folder.state()?)?.filter(|why| !why.is_empty()))
+pub(crate) fn reason_writes_may_be_lost(folder: &JobFolder) -> Result<Option<String>> {
+    Ok(LOST_BLOCK_REASON
+        .of(&folder.state()?)?
+        .filter(|why| !why.is_empty()))
 }
 
 #[cfg(test)]
@@ -129,9 +135,9 @@ mod tests {
 
     #[test]
     fn a_cluster_drains_for_longer_than_its_nodes_repeat_a_write() {
-        assert!(default_time(true, Some((1, 40))).as_secs() > 11);
-        assert!(default_time(true, Some((1, 32))).as_secs() > 60);
-        assert!(default_time(true, None).as_secs() > 60);
-        assert!(default_time(false, Some((1, 32))).as_secs() < 1);
+        assert!(default_drain_time(true, Some((1, 40))).as_secs() > 11);
+        assert!(default_drain_time(true, Some((1, 32))).as_secs() > 60);
+        assert!(default_drain_time(true, None).as_secs() > 60);
+        assert!(default_drain_time(false, Some((1, 32))).as_secs() < 1);
     }
 }

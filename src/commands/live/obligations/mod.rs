@@ -12,10 +12,11 @@ pub(crate) mod drain;
 use std::collections::BTreeSet;
 
 use crate::commands::live::identity::{
-    Age, Guard, Marks, Same, age_of, as_source, ask, is_home, is_vouched_at_home,
+    CollectionAge, Guard, Marks, Same, age_of_tenants, as_source, identify_collection,
+    is_at_job_address, is_vouched_for_at_job_address,
 };
-use crate::commands::live::tenants::owed::{activated, deactivate_unused};
-use crate::commands::live::tenants::presence::with_status;
+use crate::commands::live::tenants::owed::{deactivate_unused, tenants_to_deactivate};
+use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -27,23 +28,26 @@ use crate::weaviate::{Client, Collection, Role, TenantStatus, with_automation};
 
 /// The recorded obligations of a job that concern the server of `client`. Only a copy has two servers: it activates
 /// tenants of its source and blocks writes to the source, and everything else concerns its target.
-pub(crate) fn owed_at(folder: &JobFolder, client: &Client) -> Result<Vec<Obligation>> {
+pub(crate) fn obligations_at_server(
+    folder: &JobFolder,
+    client: &Client,
+) -> Result<Vec<Obligation>> {
     let mut owed = folder.obligations()?;
     if folder.state()?.spec.identity.kind == JobKind::Copy {
         let is_source = client.role() == Role::Source;
-        owed.retain(|owed| concerns_source(owed) == is_source);
+        owed.retain(|owed| concerns_copy_source(owed) == is_source);
     }
     Ok(owed)
 }
 
 /// The recorded obligations of a job that concern the collection `name` on the server of `client`. In a job with
 /// several collections, those of the others are left out, because each collection is identified separately.
-pub(crate) fn owed_in(
+pub(crate) fn obligations_in_collection(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
 ) -> Result<Vec<Obligation>> {
-    let mut owed = owed_at(folder, client)?;
+    let mut owed = obligations_at_server(folder, client)?;
     if folder.state()?.spec.identity.is_group() {
         owed.retain(|owed| owed.place().is_some_and(|(_, of)| of == name.as_str()));
     }
@@ -51,7 +55,7 @@ pub(crate) fn owed_in(
 }
 
 /// True for the kinds of obligation that a copy has at its source: activated tenants and blocked writes.
-fn concerns_source(owed: &Obligation) -> bool {
+fn concerns_copy_source(owed: &Obligation) -> bool {
     matches!(
         owed,
         Obligation::WokenTenants { .. } | Obligation::BlockedWrites { .. }
@@ -60,23 +64,25 @@ fn concerns_source(owed: &Obligation) -> bool {
 
 /// Undoes the temporary changes of a job in the collection `name`, except a block of writes that is meant to outlast
 /// the job. The caller must have checked the collection's identity. Safe to repeat.
-pub(crate) async fn settle(
+pub(crate) async fn undo_changes(
     session: &Session,
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
 ) -> Result<()> {
-    let policy = session.first_contact();
-    let owed = owed_in(folder, client, name)?.into_iter();
+    let policy = session.first_contact_policy();
+    let owed = obligations_in_collection(folder, client, name)?.into_iter();
     for owed in owed.filter(|owed| !owed.may_stay()) {
-        if blocked_writes::is_block(&owed) {
-            drain::wait(session, folder, client).await?;
+        if blocked_writes::is_write_block(&owed) {
+            drain::wait_before_unblocking(session, folder, client).await?;
         }
         let is_met = policy
-            .run("undo temporary changes", || undo(folder, client, &owed))
+            .run("undo temporary changes", || {
+                undo_one_change(folder, client, &owed)
+            })
             .await?;
         if let Some(note) = is_met {
-            discharge(session, folder, &owed, &note)?;
+            discharge_and_report(session, folder, &owed, &note)?;
         }
     }
     Ok(())
@@ -84,10 +90,15 @@ pub(crate) async fn settle(
 
 /// Removes the obligation for a change that was undone from the job's folder, and shows `note` to the user. Shards may
 /// have been blocked in several steps, so the note that writes are allowed appears only when the last step is undone.
-fn discharge(session: &Session, folder: &JobFolder, owed: &Obligation, note: &str) -> Result<()> {
+fn discharge_and_report(
+    session: &Session,
+    folder: &JobFolder,
+    owed: &Obligation,
+    note: &str,
+) -> Result<()> {
     folder.discharge(owed)?;
     let blocks_it =
-        |other: &Obligation| blocked_writes::is_block(other) && other.place() == owed.place();
+        |other: &Obligation| blocked_writes::is_write_block(other) && other.place() == owed.place();
     if !blocks_it(owed) || !folder.obligations()?.iter().any(blocks_it) {
         session.reporter.event(&Event::Note(note));
     }
@@ -97,25 +108,25 @@ fn discharge(session: &Session, folder: &JobFolder, owed: &Obligation, note: &st
 /// Allows writes again wherever a shard that the job has blocked is still read-only, except for blocks that are meant
 /// to outlast the job. The read-only shard alone shows that the collection is the same: its objects may have changed
 /// too much to identify it.
-pub(crate) async fn release_blocks(
+pub(crate) async fn release_temporary_write_blocks(
     session: &Session,
     folder: &JobFolder,
     client: &Client,
 ) -> Result<()> {
-    let mut owed = owed_at(folder, client)?;
+    let mut owed = obligations_at_server(folder, client)?;
     owed.retain(|owed| !owed.may_stay());
-    release(session, folder, client, &owed).await
+    release_write_blocks(session, folder, client, &owed).await
 }
 
 /// Allows writes again for each block of writes among `changes` that is on this server and still has a read-only shard.
 /// All blocks are released before that is recorded, because the disk may be full.
-async fn release(
+async fn release_write_blocks(
     session: &Session,
     folder: &JobFolder,
     client: &Client,
     changes: &[Obligation],
 ) -> Result<()> {
-    let policy = session.first_contact();
+    let policy = session.first_contact_policy();
     let mut released = Vec::new();
     for owed in changes {
         let Obligation::BlockedWrites {
@@ -133,15 +144,15 @@ async fn release(
             continue;
         }
         if released.is_empty() {
-            drain::wait(session, folder, client).await?;
+            drain::wait_before_unblocking(session, folder, client).await?;
         }
         let undone = policy
-            .run("allow writes", || undo(folder, client, owed))
+            .run("allow writes", || undo_one_change(folder, client, owed))
             .await?;
         released.extend(undone.map(|note| (owed, note)));
     }
     for (owed, note) in released {
-        discharge(session, folder, owed, &note)
+        discharge_and_report(session, folder, owed, &note)
             .map_err(|error| error.within("writes are allowed again, but that is not recorded"))?;
     }
     Ok(())
@@ -149,34 +160,38 @@ async fn release(
 
 /// Undoes the temporary changes of a job that is running or has just finished, after `guard` has checked that the
 /// collection is still the same. If it is another collection, the obligations stay recorded.
-pub(crate) async fn settle_if_same(
+pub(crate) async fn undo_changes_if_same(
     session: &Session,
     folder: &JobFolder,
     client: &Client,
     guard: &Guard,
 ) -> Result<()> {
-    release_blocks(session, folder, client).await?;
+    release_temporary_write_blocks(session, folder, client).await?;
     let name = guard.name();
-    if !owed_in(folder, client, name)?.iter().any(is_change) {
+    if !obligations_in_collection(folder, client, name)?
+        .iter()
+        .any(is_change_to_undo)
+    {
         return Ok(());
     }
-    let policy = session.first_contact();
-    let same = policy.run("check the collection", || guard.look());
+    let policy = session.first_contact_policy();
+    let same = policy.run("check the collection", || guard.identify());
     match same.await? {
         Same::Yes(_) => {}
         // This attempt has just changed the collection, which has no objects to identify it by.
-        same if same.is_untested() => {}
+        same if same.is_unknown_without_comparison() => {}
         same => {
-            let state = state_at(&folder.state()?, client)?;
-            return settle_by(session, (folder, &state), (client, name), &same).await;
+            let state = job_state_for_server(&folder.state()?, client)?;
+            return undo_changes_if_identified(session, (folder, &state), (client, name), &same)
+                .await;
         }
     }
-    settle(session, folder, client, name).await
+    undo_changes(session, folder, client, name).await
 }
 
 /// The job's state as the checks of address and identity need it for the server of `client`. For the source of a copy,
 /// the source takes the place of the target.
-fn state_at(state: &State, client: &Client) -> Result<State> {
+fn job_state_for_server(state: &State, client: &Client) -> Result<State> {
     match is_source_of_copy(state, client) {
         true => as_source(state),
         false => Ok(state.clone()),
@@ -190,14 +205,14 @@ fn is_source_of_copy(state: &State, client: &Client) -> bool {
 /// Undoes the temporary changes of a job at the end of an attempt, like [`undo_changes_if_same`]. If the attempt's
 /// `outcome` is a failure, a second error is only a warning. What could not be undone stays recorded for the next
 /// attempt or for `jobs cancel`.
-pub(crate) async fn settle_after<T>(
+pub(crate) async fn undo_changes_after_attempt<T>(
     outcome: &Result<T>,
     session: &Session,
     (folder, client): (&JobFolder, &Client),
     guard: &Guard,
 ) -> Result<()> {
     match (
-        settle_if_same(session, folder, client, guard).await,
+        undo_changes_if_same(session, folder, client, guard).await,
         outcome,
     ) {
         (Err(error), Err(_)) => {
@@ -213,63 +228,69 @@ pub(crate) async fn settle_after<T>(
 ///
 /// A job must activate a tenant before it can record a witness in it. So activations are also undone if no witness
 /// could be compared, unless the tenants hold only new objects, as those of a re-created collection do.
-pub(crate) async fn may_undo(
+pub(crate) async fn may_undo_changes(
     session: &Session,
     (folder, state): (&JobFolder, &State),
     (client, name): (&Client, &CollectionName),
     same: &Same,
 ) -> Result<bool> {
-    if same.is_yes() || is_vouched_at_home(session, state, client, same) {
+    if same.is_yes() || is_vouched_for_at_job_address(session, state, client, same) {
         return Ok(true);
     }
-    let is_other_change =
-        |owed: &Obligation| is_change(owed) && !matches!(owed, Obligation::WokenTenants { .. });
-    let has_other_changes = owed_in(folder, client, name)?.iter().any(is_other_change);
-    if !same.is_untested() || !is_home(state, client) || has_other_changes {
+    let is_other_change = |owed: &Obligation| {
+        is_change_to_undo(owed) && !matches!(owed, Obligation::WokenTenants { .. })
+    };
+    let has_other_changes = obligations_in_collection(folder, client, name)?
+        .iter()
+        .any(is_other_change);
+    if !same.is_unknown_without_comparison()
+        || !is_at_job_address(state, client)
+        || has_other_changes
+    {
         return Ok(false);
     }
-    let tenants = activated(folder, client, name)?;
+    let tenants = tenants_to_deactivate(folder, client, name)?;
     // New objects may be those of the job itself.
     let writes = client.role() == Role::Target && state.spec.identity.kind != JobKind::Clear;
     if writes || tenants.is_empty() {
         return Ok(true);
     }
     let look = || async {
-        let active = with_status(client, name, &tenants, TenantStatus::Hot).await?;
-        Box::pin(age_of(client, name, &active, state)).await
+        let active = tenants_with_status(client, name, &tenants, TenantStatus::Hot).await?;
+        Box::pin(age_of_tenants(client, name, &active, state)).await
     };
     Ok(session
-        .first_contact()
+        .first_contact_policy()
         .run("check the collection", look)
         .await?
-        != Age::Unknown)
+        != CollectionAge::Unknown)
 }
 
 /// Undoes the temporary changes of a job in the collection `name` if [`may_undo_changes`] allows that for the identity
 /// check `same`, and fails otherwise. If the collection is gone or replaced and the user confirms that with `--moved`,
 /// the obligations are discharged without any change on the server.
-pub(crate) async fn settle_by(
+pub(crate) async fn undo_changes_if_identified(
     session: &Session,
     (folder, state): (&JobFolder, &State),
     (client, name): (&Client, &CollectionName),
     same: &Same,
 ) -> Result<()> {
-    if may_undo(session, (folder, state), (client, name), same).await? {
-        return settle(session, folder, client, name).await;
+    if may_undo_changes(session, (folder, state), (client, name), same).await? {
+        return undo_changes(session, folder, client, name).await;
     }
-    let is_home = is_home(state, client);
+    let is_home = is_at_job_address(state, client);
     match same {
         Same::No(why) if session.is_moved && is_home => {
             session.warn(&format!(
                 "{why}: temporary changes are not undone, because of --moved"
             ));
-            for owed in owed_in(folder, client, name)? {
+            for owed in obligations_in_collection(folder, client, name)? {
                 folder.discharge(&owed)?;
             }
             Ok(())
         }
         same => {
-            let error = cannot_undo(state, folder, &same.why_not());
+            let error = cannot_undo_error(state, folder, &same.reason_unproven());
             Err(match &state.address {
                 Some(home) if !is_home => error.with_hint(format!("pass --url {home}")),
                 _ => error,
@@ -280,42 +301,51 @@ pub(crate) async fn settle_by(
 
 /// Undoes all temporary changes of a cancelled job on the server of `client`, including blocks of writes that were
 /// meant to outlast the job. A change is undone only in the collection in which it was made.
-pub(crate) async fn put_back(
+pub(crate) async fn undo_all_changes(
     session: &Session,
     job: (&JobFolder, &State),
     client: &Client,
 ) -> Result<()> {
-    put_back_except(session, job, client, &[]).await
+    undo_all_changes_except(session, job, client, &[]).await
 }
 
 /// Undoes the temporary changes of a cancelled job like [`undo_all_changes`], but in the collections `except` it only
 /// releases blocked writes. A collection that cannot be identified causes an error, but does not stop the work on the
 /// others.
-pub(crate) async fn put_back_except(
+pub(crate) async fn undo_all_changes_except(
     session: &Session,
     (folder, state): (&JobFolder, &State),
     client: &Client,
     except: &[&CollectionName],
 ) -> Result<()> {
-    release(session, folder, client, &owed_at(folder, client)?).await?;
-    blocked_writes::must_end(folder)?;
-    let changed = changed_collections(&owed_at(folder, client)?)?;
-    let at_end = state_at(state, client)?;
+    release_write_blocks(
+        session,
+        folder,
+        client,
+        &obligations_at_server(folder, client)?,
+    )
+    .await?;
+    blocked_writes::mark_blocks_as_temporary(folder)?;
+    let changed = changed_collections(&obligations_at_server(folder, client)?)?;
+    let at_end = job_state_for_server(state, client)?;
     let mut outcome = Ok(());
     for name in changed.iter().filter(|name| !except.contains(name)) {
         let marks = match is_source_of_copy(state, client) {
-            true => Marks::of_source(folder, name)?,
+            true => Marks::read_for_copy_source(folder, name)?,
             false => Marks::read(folder, state, name)?,
         };
-        let same = ask(&session.first_contact(), client, name, &marks).await?;
-        outcome = outcome.and(settle_by(session, (folder, &at_end), (client, name), &same).await);
+        let same =
+            identify_collection(&session.first_contact_policy(), client, name, &marks).await?;
+        outcome = outcome.and(
+            undo_changes_if_identified(session, (folder, &at_end), (client, name), &same).await,
+        );
     }
     outcome
 }
 
 /// The names of the collections in which the given obligations record a temporary change that must be undone.
 pub(crate) fn changed_collections(owed: &[Obligation]) -> Result<BTreeSet<CollectionName>> {
-    let changes = owed.iter().filter(|owed| is_change(owed));
+    let changes = owed.iter().filter(|owed| is_change_to_undo(owed));
     let places = changes.filter_map(Obligation::place);
     places
         .map(|(_, name)| CollectionName::parse(name))
@@ -324,13 +354,17 @@ pub(crate) fn changed_collections(owed: &[Obligation]) -> Result<BTreeSet<Collec
 
 /// True if the obligation is a temporary change that this module must undo: activated tenants, changed tenant settings,
 /// or blocked writes that are not meant to outlast the job.
-fn is_change(owed: &Obligation) -> bool {
-    concerns_source(owed) && !owed.may_stay() || matches!(owed, Obligation::PinnedFlags { .. })
+fn is_change_to_undo(owed: &Obligation) -> bool {
+    concerns_copy_source(owed) && !owed.may_stay() || matches!(owed, Obligation::PinnedFlags { .. })
 }
 
 /// Undoes one temporary change on the server, and returns a sentence that tells the user what was done. Returns `None`
 /// for the kinds of obligation that other modules discharge.
-async fn undo(folder: &JobFolder, client: &Client, owed: &Obligation) -> Result<Option<String>> {
+async fn undo_one_change(
+    folder: &JobFolder,
+    client: &Client,
+    owed: &Obligation,
+) -> Result<Option<String>> {
     match owed {
         Obligation::WokenTenants {
             collection,
@@ -386,7 +420,7 @@ async fn undo(folder: &JobFolder, client: &Client, owed: &Obligation) -> Result<
 
 /// The error for a job that cannot undo its temporary changes, because the collection is not proven to be the one in
 /// which they were made.
-pub(crate) fn cannot_undo(state: &State, folder: &JobFolder, why: &str) -> Error {
+pub(crate) fn cannot_undo_error(state: &State, folder: &JobFolder, why: &str) -> Error {
     let path = folder.path().join("obligations.json");
     Error::new(
         Kind::Mismatch,

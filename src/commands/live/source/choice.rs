@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::commands::live::lookup;
 use crate::commands::live::lookup::LiveCollection;
-use crate::commands::live::source::Reads;
+use crate::commands::live::source::ReadScope;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::model::Tenant;
@@ -28,24 +28,24 @@ pub enum Inactive {
 }
 
 /// The name of the setting, in a job's identity, that records what the job does with inactive tenants.
-const INACTIVE: &str = "inactive tenants";
+const INACTIVE_SETTING: &str = "inactive tenants";
 
 impl Inactive {
     /// The name and value under which this treatment of inactive tenants is recorded in a job's identity; `None` for
     /// the default, `Refuse`.
-    pub(crate) fn setting(self) -> Option<(String, String)> {
+    pub(crate) fn job_identity_setting(self) -> Option<(String, String)> {
         let word = match self {
             Inactive::Refuse => return None,
             Inactive::Skip => "left out",
             Inactive::Activate => "activated",
         };
-        Some((INACTIVE.to_owned(), word.to_owned()))
+        Some((INACTIVE_SETTING.to_owned(), word.to_owned()))
     }
 }
 
 /// The selected tenants of a source collection, sorted by whether the job reads, activates or skips them.
 #[derive(Default)]
-pub(super) struct Choice {
+pub(super) struct TenantChoice {
     /// The tenants that the job reads, including those that it must activate first.
     pub(super) chosen: BTreeSet<Tenant>,
     /// The inactive tenants that the job activates in order to read them.
@@ -61,17 +61,17 @@ pub(super) struct Choice {
 
 /// Decides which of a collection's `tenants` the job reads, activates or skips. Fails if `--tenant` matches nothing or
 /// the collection has no tenants, and if the job would need an inactive tenant that it may neither activate nor skip.
-pub(super) fn choose(
+pub(super) fn choose_tenants(
     tenants: &[TenantState],
     found: &LiveCollection,
-    reads: Reads<'_>,
-) -> Result<Choice> {
+    reads: ReadScope<'_>,
+) -> Result<TenantChoice> {
     let collection = reads.collection;
     if !found.definition.has_tenants()? {
         return match reads.tenants.first() {
-            None => Ok(Choice {
+            None => Ok(TenantChoice {
                 chosen: BTreeSet::from([Tenant::NONE]),
-                ..Choice::default()
+                ..TenantChoice::default()
             }),
             Some(_) => Err(Error::new(
                 Kind::Usage,
@@ -80,11 +80,11 @@ pub(super) fn choose(
         };
     }
     let names = tenants.iter().map(|tenant| tenant.name.as_str());
-    let wanted = lookup::matching(reads.tenants, names, collection.as_str())?;
-    let mut choice = Choice::default();
+    let wanted = lookup::matching_tenants(reads.tenants, names, collection.as_str())?;
+    let mut choice = TenantChoice::default();
     for state in tenants {
         if reads.tenants.is_empty() || wanted.contains(&state.name) {
-            choice.take(state, reads.inactive);
+            choice.add_tenant(state, reads.inactive);
         }
     }
     choice.selected = Some(wanted).filter(|_| !reads.tenants.is_empty());
@@ -98,9 +98,9 @@ pub(super) fn choose(
     Ok(choice)
 }
 
-impl Choice {
+impl TenantChoice {
     /// Adds one selected tenant to the lists that fit its status and the job's treatment of inactive tenants.
-    fn take(&mut self, state: &TenantState, inactive: Inactive) {
+    fn add_tenant(&mut self, state: &TenantState, inactive: Inactive) {
         let tenant = Tenant::named(&state.name);
         match (state.status, inactive) {
             (TenantStatus::Hot, _) => drop(self.chosen.insert(tenant)),

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use crate::archive::tenants_hash;
 use crate::commands::listing::reconcile;
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::{Marks, spread_witnesses};
+use crate::commands::live::identity::{Marks, witnesses_across_tenants};
 use crate::commands::live::lookup;
 use crate::commands::live::lookup::LiveCollection;
-use crate::commands::live::source::Reads;
-use crate::commands::live::source::choice::{Choice, Inactive, choose};
+use crate::commands::live::source::ReadScope;
+use crate::commands::live::source::choice::{Inactive, TenantChoice, choose_tenants};
 use crate::commands::live::tenants::presence::Presence;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Restart, Result};
@@ -24,7 +24,7 @@ use crate::pipe::Selection;
 use crate::weaviate::{Client, Incarnation, TenantState, TenantStatus};
 
 /// The note in a job's state that holds a hash of the names of the tenants that `--tenant` selected at the job's start.
-const SELECTED: Note<String> = Note::named("selected tenants");
+const SELECTED_TENANTS_HASH: Note<String> = Note::named("selected tenants");
 
 /// What a backup or a copy has found in its source collection before reading it: shard names, tenants and object
 /// counts.
@@ -63,34 +63,36 @@ pub(crate) struct SourceState {
 impl SourceState {
     /// Inspects the source collection of a job: lists its tenants, chooses those to read, and counts their objects.
     /// `activated` names the tenants that an earlier attempt has activated, which count as inactive.
-    pub async fn look(
+    pub async fn inspect(
         session: &Session,
         client: &Arc<Client>,
         found: &LiveCollection,
-        reads: Reads<'_>,
+        reads: ReadScope<'_>,
         activated: &BTreeSet<String>,
     ) -> Result<Self> {
-        SourceState::look_again(session, client, found, reads, activated, None).await
+        SourceState::inspect_with_recorded_tenants(session, client, found, reads, activated, None)
+            .await
     }
 
     /// Inspects the source collection like [`SourceState::inspect`]. If `at_start` has the tenants that a resumed job
     /// recorded at its start, the job reads those and not the tenants that the server lists now.
-    pub async fn look_again(
+    pub async fn inspect_with_recorded_tenants(
         session: &Session,
         client: &Arc<Client>,
         found: &LiveCollection,
-        reads: Reads<'_>,
+        reads: ReadScope<'_>,
         activated: &BTreeSet<String>,
         at_start: Option<Vec<TenantState>>,
     ) -> Result<Self> {
         let policy = session.context().policy;
         let name = reads.collection;
-        let incarnation = lookup::incarnation(session, client, name, &found.definition).await?;
+        let incarnation =
+            lookup::wait_for_shard_names(session, client, name, &found.definition).await?;
         // The time is read before the tenants and the counts, so that these include every older object.
         let server_time = match client.time_of_last_reply() {
             // The shards were listed just now, so the time of that reply is recent enough.
             Some(time) if !incarnation.shards.is_empty() => Some(time),
-            _ => session.at(client).server_time().await?,
+            _ => session.server_handle(client).server_time().await?,
         };
         let mut tenants = Vec::new();
         let is_resumed = at_start.is_some();
@@ -98,7 +100,7 @@ impl SourceState {
             lookup::check_sees_all_tenants(session, client, name, reads.tenants).await?;
             tenants = match at_start {
                 Some(tenants) => tenants,
-                None => session.at(client).tenants(name).await?,
+                None => session.server_handle(client).tenants(name).await?,
             };
         }
         for tenant in &mut tenants {
@@ -107,15 +109,15 @@ impl SourceState {
                 tenant.status = TenantStatus::Cold;
             }
         }
-        let Choice {
+        let TenantChoice {
             chosen,
             to_activate,
             skipped,
             offloaded,
             selected,
-        } = choose(&tenants, found, reads)?;
+        } = choose_tenants(&tenants, found, reads)?;
         if !to_activate.is_empty() {
-            lookup::check_writable(client, &found.version)?;
+            lookup::check_version_allows_writes(client, &found.version)?;
         }
         let mut active: Vec<Tenant> = chosen.difference(&to_activate).cloned().collect();
         if let Some(ranges) = reads.within {
@@ -131,16 +133,20 @@ impl SourceState {
             reads.inactive == Inactive::Activate,
         );
         if is_resumed {
-            policy.run("list tenants", || presence.refresh()).await?;
+            policy
+                .run("list tenants", || presence.refresh_states())
+                .await?;
         }
         let counts = policy
-            .run("count objects", || presence.counted(&active))
+            .run("count objects", || {
+                presence.object_counts_of_active(&active)
+            })
             .await?;
         lookup::warn_of_slow_counts(session, client);
         active.retain(|tenant| presence.is_active(tenant));
         let filled = Vec::from_iter(counts.iter().filter(|it| it.1 > 0).map(|it| it.0.clone()));
         // A tenant with objects is preferred: only objects show whether gRPC leads to the same server as REST.
-        lookup::confirm_grpc_among(
+        lookup::check_grpc_is_same_server_among_tenants(
             session,
             client,
             name,
@@ -161,25 +167,25 @@ impl SourceState {
             server_time,
             live,
             presence,
-            fields: Fields::of_objects(reads.with_vectors),
+            fields: Fields::whole_objects(reads.with_vectors),
         })
     }
 
     /// True if no objects were counted but the job has inactive tenants to activate, so that all objects that it may
     /// find are in tenants that are not counted yet.
-    pub fn is_uncounted(&self) -> bool {
+    pub fn has_objects_only_in_inactive_tenants(&self) -> bool {
         self.count == 0 && !self.to_activate.is_empty()
     }
 
     /// The tenants that the job reads and that are active, so that it need not activate them.
-    pub fn active(&self) -> impl Iterator<Item = &Tenant> {
+    pub fn active_tenants(&self) -> impl Iterator<Item = &Tenant> {
         let is_active = |tenant: &&Tenant| self.presence.is_active(tenant);
         self.chosen.iter().filter(is_active)
     }
 
     /// Counts the objects in the job's active tenants that match `selection`, by reading them. Returns `None` if the
     /// selection does not filter objects.
-    pub async fn count_selected(
+    pub async fn count_matching_objects(
         &self,
         session: &Session,
         selection: &Selection,
@@ -187,7 +193,9 @@ impl SourceState {
         if !selection.selects_objects() {
             return Ok(None);
         }
-        let source = self.live.source(Fields::Properties, self.active().cloned());
+        let source = self
+            .live
+            .source(Fields::Properties, self.active_tenants().cloned());
         let source = source.counted(self.counts.iter().cloned());
         let policy = session.context().policy;
         let source = source.only(selection.clone());
@@ -198,10 +206,10 @@ impl SourceState {
 
     /// Builds the marks by which the job recognises its source collection from now on: the shard names, or witnesses
     /// that are read now if the shard names cannot identify it.
-    pub async fn marks(&self) -> Result<Marks> {
+    pub async fn collect_identity_marks(&self) -> Result<Marks> {
         let mut marks = Marks::of_shards(self.incarnation.shards.clone());
         if marks.need_witnesses() {
-            marks.add(spread_witnesses(&self.live, &self.filled).await?);
+            marks.add_witnesses(witnesses_across_tenants(&self.live, &self.filled).await?);
         }
         Ok(marks)
     }
@@ -227,16 +235,16 @@ impl SourceState {
 
     /// Records in the job's state a hash of the tenants that `--tenant` selects, because a later attempt of the job
     /// must select the same tenants.
-    pub fn note_selection(&self, state: &mut State) {
+    pub fn record_tenant_selection(&self, state: &mut State) {
         if self.selected.is_some() {
-            SELECTED.set(state, &self.tenants_hash());
+            SELECTED_TENANTS_HASH.set(state, &self.tenants_hash());
         }
     }
 
     /// Refuses to continue a job whose `--tenant` patterns now select other tenants than at its start, which are those
     /// in the archive's header.
-    pub fn check_selection(&self, state: &State) -> Result<()> {
-        match SELECTED.of(state)? {
+    pub fn check_tenant_selection_unchanged(&self, state: &State) -> Result<()> {
+        match SELECTED_TENANTS_HASH.of(state)? {
             Some(then) if then != self.tenants_hash() => Err(Error::new(
                 Kind::Mismatch,
                 format!(
@@ -259,7 +267,7 @@ pub(crate) async fn describe_aliases(
     fate: &str,
     plan: &mut Plan,
 ) -> Result<()> {
-    let (aliases, unlisted) = session.at(client).visible_aliases(name).await?;
+    let (aliases, unlisted) = session.server_handle(client).visible_aliases(name).await?;
     if let Some(why) = unlisted {
         plan.words("aliases", format!("unknown: {why}"));
     } else if !aliases.is_empty() {

@@ -14,7 +14,7 @@ use crate::model::CollectionName;
 
 /// Which parts of a source collection a backup or a copy is to read: which tenants, and whether objects and vectors.
 #[derive(Clone, Copy)]
-pub(crate) struct Reads<'a> {
+pub(crate) struct ReadScope<'a> {
     pub collection: &'a CollectionName,
     /// The names or patterns of the tenants that `--tenant` selects; an empty list selects all tenants.
     pub tenants: &'a [String],

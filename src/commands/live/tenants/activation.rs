@@ -12,9 +12,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::Guard;
-use crate::commands::live::tenants::WINDOW;
+use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::presence::{Obstacle, Presence};
-use crate::commands::live::tenants::window::Window;
+use crate::commands::live::tenants::window::TenantWindow;
 use crate::error::Result;
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId, Receipt};
 use crate::journal::{Flag, JobFolder, Note};
@@ -25,16 +25,16 @@ use crate::weaviate::CollectionSource;
 
 /// The number of tenants that the server can list at a lower cost than one page of objects. It sets how many pages are
 /// read between two requests for the states of all tenants.
-const LISTED_PER_PAGE: u64 = 500;
+const TENANTS_LISTED_PER_PAGE: u64 = 500;
 /// The size of a page when the ids of a tenant are listed a second time, to explain a count that differs.
-const LISTING: Budget = Budget::of(1_000, 4 << 20);
+const RELISTING_BUDGET: Budget = Budget::of(1_000, 4 << 20);
 
 /// An entry in the job's state: the number of activated tenants in which the server counts more or fewer objects than
 /// the job has read.
-pub(crate) const UNCOUNTED: Note<u64> = Note::named("uncounted tenants");
+pub(crate) const TENANTS_WITH_COUNT_MISMATCH: Note<u64> = Note::named("uncounted tenants");
 
 /// A flag in the job's state: the job has left out a deactivated tenant, although it may have read some of its objects.
-pub(crate) const CUT_SHORT: Flag = Flag::named("tenant cut short");
+pub(crate) const TENANT_CUT_SHORT: Flag = Flag::named("tenant cut short");
 
 /// The inactive tenants that a job may activate while it reads them, with the folder of that job, which records the
 /// activations so that they are undone.
@@ -56,7 +56,7 @@ pub(crate) enum IfUnreadable {
 
 /// A source that reads a live collection. Its pages may name objects and tenants differently from the server, so it can
 /// translate those names back.
-pub(crate) trait OfCollection: Source {
+pub(crate) trait CollectionBackedSource: Source {
     /// Returns a page of this source with the keys under which the server stores its objects.
     fn as_stored<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         Cow::Borrowed(page)
@@ -68,7 +68,7 @@ pub(crate) trait OfCollection: Source {
     }
 }
 
-impl OfCollection for CollectionSource {
+impl CollectionBackedSource for CollectionSource {
     fn as_stored<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         CollectionSource::as_stored(self, page)
     }
@@ -94,14 +94,14 @@ pub(crate) struct ActivatingSource<S = CollectionSource> {
     /// states of the tenants must be requested again between pages.
     pages: Option<AtomicU64>,
     /// For each lane, the inactive tenants that it has activated and is reading.
-    windows: tokio::sync::Mutex<HashMap<LaneId, Window>>,
+    windows: tokio::sync::Mutex<HashMap<LaneId, TenantWindow>>,
     /// The guard that checks before each page that the collection was not replaced, and collects witnesses from the
     /// pages.
     guard: Option<Arc<Guard>>,
     /// True if the objects read in each activated tenant are compared with the server's count. False if the source
     /// reads only some objects of its tenants.
     is_counting: bool,
-    numbers: Mutex<Numbers>,
+    numbers: Mutex<TenantReadCounts>,
     /// The filter of the job, if it selects only some objects. It is needed to list a tenant again, because the journal
     /// does not count the unselected objects that an earlier attempt has read.
     selection: Option<Selection>,
@@ -111,7 +111,7 @@ pub(crate) struct ActivatingSource<S = CollectionSource> {
 
 /// The numbers of objects that an `ActivatingSource` has read, and the server's counts with which it compares them.
 #[derive(Default)]
-struct Numbers {
+struct TenantReadCounts {
     /// The number of objects that were read in each tenant.
     read: HashMap<Tenant, u64>,
     /// The number of objects that were read in all tenants together.
@@ -123,14 +123,14 @@ struct Numbers {
 }
 
 /// The next stretch of a lane that can be read without activating or skipping another tenant.
-struct Part {
+struct LanePart {
     lane: Lane,
     cursor: Cursor,
     /// The last key of this part of the lane; `None` if the part reaches to the end of the lane.
     end: Option<Key>,
 }
 
-impl<S: OfCollection> ActivatingSource<S> {
+impl<S: CollectionBackedSource> ActivatingSource<S> {
     /// Wraps `source`, which reads `tenants`, so that the tenants in `to_activate` are active while they are read.
     pub fn new(
         source: S,
@@ -161,7 +161,7 @@ impl<S: OfCollection> ActivatingSource<S> {
     }
 
     /// Makes the source adapt when applications delete or deactivate tenants, which `presence` tracks.
-    pub fn following(self, presence: &Arc<Presence>) -> Self {
+    pub fn tracking_tenant_changes(self, presence: &Arc<Presence>) -> Self {
         ActivatingSource {
             presence: presence.clone(),
             is_following: true,
@@ -186,13 +186,13 @@ impl<S: OfCollection> ActivatingSource<S> {
 
     /// Makes the source check with `guard`, before it reads, that the collection was not replaced by another of the
     /// same name.
-    pub fn guarded(self, guard: Option<Arc<Guard>>) -> Self {
+    pub fn with_identity_guard(self, guard: Option<Arc<Guard>>) -> Self {
         ActivatingSource { guard, ..self }
     }
 
     /// Turns off the comparison of the objects read in each activated tenant with the server's count. This suits a pass
     /// after the one that has compared them.
-    pub fn without_counts(self) -> Self {
+    pub fn without_count_checks(self) -> Self {
         ActivatingSource {
             is_counting: false,
             ..self
@@ -201,27 +201,31 @@ impl<S: OfCollection> ActivatingSource<S> {
 
     /// Starts the numbers of objects read from the `receipts` of earlier attempts, which have read with the filter
     /// `selection`.
-    pub fn continuing(mut self, receipts: &[&Receipt], selection: &Selection) -> Self {
+    pub fn continuing_from_receipts(
+        mut self,
+        receipts: &[&Receipt],
+        selection: &Selection,
+    ) -> Self {
         for tally in receipts.iter().flat_map(|receipt| &receipt.tenants) {
-            self.add(&tally.tenant, tally.count);
+            self.add_objects_read(&tally.tenant, tally.count);
         }
         self.selection = selection.selects_objects().then(|| selection.clone());
         self
     }
 
     /// The number of objects that were read in a tenant, whether or not the job's filter has selected them.
-    pub fn read_of(&self, tenant: &Tenant) -> u64 {
+    pub fn objects_read_in(&self, tenant: &Tenant) -> u64 {
         self.numbers.lock().read.get(tenant).copied().unwrap_or(0)
     }
 
     /// The server's count of the objects in each tenant that this source has activated, taken after the tenant was
     /// read.
-    pub fn counts_of_activated(&self) -> BTreeMap<Tenant, u64> {
+    pub fn counts_of_activated_tenants(&self) -> BTreeMap<Tenant, u64> {
         self.numbers.lock().counted.clone()
     }
 
     /// Adds `count` to the number of objects that were read in a tenant, and to the total.
-    fn add(&self, tenant: &Tenant, count: u64) {
+    fn add_objects_read(&self, tenant: &Tenant, count: u64) {
         let tenant = self.source.stored_tenant(tenant);
         let mut numbers = self.numbers.lock();
         *numbers.read.entry(tenant.clone()).or_default() += count;
@@ -230,25 +234,27 @@ impl<S: OfCollection> ActivatingSource<S> {
 
     /// Adds the objects of a page to the numbers of read and of unselected objects.
     fn count_page(&self, page: &Page) {
-        sizes(page).for_each(|(tenant, count)| self.add(tenant, count));
-        for (tenant, count) in runs(&page.unselected) {
+        object_counts_by_tenant(page)
+            .for_each(|(tenant, count)| self.add_objects_read(tenant, count));
+        for (tenant, count) in key_counts_by_tenant(&page.unselected) {
             let tenant = self.source.stored_tenant(tenant).clone();
             *self.numbers.lock().passed_over.entry(tenant).or_default() += count;
         }
-        let unselected = runs(&page.unselected).filter(|it| self.presence.is_active(it.0));
+        let unselected =
+            key_counts_by_tenant(&page.unselected).filter(|it| self.presence.is_active(it.0));
         self.unselected
             .fetch_add(unselected.map(|it| it.1).sum(), Ordering::Relaxed);
     }
 
     /// The tenants that a lane has yet to read, wholly or in part, if it stands at the key `from` and ends at `until`.
-    fn ahead(&self, from: Option<&Key>, until: Option<&Key>) -> &[Tenant] {
-        let is_read = |it: &Tenant| from.is_some_and(|from| end_of(it) <= *from);
+    fn remaining_tenants(&self, from: Option<&Key>, until: Option<&Key>) -> &[Tenant] {
+        let is_read = |it: &Tenant| from.is_some_and(|from| last_possible_key(it) <= *from);
         let rest = &self.tenants[self.tenants.partition_point(is_read)..];
         &rest[..rest.partition_point(|it| until.is_none_or(|until| *it <= until.tenant))]
     }
 
     /// True if the source skips a tenant that has this obstacle.
-    fn passes_over(&self, obstacle: Obstacle) -> bool {
+    fn skips_tenant_with(&self, obstacle: Obstacle) -> bool {
         match obstacle {
             Obstacle::Inactive => false,
             Obstacle::Unreadable(_) => self.if_unreadable != IfUnreadable::Fail,
@@ -257,7 +263,7 @@ impl<S: OfCollection> ActivatingSource<S> {
     }
 
     /// True if the tenant was last seen inactive, and the job may activate it.
-    fn is_inactive(&self, tenant: &Tenant) -> bool {
+    fn needs_activation(&self, tenant: &Tenant) -> bool {
         self.presence.obstacle(tenant) == Some(Obstacle::Inactive)
     }
 
@@ -266,7 +272,7 @@ impl<S: OfCollection> ActivatingSource<S> {
     ///
     /// If applications may use the tenants, the window covers only as many tenants as fill about one page. While the
     /// job keeps a tenant active, nobody can tell that an application has activated it too.
-    fn next_window(&self, ahead: &[Tenant], page: u32) -> Vec<Tenant> {
+    fn next_tenants_to_activate(&self, ahead: &[Tenant], page: u32) -> Vec<Tenant> {
         let reach = if self.is_following {
             let numbers = self.numbers.lock();
             (u64::from(page) * numbers.read.len() as u64 / numbers.total.max(1)).max(1) as usize
@@ -276,17 +282,22 @@ impl<S: OfCollection> ActivatingSource<S> {
         let reached = ahead
             .iter()
             .take(reach)
-            .take_while(|it| !self.presence.is_absent(it));
+            .take_while(|it| !self.presence.is_deleted_or_unreadable(it));
         reached
-            .filter(|it| self.is_inactive(it))
-            .take(WINDOW)
+            .filter(|it| self.needs_activation(it))
+            .take(TENANTS_PER_WINDOW)
             .cloned()
             .collect()
     }
 
     /// Finds the next part of a lane, and activates its tenants. `page` is the number of objects in a page.
-    async fn open(&self, lane: &Lane, cursor: &Cursor, page: u32) -> Result<Part> {
-        let mut part = Part {
+    async fn activate_next_part(
+        &self,
+        lane: &Lane,
+        cursor: &Cursor,
+        page: u32,
+    ) -> Result<LanePart> {
+        let mut part = LanePart {
             lane: lane.clone(),
             cursor: cursor.clone(),
             end: None,
@@ -296,10 +307,10 @@ impl<S: OfCollection> ActivatingSource<S> {
             (Bounds::Keys { after, until }, _) => (after.as_ref(), until.as_ref()),
             _ => return Ok(part),
         };
-        let mut ahead = self.ahead(from, until);
+        let mut ahead = self.remaining_tenants(from, until);
         while let [first, rest @ ..] = ahead
             && let Some(obstacle) = self.presence.obstacle(first)
-            && self.passes_over(obstacle)
+            && self.skips_tenant_with(obstacle)
         {
             let is_inside = |key: &Key| key.tenant == *first && key.id != ObjectId::MAX;
             let is_cut =
@@ -308,38 +319,41 @@ impl<S: OfCollection> ActivatingSource<S> {
                 && obstacle != Obstacle::Deleted
                 && self.if_unreadable == IfUnreadable::LeaveOut
             {
-                self.folder.update_state(|state| CUT_SHORT.set(state))?;
+                self.folder
+                    .update_state(|state| TENANT_CUT_SHORT.set(state))?;
             }
-            (part.cursor, ahead) = (Cursor::After(end_of(first)), rest);
+            (part.cursor, ahead) = (Cursor::After(last_possible_key(first)), rest);
         }
         let Some(first) = ahead.first() else {
             return Ok(part);
         };
         let fits = |open: &[Tenant]| {
-            open.contains(first) || !self.is_inactive(first) && open.last() > Some(first)
+            open.contains(first) || !self.needs_activation(first) && open.last() > Some(first)
         };
         let next = || {
-            if self.is_inactive(first) {
-                self.next_window(ahead, page)
+            if self.needs_activation(first) {
+                self.next_tenants_to_activate(ahead, page)
             } else {
                 Vec::new()
             }
         };
-        let open = Box::pin(self.keep_open(lane, fits, next)).await?;
+        let open = Box::pin(self.keep_or_replace_window(lane, fits, next)).await?;
         let is_in_the_way = |tenant: &Tenant, obstacle| {
             let is_closed = obstacle == Obstacle::Inactive && !open.contains(tenant);
-            (is_closed || self.passes_over(obstacle))
+            (is_closed || self.skips_tenant_with(obstacle))
                 && tenant > first
                 && self.tenants.binary_search(tenant).is_ok()
         };
-        let stop = self.presence.next_obstacle(first, is_in_the_way);
+        let stop = self
+            .presence
+            .next_tenant_with_obstacle(first, is_in_the_way);
         let is_within = |it: &Tenant| {
             stop.as_ref().is_none_or(|stop| it < stop) && open.last().is_none_or(|last| it <= last)
         };
         if let ([.., last], [_, ..]) = ahead.split_at(ahead.partition_point(is_within))
             && let Bounds::Keys { until, .. } = &mut part.lane.bounds
         {
-            part.end = Some(end_of(last));
+            part.end = Some(last_possible_key(last));
             until.clone_from(&part.end);
         }
         Ok(part)
@@ -347,13 +361,17 @@ impl<S: OfCollection> ActivatingSource<S> {
 
     /// Keeps the lane's window of activated tenants if it `fits`, and otherwise replaces it by the tenants that `next`
     /// returns. Makes sure that the tenants of the window are active, and returns them.
-    async fn keep_open(
+    async fn keep_or_replace_window(
         &self,
         lane: &Lane,
         fits: impl FnOnce(&[Tenant]) -> bool,
         next: impl FnOnce() -> Vec<Tenant>,
     ) -> Result<Vec<Tenant>> {
-        let is_whole = |it: &Window| !it.tenants.iter().any(|it| self.presence.is_absent(it));
+        let is_whole = |it: &TenantWindow| {
+            !it.tenants
+                .iter()
+                .any(|it| self.presence.is_deleted_or_unreadable(it))
+        };
         let is_kept = self
             .windows
             .lock()
@@ -361,59 +379,69 @@ impl<S: OfCollection> ActivatingSource<S> {
             .get(&lane.id)
             .is_some_and(|it| is_whole(it) && fits(&it.tenants));
         if !is_kept {
-            self.close(lane, None).await?;
+            self.count_and_deactivate_window(lane, None).await?;
             let tenants = next();
             if !tenants.is_empty() {
                 self.windows
                     .lock()
                     .await
-                    .insert(lane.id, Window::of(tenants));
+                    .insert(lane.id, TenantWindow::new(tenants));
             }
         }
         let mut windows = self.windows.lock().await;
         let Some(window) = windows.get_mut(&lane.id) else {
             return Ok(Vec::new());
         };
-        window.open(&self.live, &self.folder).await?;
+        window.activate_and_check(&self.live, &self.folder).await?;
         Ok(window.tenants.clone())
     }
 
     /// Ends the lane's window of activated tenants: compares their counts with the objects read, and deactivates them.
     /// `last` is a page whose objects are not yet in the numbers of objects read.
-    async fn close(&self, lane: &Lane, last: Option<&Page>) -> Result<()> {
+    async fn count_and_deactivate_window(&self, lane: &Lane, last: Option<&Page>) -> Result<()> {
         let mut windows = self.windows.lock().await;
         let Some(window) = windows.get_mut(&lane.id) else {
             return Ok(());
         };
-        window.tenants.iter().for_each(|tenant| self.add(tenant, 0));
+        window
+            .tenants
+            .iter()
+            .for_each(|tenant| self.add_objects_read(tenant, 0));
         if self.is_counting && window.is_active {
             let mut tenants = window.tenants.clone();
-            tenants.retain(|it| lane.bounds.touches(it) && !self.presence.is_absent(it));
-            Box::pin(self.count(lane, &tenants, last)).await?;
+            tenants.retain(|it| {
+                lane.bounds.touches(it) && !self.presence.is_deleted_or_unreadable(it)
+            });
+            Box::pin(self.record_count_mismatches(lane, &tenants, last)).await?;
         }
-        Box::pin(window.close(&self.live, &self.folder)).await?;
+        Box::pin(window.deactivate(&self.live, &self.folder)).await?;
         windows.remove(&lane.id);
         Ok(())
     }
 
     /// Compares the server's count of each tenant with the number of objects read, including those of the page `last`.
     /// Adds the number of tenants that differ to the job's state.
-    async fn count(&self, lane: &Lane, tenants: &[Tenant], last: Option<&Page>) -> Result<()> {
+    async fn record_count_mismatches(
+        &self,
+        lane: &Lane,
+        tenants: &[Tenant],
+        last: Option<&Page>,
+    ) -> Result<()> {
         let Handle { client, name, .. } = &self.live;
         let mut uncounted = 0;
         for (tenant, count) in tenants.iter().zip(client.counts_of(name, tenants).await?) {
             let in_last: u64 = last
                 .into_iter()
-                .flat_map(sizes)
+                .flat_map(object_counts_by_tenant)
                 .filter(|it| self.source.stored_tenant(it.0) == tenant)
                 .map(|it| it.1)
                 .sum();
             self.numbers.lock().counted.insert(tenant.clone(), count);
-            let read = self.read_of(tenant) + in_last;
-            let is_whole = self.has_read_all(tenant, read, count).await?
-                || Box::pin(self.has_read_selected(
+            let read = self.objects_read_in(tenant) + in_last;
+            let is_whole = self.has_read_all_objects(tenant, read, count).await?
+                || Box::pin(self.has_read_all_selected_objects(
                     tenant,
-                    read - self.passed_over(tenant, last),
+                    read - self.unselected_count(tenant, last),
                     count,
                 ))
                 .await?;
@@ -422,7 +450,7 @@ impl<S: OfCollection> ActivatingSource<S> {
         if uncounted > 0 {
             let why = "an activated tenant has another count than the objects that it lists";
             client.note_lacking(name, why.to_owned());
-            let note = UNCOUNTED.of_member(lane.member);
+            let note = TENANTS_WITH_COUNT_MISMATCH.of_member(lane.member);
             let before = note.of(&self.folder.state()?)?.unwrap_or(0);
             self.folder
                 .update_state(|state| note.set(state, &(before + uncounted)))?;
@@ -434,19 +462,19 @@ impl<S: OfCollection> ActivatingSource<S> {
     ///
     /// Replicas count the objects whose deletion they have missed, some for ever. So if the two numbers differ, a
     /// listing of the ids on each node decides, provided that the client can reach each node.
-    async fn has_read_all(&self, tenant: &Tenant, read: u64, count: u64) -> Result<bool> {
+    async fn has_read_all_objects(&self, tenant: &Tenant, read: u64, count: u64) -> Result<bool> {
         let Handle { client, name, .. } = &self.live;
         if count == read || !client.checks_replicas(name) || !client.lists_each_node() {
             return Ok(count == read);
         }
-        let keys = self.live.source(Fields::ListedKeys, [tenant.clone()]);
+        let keys = self.live.source(Fields::KeysOverRest, [tenant.clone()]);
         let listed = Box::pin(keys.count_by_listing(tenant)).await?;
         Ok(listed == Some(read) && !client.evidence(name).misses_a_node(read, count))
     }
 
     /// The number of objects in a tenant that this attempt has read and the job's filter has not selected, including
     /// those of the page `last`.
-    fn passed_over(&self, tenant: &Tenant, last: Option<&Page>) -> u64 {
+    fn unselected_count(&self, tenant: &Tenant, last: Option<&Page>) -> u64 {
         let keys = last.into_iter().flat_map(|it| &it.unselected);
         let in_last = keys.filter(|it| self.source.stored_tenant(&it.tenant) == tenant);
         in_last.count() as u64 + self.numbers.lock().passed_over.get(tenant).unwrap_or(&0)
@@ -454,20 +482,25 @@ impl<S: OfCollection> ActivatingSource<S> {
 
     /// True if the job has read all objects of a tenant that its filter selects. Lists the tenant again: the listing
     /// must agree with the server's `count`, and have `read` selected objects. False if the job has no filter.
-    async fn has_read_selected(&self, tenant: &Tenant, read: u64, count: u64) -> Result<bool> {
+    async fn has_read_all_selected_objects(
+        &self,
+        tenant: &Tenant,
+        read: u64,
+        count: u64,
+    ) -> Result<bool> {
         let Some(selection) = self.selection.clone() else {
             return Ok(false);
         };
         let source = self
             .live
-            .source(Fields::ListedKeys, [tenant.clone()])
+            .source(Fields::KeysOverRest, [tenant.clone()])
             .only(selection);
         let mut pages = Pages::of(
             &self.live.policy,
             "list ids",
             &source,
             source.lanes(),
-            LISTING,
+            RELISTING_BUDGET,
         );
         let mut selected = 0;
         let mut others = 0;
@@ -475,13 +508,16 @@ impl<S: OfCollection> ActivatingSource<S> {
             selected += (page.keys.len() + page.unreadable.len()) as u64;
             others += page.unselected.len() as u64;
         }
-        Ok(selected == read && self.has_read_all(tenant, selected + others, count).await?)
+        Ok(selected == read
+            && self
+                .has_read_all_objects(tenant, selected + others, count)
+                .await?)
     }
 
     /// Runs the request `read` after checking that the collection is still the same one, and repeats it if a change of
     /// tenants has made it fail. After a failure, the identity of the collection and the lane's activated tenants are
     /// checked again.
-    async fn read<T, F: Future<Output = Result<T>>>(
+    async fn read_with_identity_check<T, F: Future<Output = Result<T>>>(
         &self,
         lane: &Lane,
         read: impl Fn() -> F,
@@ -502,22 +538,29 @@ impl<S: OfCollection> ActivatingSource<S> {
             }
             outcome
         };
-        self.presence.despite_changes(once).await
+        self.presence.repeat_after_tenant_changes(once).await
     }
 
     /// Reads the next page of a lane, after activating the tenants that it needs, and shows the page to the identity
     /// guard.
-    async fn fetch_part(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
-        let every = 1 + self.tenants.len() as u64 / LISTED_PER_PAGE;
+    async fn fetch_page_of_next_part(
+        &self,
+        lane: &Lane,
+        cursor: &Cursor,
+        budget: Budget,
+    ) -> Result<Page> {
+        let every = 1 + self.tenants.len() as u64 / TENANTS_LISTED_PER_PAGE;
         if let Some(pages) = &self.pages
             && pages.fetch_add(1, Ordering::Relaxed).is_multiple_of(every)
         {
-            self.presence.refresh().await?;
+            self.presence.refresh_states().await?;
         }
-        let part = self.open(lane, cursor, budget.objects).await?;
+        let part = self
+            .activate_next_part(lane, cursor, budget.objects)
+            .await?;
         let page = self.source.fetch(&part.lane, &part.cursor, budget).await?;
         if let Some(guard) = self.guard.as_ref().filter(|_| !page.keys.is_empty()) {
-            let is_first = |window: &mut Window| std::mem::take(&mut window.is_unseen);
+            let is_first = |window: &mut TenantWindow| std::mem::take(&mut window.is_unseen);
             if self
                 .windows
                 .lock()
@@ -525,20 +568,24 @@ impl<S: OfCollection> ActivatingSource<S> {
                 .get_mut(&lane.id)
                 .is_some_and(is_first)
             {
-                Box::pin(guard.saw_activated(&self.source.as_stored(&page))).await?;
+                Box::pin(
+                    guard.take_witnesses_from_activated_tenants(&self.source.as_stored(&page)),
+                )
+                .await?;
             } else {
-                guard.saw(&self.source.as_stored(&page))?;
+                guard.take_witnesses_from_page(&self.source.as_stored(&page))?;
             }
         }
-        self.finish(part, page).await
+        self.finish_page_of_part(part, page).await
     }
 
     /// Turns a page that was read from a part of a lane into a page of the whole lane, and counts its objects. At the
     /// end of the part, the activated tenants are deactivated first, because after an error the page is requested
     /// again.
-    async fn finish(&self, part: Part, mut page: Page) -> Result<Page> {
+    async fn finish_page_of_part(&self, part: LanePart, mut page: Page) -> Result<Page> {
         if page.is_last {
-            self.close(&part.lane, Some(&page)).await?;
+            self.count_and_deactivate_window(&part.lane, Some(&page))
+                .await?;
             if let Some(end) = part.end {
                 (page.is_last, page.end) = (false, Cursor::After(end));
             } else if let (
@@ -558,7 +605,7 @@ impl<S: OfCollection> ActivatingSource<S> {
 
     /// Reads the objects of an interrupted batch again, with their inactive tenants activated. Leaves out the objects
     /// of deleted tenants.
-    async fn read_again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
+    async fn read_batch_again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
         let keys = Vec::from_iter(
             keys.iter()
                 .filter(|it| {
@@ -568,57 +615,59 @@ impl<S: OfCollection> ActivatingSource<S> {
                 })
                 .cloned(),
         );
-        let mut inactive =
-            BTreeSet::from_iter(runs(&keys).map(|it| self.source.stored_tenant(it.0).clone()));
-        inactive.retain(|it| self.is_inactive(it));
+        let mut inactive = BTreeSet::from_iter(
+            key_counts_by_tenant(&keys).map(|it| self.source.stored_tenant(it.0).clone()),
+        );
+        inactive.retain(|it| self.needs_activation(it));
         let inactive = Vec::from_iter(inactive);
-        self.keep_open(lane, |open| open == inactive, || inactive.clone())
+        self.keep_or_replace_window(lane, |open| open == inactive, || inactive.clone())
             .await?;
         let page = self.source.again(lane, intent, &keys).await?;
-        runs(&page.keys).for_each(|(tenant, count)| self.add(tenant, count));
+        key_counts_by_tenant(&page.keys)
+            .for_each(|(tenant, count)| self.add_objects_read(tenant, count));
         Ok(page)
     }
 
     /// Skips an object that the server cannot return, in the part of the lane that can be read now.
-    async fn skip_in_part(
+    async fn skip_unreadable_in_part(
         &self,
         lane: &Lane,
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        let part = self.open(lane, cursor, 1).await?;
+        let part = self.activate_next_part(lane, cursor, 1).await?;
         match self
             .source
             .skip_unreadable(&part.lane, &part.cursor, reason)
             .await?
         {
-            Some(page) => self.finish(part, page).await.map(Some),
+            Some(page) => self.finish_page_of_part(part, page).await.map(Some),
             None => Ok(None),
         }
     }
 }
 
 /// The highest possible key in a tenant. A cursor after this key has passed the whole tenant.
-fn end_of(tenant: &Tenant) -> Key {
+fn last_possible_key(tenant: &Tenant) -> Key {
     Key::of(ObjectId::MAX).in_tenant(tenant)
 }
 
 /// For each run of consecutive keys with the same tenant, that tenant and the number of keys.
-fn runs(keys: &[Key]) -> impl Iterator<Item = (&Tenant, u64)> {
+fn key_counts_by_tenant(keys: &[Key]) -> impl Iterator<Item = (&Tenant, u64)> {
     let runs = keys.chunk_by(|one, two| one.tenant == two.tenant);
     runs.map(|run| (&run[0].tenant, run.len() as u64))
 }
 
 /// The numbers of objects that a page covers, by tenant, including unselected and unreadable objects. A tenant may
 /// appear several times.
-fn sizes(page: &Page) -> impl Iterator<Item = (&Tenant, u64)> {
+fn object_counts_by_tenant(page: &Page) -> impl Iterator<Item = (&Tenant, u64)> {
     let unreadable = page.unreadable.iter().map(|it| (&it.key.tenant, 1));
-    runs(&page.keys)
-        .chain(runs(&page.unselected))
+    key_counts_by_tenant(&page.keys)
+        .chain(key_counts_by_tenant(&page.unselected))
         .chain(unreadable)
 }
 
-impl<S: OfCollection> Source for ActivatingSource<S> {
+impl<S: CollectionBackedSource> Source for ActivatingSource<S> {
     const SIZE_UNKNOWN: bool = S::SIZE_UNKNOWN;
 
     fn lanes(&self) -> Vec<Bounds> {
@@ -626,17 +675,17 @@ impl<S: OfCollection> Source for ActivatingSource<S> {
     }
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
-        self.read(lane, || self.fetch_part(lane, cursor, budget))
+        self.read_with_identity_check(lane, || self.fetch_page_of_next_part(lane, cursor, budget))
             .await
     }
 
     async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
-        self.read(lane, || self.read_again(lane, intent, keys))
+        self.read_with_identity_check(lane, || self.read_batch_again(lane, intent, keys))
             .await
     }
 
     async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {
-        if self.presence.activates_any() {
+        if self.presence.has_tenants_to_activate() {
             return Ok(None);
         }
         match self.source.split_point(lane, page).await {
@@ -652,7 +701,7 @@ impl<S: OfCollection> Source for ActivatingSource<S> {
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        self.read(lane, || self.skip_in_part(lane, cursor, reason))
+        self.read_with_identity_check(lane, || self.skip_unreadable_in_part(lane, cursor, reason))
             .await
     }
 }

@@ -8,9 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::live::tenants::change::switch;
-use crate::commands::live::tenants::presence::with_status;
-use crate::commands::live::tenants::writes::{Activation, OwnWrites, written_to};
+use crate::commands::live::tenants::change::change_status_of_existing;
+use crate::commands::live::tenants::presence::tenants_with_status;
+use crate::commands::live::tenants::writes::{
+    Activation, OwnWrites, tenants_written_since_activation,
+};
 use crate::error::Result;
 use crate::job::JobKind;
 use crate::journal::{
@@ -20,7 +22,7 @@ use crate::model::CollectionName;
 use crate::weaviate::{Client, Role, TenantStatus};
 
 /// The record of the tenants that a job has borrowed, by the names of their collections.
-const BORROWED_TENANTS: JobRecord<OneFile, BTreeMap<String, Entry>> = JobRecord {
+const BORROWED_TENANTS: JobRecord<OneFile, BTreeMap<String, BorrowedTenants>> = JobRecord {
     file: OneFile("borrowed-tenants.json"),
     encoding: Encoding::SORTED_JSON,
     on_restart: OnRestart::Dropped,
@@ -39,7 +41,7 @@ const ACTIVATED_TENANTS: JobRecord<FilePerCollection, Vec<String>> = JobRecord {
 
 /// The record of the inactive tenants that a restore or a copy has activated in one collection.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Entry {
+pub(super) struct BorrowedTenants {
     /// The tenants that the job must still deactivate, each with the time of its activation in Unix milliseconds.
     /// Release 0.1.3 recorded no times.
     pub active: BTreeMap<String, Option<i64>>,
@@ -50,7 +52,7 @@ pub(super) struct Entry {
 
 /// True if the job records its activations at this server as borrowed tenants, as a restore or a copy does at its
 /// target unless it is a repair. All other activations are recorded as obligations.
-pub(super) fn applies(folder: &JobFolder, client: &Client) -> Result<bool> {
+pub(super) fn records_activations_as_borrowed(folder: &JobFolder, client: &Client) -> Result<bool> {
     let job = folder.state()?.spec.identity;
     Ok(client.role() == Role::Target
         && matches!(job.kind, JobKind::Restore | JobKind::Copy)
@@ -58,15 +60,15 @@ pub(super) fn applies(folder: &JobFolder, client: &Client) -> Result<bool> {
 }
 
 /// Reads the records of the borrowed tenants of a job, by the names of their collections.
-pub(super) fn all(folder: &JobFolder) -> Result<BTreeMap<String, Entry>> {
+pub(super) fn read_all_records(folder: &JobFolder) -> Result<BTreeMap<String, BorrowedTenants>> {
     let entries = BORROWED_TENANTS.in_folder(folder).read()?;
     entries.map_or_else(|| entries_of_earlier_release(folder), Ok)
 }
 
 /// Reads the borrowed tenants that a copy of release 0.1.3 has recorded, by the names of their collections.
-fn entries_of_earlier_release(folder: &JobFolder) -> Result<BTreeMap<String, Entry>> {
+fn entries_of_earlier_release(folder: &JobFolder) -> Result<BTreeMap<String, BorrowedTenants>> {
     let job = folder.state()?.spec.identity;
-    let mut entries = BTreeMap::<_, Entry>::new();
+    let mut entries = BTreeMap::<_, BorrowedTenants>::new();
     for name in job.targets().filter(|_| job.kind == JobKind::Copy) {
         let tenants = ACTIVATED_TENANTS.in_folder(folder, name).read()?;
         for tenant in tenants.unwrap_or_default() {
@@ -79,38 +81,38 @@ fn entries_of_earlier_release(folder: &JobFolder) -> Result<BTreeMap<String, Ent
 
 /// The borrowed tenants of one collection that the job must still deactivate, each with the time of its activation if
 /// that is known.
-pub(super) fn active(
+pub(super) fn tenants_to_deactivate(
     folder: &JobFolder,
     name: &CollectionName,
 ) -> Result<BTreeMap<String, Option<i64>>> {
-    Ok(all(folder)?
+    Ok(read_all_records(folder)?
         .remove(name.as_str())
         .unwrap_or_default()
         .active)
 }
 
 /// Applies `change` to the record of the borrowed tenants of one collection. The change is durable on return.
-pub(super) fn change(
+pub(super) fn update_record(
     folder: &JobFolder,
     name: &CollectionName,
-    change: impl FnOnce(&mut Entry),
+    change: impl FnOnce(&mut BorrowedTenants),
 ) -> Result<()> {
     BORROWED_TENANTS.in_folder(folder).update(|entries| {
         let mut entries = entries.map_or_else(|| entries_of_earlier_release(folder), Ok)?;
         change(entries.entry(name.to_string()).or_default());
-        entries.retain(|_, entry| *entry != Entry::default());
+        entries.retain(|_, entry| *entry != BorrowedTenants::default());
         Ok(Some(entries))
     })
 }
 
 /// Records that the job is about to activate these tenants, which were inactive at `time`, in Unix milliseconds.
-pub(super) fn note(
+pub(super) fn record_activations(
     folder: &JobFolder,
     name: &CollectionName,
     tenants: &[String],
     time: i64,
 ) -> Result<()> {
-    change(folder, name, |entry| {
+    update_record(folder, name, |entry| {
         entry
             .active
             .extend(tenants.iter().map(|it| (it.clone(), Some(time))));
@@ -120,32 +122,32 @@ pub(super) fn note(
 
 /// Deactivates those of `tenants` that the job has borrowed, unless other programs have written to them since their
 /// activation. A caller that has the record of the job's own writes open passes it as `own`.
-pub(super) async fn give_back(
+pub(super) async fn deactivate_borrowed(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
     own: Option<&OwnWrites>,
 ) -> Result<()> {
-    let mut due = active(folder, name)?;
+    let mut due = tenants_to_deactivate(folder, name)?;
     due.retain(|tenant, _| tenants.contains(tenant));
     if due.is_empty() {
         return Ok(());
     }
     let names = Vec::from_iter(due.keys().cloned());
-    let mut unused = with_status(client, name, &names, TenantStatus::Hot).await?;
+    let mut unused = tenants_with_status(client, name, &names, TenantStatus::Hot).await?;
     due.retain(|tenant, _| unused.contains(tenant));
-    let in_use = Box::pin(used_by_others(folder, client, name, &due, own)).await?;
+    let in_use = Box::pin(tenants_written_by_others(folder, client, name, &due, own)).await?;
     unused.retain(|it| !in_use.contains(it));
-    switch(client, name, unused, TenantStatus::Hot, TenantStatus::Cold).await?;
-    change(folder, name, |entry| {
+    change_status_of_existing(client, name, unused, TenantStatus::Hot, TenantStatus::Cold).await?;
+    update_record(folder, name, |entry| {
         entry.active.retain(|it, _| !names.contains(it));
         entry.in_use.extend(in_use);
     })
 }
 
 /// Returns those of the active `tenants` that other programs have written to since the job activated them.
-async fn used_by_others(
+async fn tenants_written_by_others(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
@@ -164,12 +166,12 @@ async fn used_by_others(
         .targets()
         .all(|it| it != name.as_str())
     {
-        return Ok(written_to(client, name, &names, &activation).await);
+        return Ok(tenants_written_since_activation(client, name, &names, &activation).await);
     }
     let mut opened = None;
     if own.is_none() && OwnWrites::exists(folder, name)? {
         // The file of the job's own writes may be long, so it is read only if anybody has written.
-        names = written_to(client, name, &names, &activation).await;
+        names = tenants_written_since_activation(client, name, &names, &activation).await;
         opened = (!names.is_empty())
             .then(|| OwnWrites::open(folder, name))
             .transpose()?;
@@ -179,7 +181,7 @@ async fn used_by_others(
     for tenant in names {
         if let Some((own, Activation { time, .. })) =
             own.or(opened.as_ref()).zip(activation(&tenant))
-            && own.has_others(client, name, &tenant, time).await
+            && own.has_writes_by_others(client, name, &tenant, time).await
         {
             in_use.push(tenant);
         }

@@ -3,14 +3,14 @@
 //! Nothing is recorded here: a caller that changes a state only for a while must record the tenant first, so that the
 //! change can be undone after a crash. No call retries, and each may be repeated.
 
-use crate::commands::live::tenants::presence::with_status;
+use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::error::Result;
 use crate::model::CollectionName;
 use crate::weaviate::{Client, TenantState, TenantStatus};
 
 /// Sets the states of tenants on the server, and fails if one of the tenants is deleted. Each state must be the
 /// tenant's final one, unless the caller has recorded the tenant so that the change can be undone.
-pub(crate) async fn set(
+pub(crate) async fn set_tenant_states(
     client: &Client,
     name: &CollectionName,
     states: &[TenantState],
@@ -19,18 +19,18 @@ pub(crate) async fn set(
 }
 
 /// Deactivates those of `tenants` that are active, no matter who has activated them.
-pub(super) async fn deactivate(
+pub(super) async fn deactivate_if_active(
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<()> {
-    let active = with_status(client, name, tenants, TenantStatus::Hot).await?;
-    switch(client, name, active, TenantStatus::Hot, TenantStatus::Cold).await
+    let active = tenants_with_status(client, name, tenants, TenantStatus::Hot).await?;
+    change_status_of_existing(client, name, active, TenantStatus::Hot, TenantStatus::Cold).await
 }
 
 /// Changes the status of tenants that applications may delete meanwhile. If the server refuses the request, it is
 /// repeated for those tenants that still exist and have the status `from`.
-pub(super) async fn switch(
+pub(super) async fn change_status_of_existing(
     client: &Client,
     name: &CollectionName,
     mut tenants: Vec<String>,
@@ -38,11 +38,11 @@ pub(super) async fn switch(
     to: TenantStatus,
 ) -> Result<()> {
     loop {
-        let error = match set(client, name, &states(&tenants, to)).await {
+        let error = match set_tenant_states(client, name, &states_with_status(&tenants, to)).await {
             Err(error) if error.kind() == client.role().refused() => error,
             done => return done,
         };
-        match with_status(client, name, &tenants, from).await {
+        match tenants_with_status(client, name, &tenants, from).await {
             Ok(left) if left.len() < tenants.len() => tenants = left,
             _ => return Err(error),
         }
@@ -50,7 +50,7 @@ pub(super) async fn switch(
 }
 
 /// Pairs the name of each tenant with the same `status`, as the requests that create or change tenants need it.
-pub(crate) fn states(
+pub(crate) fn states_with_status(
     tenants: impl IntoIterator<Item = impl ToString>,
     status: TenantStatus,
 ) -> Vec<TenantState> {

@@ -11,12 +11,12 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::commands::live::identity::Guard;
-use crate::commands::live::obligations::definition::active;
-use crate::commands::live::tenants::change::{self, states};
+use crate::commands::live::obligations::definition::active_tenants_among;
+use crate::commands::live::tenants::change::{self, states_with_status};
 use crate::commands::live::tenants::presence::visible_tenants;
 use crate::commands::live::tenants::record::TenantRecord;
 use crate::commands::live::tenants::writes::OwnWrites;
-use crate::commands::live::tenants::{WINDOW, borrowed, owed};
+use crate::commands::live::tenants::{TENANTS_PER_WINDOW, borrowed, owed};
 use crate::commands::session::shares::{PLANNED, SHARE, SHARES};
 use crate::error::{Error, Kind, Result};
 use crate::journal::JobFolder;
@@ -25,7 +25,7 @@ use crate::sync::Mutex;
 use crate::weaviate::{Client, TenantState, TenantStatus};
 
 /// The maximum number of tenants that one request creates.
-pub(crate) const CREATED_AT_ONCE: usize = 1_000;
+pub(crate) const TENANTS_CREATED_AT_ONCE: usize = 1_000;
 
 /// Manages the tenants of one collection that must be inactive when the job ends. It activates a few at a time for all
 /// lanes and stages, deactivates them after use, and ignores all other tenants.
@@ -36,7 +36,7 @@ pub(crate) struct InactiveTenants {
     guard: Option<Arc<Guard>>,
     folder: Arc<JobFolder>,
     record: Mutex<TenantRecord>,
-    existing: Mutex<Existing>,
+    existing: Mutex<ExistingTenants>,
     /// The record in which a merge lists the objects that it writes, so that the writes of applications can be told
     /// apart from its own.
     pub own_writes: Option<OwnWrites>,
@@ -47,12 +47,12 @@ pub(crate) struct InactiveTenants {
     room: Arc<Semaphore>,
     /// The managed tenants that may be active now. `None` until the server was asked which ones an earlier attempt has
     /// left active.
-    activated: tokio::sync::Mutex<Option<Activations>>,
+    activated: tokio::sync::Mutex<Option<ActivatedTenants>>,
 }
 
 /// What a job knows about those tenants of a collection that it has not created itself.
 #[derive(Default)]
-struct Existing {
+struct ExistingTenants {
     /// The existing tenants that are inactive. The job borrows (activates) each one when it needs it.
     inactive: BTreeSet<Tenant>,
     /// The tenants to which the job writes objects, and which its later stages therefore visit.
@@ -62,12 +62,12 @@ struct Existing {
 }
 
 /// The tenants that the job may have activated and not yet deactivated, each with its current users.
-type Activations = BTreeMap<Tenant, Activation>;
+type ActivatedTenants = BTreeMap<Tenant, ActivatedTenant>;
 
 /// What is known about one tenant that the job may have activated: whether it surely is active, and whether it is in
 /// use.
 #[derive(Default)]
-struct Activation {
+struct ActivatedTenant {
     /// True if the job's last request about the tenant has activated it. Otherwise the state of the tenant is
     /// uncertain.
     is_certain: bool,
@@ -95,7 +95,7 @@ impl InactiveTenants {
             record: Mutex::new(TenantRecord::read(&folder, name)?),
             existing: Mutex::default(),
             is_share: SHARE.is_in(&folder.state()?),
-            room: Arc::new(Semaphore::new(WINDOW)),
+            room: Arc::new(Semaphore::new(TENANTS_PER_WINDOW)),
             activated: tokio::sync::Mutex::default(),
             name: name.clone(),
             client,
@@ -108,19 +108,22 @@ impl InactiveTenants {
     /// Asks the server which existing tenants are inactive or borrowed by the job, and remembers and returns them.
     /// `filled` are the tenants to which the job writes objects. A share of a partitioned job asks nothing and returns
     /// none.
-    pub async fn look(&self, filled: BTreeSet<Tenant>) -> Result<BTreeSet<Tenant>> {
+    pub async fn find_existing_inactive(
+        &self,
+        filled: BTreeSet<Tenant>,
+    ) -> Result<BTreeSet<Tenant>> {
         if self.is_share {
             return Ok(BTreeSet::new());
         }
-        let own = borrowed::active(&self.folder, &self.name)?;
+        let own = borrowed::tenants_to_deactivate(&self.folder, &self.name)?;
         let mut listed = visible_tenants(&self.client, &self.name).await?;
         listed.retain(|it| it.status == TenantStatus::Cold || own.contains_key(&it.name));
         let mut inactive = BTreeSet::from_iter(listed.iter().map(|it| Tenant::named(&it.name)));
-        inactive.retain(|it| !self.has_created(it));
+        inactive.retain(|it| !self.is_created_by_job(it));
         let state = self.folder.state()?;
         if SHARES.is_in(&state) && !PLANNED.is_in(&state) {
             // All processes of a partitioned job must know these tenants, and only this record reaches them all.
-            self.change(|record| record.tenants.extend(&inactive & &filled))?;
+            self.update_record(|record| record.tenants.extend(&inactive & &filled))?;
         }
         let mut existing = self.existing.lock();
         (existing.inactive, existing.filled) = (inactive.clone(), filled);
@@ -129,47 +132,50 @@ impl InactiveTenants {
 
     /// True if there are no inactive tenants to manage: the job creates none and borrows none.
     pub fn is_empty(&self) -> bool {
-        self.creates_none() && self.existing.lock().inactive.is_empty()
+        self.creates_no_tenants() && self.existing.lock().inactive.is_empty()
     }
 
     /// True if the record of the inactive tenants that the job creates is empty.
-    fn creates_none(&self) -> bool {
+    fn creates_no_tenants(&self) -> bool {
         self.record.lock().tenants.is_empty()
     }
 
     /// True if the job activates this tenant only while it needs it, because it creates the tenant as inactive or
     /// borrows it.
-    pub fn has(&self, tenant: &Tenant) -> bool {
-        self.has_created(tenant) || self.borrows(tenant)
+    pub fn manages_tenant(&self, tenant: &Tenant) -> bool {
+        self.is_created_by_job(tenant) || self.is_borrowed(tenant)
     }
 
     /// True if the tenant is recorded as one that the job creates and keeps inactive. It need not exist yet.
-    pub fn has_created(&self, tenant: &Tenant) -> bool {
+    pub fn is_created_by_job(&self, tenant: &Tenant) -> bool {
         self.record.lock().tenants.contains(tenant)
     }
 
     /// True if the tenant existed before the job and was inactive, so that the job activates it only for a while.
-    pub fn borrows(&self, tenant: &Tenant) -> bool {
-        !self.has_created(tenant) && self.existing.lock().inactive.contains(tenant)
+    pub fn is_borrowed(&self, tenant: &Tenant) -> bool {
+        !self.is_created_by_job(tenant) && self.existing.lock().inactive.contains(tenant)
     }
 
     /// The existing inactive tenants to which the job writes no objects.
-    pub fn untouched(&self) -> BTreeSet<Tenant> {
+    pub fn existing_without_writes(&self) -> BTreeSet<Tenant> {
         let existing = self.existing.lock();
         &existing.inactive - &existing.filled
     }
 
     /// Records that the job is about to write these objects, as far as they are in borrowed tenants. Their new update
     /// times then do not count as writes of applications, which would keep the tenants active.
-    pub fn intend(&self, keys: &[Key]) -> Result<()> {
-        let keys = keys.iter().filter(|it| self.borrows(&it.tenant)).cloned();
+    pub fn record_intended_writes(&self, keys: &[Key]) -> Result<()> {
+        let keys = keys
+            .iter()
+            .filter(|it| self.is_borrowed(&it.tenant))
+            .cloned();
         self.own_writes
             .as_ref()
-            .map_or(Ok(()), |own| own.intend(&Vec::from_iter(keys)))
+            .map_or(Ok(()), |own| own.record_write_start(&Vec::from_iter(keys)))
     }
 
     /// True if this process does one share of a partitioned job, so that other processes write to the collection too.
-    pub fn is_share(&self) -> bool {
+    pub fn is_share_of_partitioned_job(&self) -> bool {
         self.is_share
     }
 
@@ -178,23 +184,29 @@ impl InactiveTenants {
     ///
     /// If they fit into one window, nothing is recorded and they stay active to the end. That shortcut is not taken if
     /// applications use the collection (`is_in_use`), because a cancellation or a restart must then know the tenants.
-    pub async fn adopt(&self, mut tenants: BTreeSet<Tenant>, is_in_use: bool) -> Result<()> {
-        if self.creates_none() && tenants.len() <= if is_in_use { 0 } else { WINDOW } {
+    pub async fn record_tenants_to_create(
+        &self,
+        mut tenants: BTreeSet<Tenant>,
+        is_in_use: bool,
+    ) -> Result<()> {
+        if self.creates_no_tenants()
+            && tenants.len() <= if is_in_use { 0 } else { TENANTS_PER_WINDOW }
+        {
             return Ok(());
         }
         for existing in self.client.tenants(&self.name).await? {
             let existing = Tenant::named(&existing.name);
-            if !self.has_created(&existing) {
+            if !self.is_created_by_job(&existing) {
                 tenants.remove(&existing);
             }
         }
-        self.change(|record| (record.tenants, record.are_created) = (tenants, false))
+        self.update_record(|record| (record.tenants, record.are_created) = (tenants, false))
     }
 
     /// Records tenants that the job has already created as active, so that it keeps them inactive from now on. Call
     /// this before applications begin to use the collection.
-    pub fn adopt_created(&self, tenants: BTreeSet<Tenant>) -> Result<()> {
-        self.change(|record| {
+    pub fn record_created_tenants(&self, tenants: BTreeSet<Tenant>) -> Result<()> {
+        self.update_record(|record| {
             record.are_created |= record.tenants.is_empty() && !tenants.is_empty();
             record.tenants.extend(tenants);
         })
@@ -202,27 +214,27 @@ impl InactiveTenants {
 
     /// Empties the record of the inactive tenants that the job has created. Call this once they have their final
     /// states.
-    pub fn forget(&self) -> Result<()> {
-        self.change(|record| *record = TenantRecord::default())
+    pub fn clear_record(&self) -> Result<()> {
+        self.update_record(|record| *record = TenantRecord::default())
     }
 
     /// Activates these tenants, and keeps them active for the rest of the job.
     pub async fn keep_active(&self, tenants: &[Tenant]) -> Result<()> {
-        self.create_all().await?;
-        let own = self.among(tenants);
-        self.set(&own, TenantStatus::Hot).await?;
+        self.create_missing_tenants().await?;
+        let own = self.managed_among(tenants);
+        self.set_status(&own, TenantStatus::Hot).await?;
         self.existing.lock().pinned.extend(own.iter().cloned());
-        self.change(|record| record.tenants.retain(|tenant| !own.contains(tenant)))
+        self.update_record(|record| record.tenants.retain(|tenant| !own.contains(tenant)))
     }
 
     /// Activates the managed tenants among `tenants`, and keeps them active until the result is dropped; `None` if
     /// there are none. Waits while too many tenants are in use, and deactivates idle ones to make room.
     pub async fn activate(&self, tenants: &[Tenant]) -> Result<Option<TenantsInUse>> {
-        let mut wanted = self.among(tenants);
+        let mut wanted = self.managed_among(tenants);
         if wanted.is_empty() {
             return Ok(None);
         }
-        let permits = wanted.len().min(WINDOW) as u32;
+        let permits = wanted.len().min(TENANTS_PER_WINDOW) as u32;
         let room = self.room.clone().acquire_many_owned(permits).await;
         let room = room.map_err(|cause| {
             Error::new(Kind::Failed, "cannot activate tenants").with_cause(cause)
@@ -230,28 +242,28 @@ impl InactiveTenants {
         let mut activated = self.activated.lock().await;
         self.check_identity().await?;
         if activated.is_none() {
-            *activated = Some(self.activations(&self.client.tenants(&self.name).await?)?);
+            *activated = Some(self.left_active_by_job(&self.client.tenants(&self.name).await?)?);
         }
         let activated = activated.get_or_insert_default();
         let uses: Vec<Arc<()>> = wanted
             .iter()
             .map(|tenant| activated.entry(tenant.clone()).or_default().users.clone())
             .collect();
-        if activated.len() > WINDOW && !self.is_share {
+        if activated.len() > TENANTS_PER_WINDOW && !self.is_share {
             let all: Vec<Tenant> = activated.keys().cloned().collect();
             self.deactivate_idle(activated, &all).await?;
         }
         // A borrowed tenant is looked up each time, because applications and the end of a stage may deactivate it.
         wanted.retain(|tenant| {
-            self.borrows(tenant) || activated.get(tenant).is_none_or(|it| !it.is_certain)
+            self.is_borrowed(tenant) || activated.get(tenant).is_none_or(|it| !it.is_certain)
         });
         if !self.witness_tenants().is_empty() {
-            self.create_all().await?;
+            self.create_missing_tenants().await?;
         }
-        if !self.are_created() {
-            self.create(&wanted, TenantStatus::Hot).await?;
+        if !self.are_all_tenants_created() {
+            self.create_own_tenants(&wanted, TenantStatus::Hot).await?;
         }
-        self.set(&wanted, TenantStatus::Hot).await?;
+        self.set_status(&wanted, TenantStatus::Hot).await?;
         for tenant in wanted {
             activated.entry(tenant).or_default().is_certain = true;
         }
@@ -262,7 +274,7 @@ impl InactiveTenants {
     }
 
     /// Keeps all lanes from activating or deactivating a tenant until the returned guard is dropped.
-    pub async fn freeze(&self) -> impl Send + '_ {
+    pub async fn block_state_changes(&self) -> impl Send + '_ {
         self.activated.lock().await
     }
 
@@ -282,32 +294,37 @@ impl InactiveTenants {
             return Ok(BTreeSet::new());
         }
         self.check_identity().await?;
-        self.create_all().await?;
+        self.create_missing_tenants().await?;
         let mut activated = self.activated.lock().await;
         let listed = self.client.tenants(&self.name).await?;
-        let activated = activated.insert(self.activations(&listed)?);
-        self.deactivate_idle(activated, &active(&listed)).await?;
+        let activated = activated.insert(self.left_active_by_job(&listed)?);
+        self.deactivate_idle(activated, &active_tenants_among(&listed))
+            .await?;
         let existing = listed.iter().map(|state| Tenant::named(&state.name));
-        let inactive =
-            existing.filter(|tenant| self.has(tenant) && !activated.contains_key(tenant));
-        Ok(&BTreeSet::from_iter(inactive) - &self.untouched())
+        let inactive = existing
+            .filter(|tenant| self.manages_tenant(tenant) && !activated.contains_key(tenant));
+        Ok(&BTreeSet::from_iter(inactive) - &self.existing_without_writes())
     }
 
     /// Creates all recorded tenants that are still missing, in the inactive state. After one success in a job, it does
     /// nothing.
-    pub async fn create_all(&self) -> Result<()> {
-        if self.creates_none() || self.are_created() {
+    pub async fn create_missing_tenants(&self) -> Result<()> {
+        if self.creates_no_tenants() || self.are_all_tenants_created() {
             return Ok(());
         }
         let all = self.record.lock().tenants.clone();
-        self.create(&all, TenantStatus::Cold).await?;
-        self.change(|record| record.are_created = true)
+        self.create_own_tenants(&all, TenantStatus::Cold).await?;
+        self.update_record(|record| record.are_created = true)
     }
 
     /// Deactivates those of `tenants` that are in `activated` and have no user. Pinned tenants and those with a witness
     /// stay active.
-    async fn deactivate_idle(&self, activated: &mut Activations, tenants: &[Tenant]) -> Result<()> {
-        let mut idle = self.among(tenants);
+    async fn deactivate_idle(
+        &self,
+        activated: &mut ActivatedTenants,
+        tenants: &[Tenant],
+    ) -> Result<()> {
+        let mut idle = self.managed_among(tenants);
         idle.retain(|tenant| {
             let activation = activated.get(tenant);
             activation.is_some_and(|it| Arc::strong_count(&it.users) == 1)
@@ -318,25 +335,25 @@ impl InactiveTenants {
             idle.remove(&tenant);
         }
         for tenant in &idle {
-            activated.insert(tenant.clone(), Activation::default());
+            activated.insert(tenant.clone(), ActivatedTenant::default());
         }
-        if !self.are_created() {
+        if !self.are_all_tenants_created() {
             // The request that was to create them may have failed.
-            self.create(&idle, TenantStatus::Cold).await?;
+            self.create_own_tenants(&idle, TenantStatus::Cold).await?;
         }
-        self.set(&idle, TenantStatus::Cold).await?;
+        self.set_status(&idle, TenantStatus::Cold).await?;
         activated.retain(|tenant, _| !idle.contains(tenant));
         Ok(())
     }
 
     /// The tenants that are active in the server's list `listed`, and that the job has created or recorded as borrowed.
-    fn activations(&self, listed: &[TenantState]) -> Result<Activations> {
-        let borrowed = borrowed::active(&self.folder, &self.name)?;
-        let mut own = self.among(&active(listed));
-        own.retain(|it| self.has_created(it) || borrowed.contains_key(it.as_str()));
+    fn left_active_by_job(&self, listed: &[TenantState]) -> Result<ActivatedTenants> {
+        let borrowed = borrowed::tenants_to_deactivate(&self.folder, &self.name)?;
+        let mut own = self.managed_among(&active_tenants_among(listed));
+        own.retain(|it| self.is_created_by_job(it) || borrowed.contains_key(it.as_str()));
         Ok(own
             .into_iter()
-            .map(|tenant| (tenant, Activation::default()))
+            .map(|tenant| (tenant, ActivatedTenant::default()))
             .collect())
     }
 
@@ -351,27 +368,31 @@ impl InactiveTenants {
     fn witness_tenants(&self) -> Vec<Tenant> {
         self.guard
             .iter()
-            .flat_map(|it| it.witness_tenants())
+            .flat_map(|it| it.tenants_to_keep_active())
             .collect()
     }
 
     /// Makes the next identity check of the collection ask the server, instead of relying on the last result.
-    fn distrust(&self) {
+    fn force_identity_check(&self) {
         self.guard.iter().for_each(|it| it.distrust());
     }
 
     /// Returns those of `tenants` that the job creates as inactive or borrows.
-    fn among(&self, tenants: &[Tenant]) -> BTreeSet<Tenant> {
-        tenants.iter().filter(|it| self.has(it)).cloned().collect()
+    fn managed_among(&self, tenants: &[Tenant]) -> BTreeSet<Tenant> {
+        tenants
+            .iter()
+            .filter(|it| self.manages_tenant(it))
+            .cloned()
+            .collect()
     }
 
     /// True once all recorded tenants have been created on the server.
-    fn are_created(&self) -> bool {
+    fn are_all_tenants_created(&self) -> bool {
         self.record.lock().are_created
     }
 
     /// Applies `change` to the record of the created tenants, and saves the record if that has changed it.
-    fn change(&self, change: impl FnOnce(&mut TenantRecord)) -> Result<()> {
+    fn update_record(&self, change: impl FnOnce(&mut TenantRecord)) -> Result<()> {
         let mut record = self.record.lock();
         let mut changed = record.clone();
         change(&mut changed);
@@ -383,43 +404,58 @@ impl InactiveTenants {
     }
 
     /// Creates those of `tenants` that are recorded as the job's own on the server, with this status.
-    async fn create(&self, tenants: &BTreeSet<Tenant>, status: TenantStatus) -> Result<()> {
-        let own = states(tenants.iter().filter(|it| self.has_created(it)), status);
-        for some in own.chunks(CREATED_AT_ONCE) {
+    async fn create_own_tenants(
+        &self,
+        tenants: &BTreeSet<Tenant>,
+        status: TenantStatus,
+    ) -> Result<()> {
+        let own = states_with_status(
+            tenants.iter().filter(|it| self.is_created_by_job(it)),
+            status,
+        );
+        for some in own.chunks(TENANTS_CREATED_AT_ONCE) {
             let created = self.client.create_tenants(&self.name, some).await;
-            created.inspect_err(|_| self.distrust())?;
+            created.inspect_err(|_| self.force_identity_check())?;
         }
         Ok(())
     }
 
     /// Activates or deactivates managed tenants. A borrowed tenant is recorded before its activation, and stays active
     /// if an application has written to it.
-    async fn set(&self, tenants: &BTreeSet<Tenant>, status: TenantStatus) -> Result<()> {
+    async fn set_status(&self, tenants: &BTreeSet<Tenant>, status: TenantStatus) -> Result<()> {
         let folder = &self.folder;
         let client = &self.client;
         let name = &self.name;
         let (created, existing): (Vec<String>, Vec<String>) = tenants
             .iter()
             .map(Tenant::to_string)
-            .partition(|it| self.has_created(&Tenant::named(it)));
+            .partition(|it| self.is_created_by_job(&Tenant::named(it)));
         let set = async {
-            change::set(client, name, &states(&created, status)).await?;
+            change::set_tenant_states(client, name, &states_with_status(&created, status)).await?;
             match status {
                 _ if existing.is_empty() => Ok(()),
                 TenantStatus::Hot => owed::activate(folder, client, name, &existing).await,
                 _ => {
-                    borrowed::give_back(folder, client, name, &existing, self.own_writes.as_ref())
-                        .await
+                    borrowed::deactivate_borrowed(
+                        folder,
+                        client,
+                        name,
+                        &existing,
+                        self.own_writes.as_ref(),
+                    )
+                    .await
                 }
             }
         };
-        Box::pin(set).await.inspect_err(|_| self.distrust())
+        Box::pin(set)
+            .await
+            .inspect_err(|_| self.force_identity_check())
     }
 }
 
 /// Sorts the distinct `tenants` and divides them into windows: groups that each have no more inactive tenants than may
 /// be activated at once. Returns at least one window, which may be empty.
-pub(crate) fn divide<'t>(
+pub(crate) fn divide_into_windows<'t>(
     tenants: impl Iterator<Item = &'t Tenant>,
     is_inactive: impl Fn(&Tenant) -> bool,
 ) -> Vec<Vec<Tenant>> {
@@ -428,7 +464,7 @@ pub(crate) fn divide<'t>(
     let mut inactive = 0;
     for tenant in tenants.collect::<BTreeSet<_>>() {
         inactive += usize::from(is_inactive(tenant));
-        if inactive > WINDOW {
+        if inactive > TENANTS_PER_WINDOW {
             windows.push(std::mem::take(&mut window));
             inactive = 1;
         }

@@ -24,4 +24,4 @@ mod window;
 pub(crate) mod writes;
 
 /// The size of a window: the maximum number of inactive tenants that are activated together.
-pub(crate) const WINDOW: usize = 8;
+pub(crate) const TENANTS_PER_WINDOW: usize = 8;

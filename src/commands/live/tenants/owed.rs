@@ -9,10 +9,12 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use crate::commands::live::tenants::borrowed;
-use crate::commands::live::tenants::change::{deactivate, switch};
-use crate::commands::live::tenants::presence::with_status;
+use crate::commands::live::tenants::change::{change_status_of_existing, deactivate_if_active};
+use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::commands::live::tenants::record::TenantRecord;
-use crate::commands::live::tenants::writes::{Activation, counts, written_to};
+use crate::commands::live::tenants::writes::{
+    Activation, object_counts_or_empty, tenants_written_since_activation,
+};
 use crate::error::Result;
 use crate::job::JobKind;
 use crate::journal::{JobFolder, Note, Obligation};
@@ -38,7 +40,7 @@ pub(crate) async fn activate(
     // The time is taken first: an application may activate a tenant and write to it between our request for its state
     // and our own activation.
     let time = Timestamp::now().as_millisecond();
-    let mut inactive = with_status(client, name, tenants, TenantStatus::Cold).await?;
+    let mut inactive = tenants_with_status(client, name, tenants, TenantStatus::Cold).await?;
     if client.has_grpc() {
         // The gRPC address may lead to a copy of the server, so REST must confirm that the other tenants need no
         // activation.
@@ -50,18 +52,19 @@ pub(crate) async fn activate(
                 .map(|it| it.name),
         );
     }
-    let (_, owed) = split_created(folder, client, name, &inactive)?;
-    let is_watched = !owed.is_empty() && only_reads(folder, client)?;
-    let is_borrowed = !owed.is_empty() && borrowed::applies(folder, client)?;
+    let (_, owed) = split_created_from_existing(folder, client, name, &inactive)?;
+    let is_watched = !owed.is_empty() && job_only_reads_at_server(folder, client)?;
+    let is_borrowed =
+        !owed.is_empty() && borrowed::records_activations_as_borrowed(folder, client)?;
     if is_watched {
-        note_activations(folder, name, &inactive, time, &[])?;
+        record_activation_times(folder, name, &inactive, time, &[])?;
     }
     if is_borrowed {
-        borrowed::note(folder, name, &owed, time)?;
+        borrowed::record_activations(folder, name, &owed, time)?;
     } else if !owed.is_empty() {
-        folder.save_obligation(&obligation(client, name, owed))?;
+        folder.save_obligation(&obligation_to_deactivate(client, name, owed))?;
     }
-    switch(
+    change_status_of_existing(
         client,
         name,
         inactive.clone(),
@@ -71,28 +74,28 @@ pub(crate) async fn activate(
     .await?;
     // The repair of a replica changes counts too, so they show writes only in a collection without replicas.
     if is_watched && client.replication(name).is_none() {
-        let counts = counts(client, name, &inactive).await;
-        note_activations(folder, name, &inactive, time, &counts)?;
+        let counts = object_counts_or_empty(client, name, &inactive).await;
+        record_activation_times(folder, name, &inactive, time, &counts)?;
     }
     Ok(())
 }
 
 /// Deactivates those of `tenants` that the job has activated with [`activate`] or has created as inactive, and removes
 /// the records of the activations. An existing tenant stays active if an application is seen to have written to it.
-pub(crate) async fn deactivate_own(
+pub(crate) async fn deactivate_own_activations(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<()> {
-    let (created, _) = split_created(folder, client, name, tenants)?;
+    let (created, _) = split_created_from_existing(folder, client, name, tenants)?;
     if !created.is_empty() {
-        deactivate(client, name, &created).await?;
+        deactivate_if_active(client, name, &created).await?;
     }
-    if borrowed::applies(folder, client)? {
-        borrowed::give_back(folder, client, name, tenants, None).await?;
+    if borrowed::records_activations_as_borrowed(folder, client)? {
+        borrowed::deactivate_borrowed(folder, client, name, tenants, None).await?;
     }
-    for all in recorded(folder, client, name)? {
+    for all in tenants_of_each_obligation(folder, client, name)? {
         let (own, others): (Vec<String>, Vec<String>) =
             all.iter().cloned().partition(|it| tenants.contains(it));
         if own.is_empty() {
@@ -100,20 +103,20 @@ pub(crate) async fn deactivate_own(
         }
         deactivate_unused(folder, client, name, &own).await?;
         if !others.is_empty() {
-            folder.save_obligation(&obligation(client, name, others))?;
+            folder.save_obligation(&obligation_to_deactivate(client, name, others))?;
         }
-        folder.discharge(&obligation(client, name, all))?;
+        folder.discharge(&obligation_to_deactivate(client, name, all))?;
     }
     Ok(())
 }
 
 /// The tenants of a collection that the job has activated and must still deactivate, according to its obligations.
-pub(crate) fn activated(
+pub(crate) fn tenants_to_deactivate(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
 ) -> Result<Vec<String>> {
-    Ok(recorded(folder, client, name)?.concat())
+    Ok(tenants_of_each_obligation(folder, client, name)?.concat())
 }
 
 /// Deactivates tenants that the job has activated, and returns how many it has deactivated. A job that only reads at
@@ -124,13 +127,23 @@ pub(in crate::commands::live) async fn deactivate_unused(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<usize> {
-    let mut unused = with_status(client, name, tenants, TenantStatus::Hot).await?;
-    if only_reads(folder, client)? {
-        let activations = activations(folder)?;
+    let mut unused = tenants_with_status(client, name, tenants, TenantStatus::Hot).await?;
+    if job_only_reads_at_server(folder, client)? {
+        let activations = read_activation_times(folder)?;
         // It can take a second to find out when a write happened, so the remaining tenants are checked again.
         while !unused.is_empty() {
-            let activation = |tenant: &str| activations.get(&key(name.as_str(), tenant)).copied();
-            let written = Box::pin(written_to(client, name, &unused, &activation)).await;
+            let activation = |tenant: &str| {
+                activations
+                    .get(&hashed_tenant_key(name.as_str(), tenant))
+                    .copied()
+            };
+            let written = Box::pin(tenants_written_since_activation(
+                client,
+                name,
+                &unused,
+                &activation,
+            ))
+            .await;
             if written.is_empty() {
                 break;
             }
@@ -138,12 +151,12 @@ pub(in crate::commands::live) async fn deactivate_unused(
         }
     }
     let count = unused.len();
-    switch(client, name, unused, TenantStatus::Hot, TenantStatus::Cold).await?;
+    change_status_of_existing(client, name, unused, TenantStatus::Hot, TenantStatus::Cold).await?;
     Ok(count)
 }
 
 /// Splits `tenants` into those that the job has created as inactive, which have their own record, and all others.
-pub(super) fn split_created(
+pub(super) fn split_created_from_existing(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
@@ -161,13 +174,17 @@ pub(super) fn split_created(
 
 /// True if the job only reads at this server, as a backup and the source of a copy do. Every write there then comes
 /// from another program.
-fn only_reads(folder: &JobFolder, client: &Client) -> Result<bool> {
+fn job_only_reads_at_server(folder: &JobFolder, client: &Client) -> Result<bool> {
     let kind = folder.state()?.spec.identity.kind;
     Ok(kind == JobKind::Backup || kind == JobKind::Copy && client.role() == Role::Source)
 }
 
 /// The obligation to deactivate these tenants of a collection again.
-fn obligation(client: &Client, name: &CollectionName, tenants: Vec<String>) -> Obligation {
+fn obligation_to_deactivate(
+    client: &Client,
+    name: &CollectionName,
+    tenants: Vec<String>,
+) -> Obligation {
     Obligation::WokenTenants {
         url: client.address().to_owned(),
         collection: name.to_string(),
@@ -177,7 +194,7 @@ fn obligation(client: &Client, name: &CollectionName, tenants: Vec<String>) -> O
 
 /// The job's obligations to deactivate tenants of this collection at this server, as one list of tenants for each
 /// obligation.
-fn recorded(
+fn tenants_of_each_obligation(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
@@ -193,14 +210,14 @@ fn recorded(
 
 /// Records in the job's state when these tenants were activated, with their object counts if those are known. Drops the
 /// entries of tenants that the job no longer has to deactivate.
-fn note_activations(
+fn record_activation_times(
     folder: &JobFolder,
     name: &CollectionName,
     activated: &[String],
     time: i64,
     counts: &[u64],
 ) -> Result<()> {
-    let mut earlier = activations(folder)?;
+    let mut earlier = read_activation_times(folder)?;
     let mut all = Activations::new();
     for owed in folder.obligations()? {
         if let Obligation::WokenTenants {
@@ -212,13 +229,16 @@ fn note_activations(
             all.extend(
                 tenants
                     .iter()
-                    .filter_map(|it| earlier.remove_entry(&key(&collection, it))),
+                    .filter_map(|it| earlier.remove_entry(&hashed_tenant_key(&collection, it))),
             );
         }
     }
     for (at, tenant) in activated.iter().enumerate() {
         let count = counts.get(at).copied();
-        all.insert(key(name.as_str(), tenant), Activation { time, count });
+        all.insert(
+            hashed_tenant_key(name.as_str(), tenant),
+            Activation { time, count },
+        );
     }
     let text = serde_json::json!(all).to_string();
     folder
@@ -227,7 +247,7 @@ fn note_activations(
 }
 
 /// Reads the times and object counts of the job's activations from its state. A job of an earlier release has none.
-fn activations(folder: &JobFolder) -> Result<Activations> {
+fn read_activation_times(folder: &JobFolder) -> Result<Activations> {
     let text = ACTIVATIONS.of(&folder.state()?)?;
     Ok(text
         .and_then(|text| serde_json::from_str(&text).ok())
@@ -236,6 +256,6 @@ fn activations(folder: &JobFolder) -> Result<Activations> {
 
 /// The key under which the job's state records the activation of a tenant. It is a hash of the names, because the state
 /// of an encrypted backup must name no tenant.
-fn key(collection: &str, tenant: &str) -> String {
+fn hashed_tenant_key(collection: &str, tenant: &str) -> String {
     blake3::hash(format!("{collection}/{tenant}").as_bytes()).to_hex()[..16].to_owned()
 }

@@ -4,8 +4,8 @@
 //! The tenants are recorded first, so that the next attempt or `jobs cancel` activates them after a crash. No call
 //! retries, and each may be repeated.
 
-use crate::commands::live::tenants::change::{deactivate, switch};
-use crate::commands::live::tenants::presence::with_status;
+use crate::commands::live::tenants::change::{change_status_of_existing, deactivate_if_active};
+use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::error::Result;
 use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
 use crate::model::CollectionName;
@@ -21,7 +21,7 @@ const PAUSED_TENANTS: JobRecord<FilePerCollection, Vec<String>> = JobRecord {
 
 /// Records these tenants as paused, and deactivates them until [`end`] is called. Any earlier pause in the collection
 /// must have ended, because its record is overwritten.
-pub(crate) async fn begin(
+pub(crate) async fn pause_tenants(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
@@ -32,24 +32,28 @@ pub(crate) async fn begin(
     }
     let record = PAUSED_TENANTS.in_folder(folder, name.as_str());
     record.save(&tenants.to_vec())?;
-    deactivate(client, name, tenants).await
+    deactivate_if_active(client, name, tenants).await
 }
 
 /// Activates the tenants of a collection that any attempt of the job has paused (deactivated for a moment), and empties
 /// their record.
-pub(crate) async fn end(folder: &JobFolder, client: &Client, name: &CollectionName) -> Result<()> {
-    let tenants = recorded(folder, name)?;
+pub(crate) async fn activate_paused_tenants(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<()> {
+    let tenants = paused_tenants(folder, name)?;
     if tenants.is_empty() {
         return Ok(());
     }
     let (from, to) = (TenantStatus::Cold, TenantStatus::Hot);
-    let inactive = with_status(client, name, &tenants, from).await?;
-    switch(client, name, inactive, from, to).await?;
+    let inactive = tenants_with_status(client, name, &tenants, from).await?;
+    change_status_of_existing(client, name, inactive, from, to).await?;
     PAUSED_TENANTS.in_folder(folder, name.as_str()).clear()
 }
 
 /// The tenants of a collection that the job has paused (deactivated for a moment) and must still activate.
-pub(crate) fn recorded(folder: &JobFolder, name: &CollectionName) -> Result<Vec<String>> {
+pub(crate) fn paused_tenants(folder: &JobFolder, name: &CollectionName) -> Result<Vec<String>> {
     let tenants = PAUSED_TENANTS.in_folder(folder, name.as_str()).read()?;
     Ok(tenants.unwrap_or_default())
 }

@@ -16,17 +16,17 @@ use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
 
 /// How often a refused request is repeated although no tenant is seen to have changed. A tenant may have been inactive
 /// for a moment, and a node learns of an activation later than the cluster's leader.
-const REPEATS: u32 = 4;
+const MAX_REPEATS_AFTER_REFUSAL: u32 = 4;
 /// The delay before a refused request is repeated, which is multiplied by the square of the number of repeats so far.
-const PAUSE: Duration = Duration::from_millis(40);
+const REPEAT_DELAY: Duration = Duration::from_millis(40);
 
 /// The number of tenants whose objects are counted together. If one tenant of such a group changes its state meanwhile,
 /// the whole group is counted again.
-const COUNTED_AT_ONCE: usize = 900;
+const TENANTS_COUNTED_AT_ONCE: usize = 900;
 
 /// Returns those of `tenants` that the server says are deleted. Fails if their whole collection is deleted, or if the
 /// API key may not see one of the tenants. Does not retry.
-pub(crate) async fn deleted(
+pub(crate) async fn deleted_tenants(
     client: &Client,
     name: &CollectionName,
     tenants: &[Tenant],
@@ -45,7 +45,7 @@ pub(crate) async fn deleted(
 
 /// Passes on the `outcome` of a request about one tenant, but returns `None` if the request has failed because the
 /// tenant is deleted.
-pub(crate) async fn unless_deleted<T>(
+pub(crate) async fn none_if_tenant_deleted<T>(
     live: &Handle,
     tenant: &Tenant,
     outcome: Result<T>,
@@ -59,7 +59,7 @@ pub(crate) async fn unless_deleted<T>(
         }
         outcome => return outcome.map(Some),
     };
-    let found = Box::pin(deleted(
+    let found = Box::pin(deleted_tenants(
         &live.client,
         &live.name,
         std::slice::from_ref(tenant),
@@ -73,7 +73,7 @@ pub(crate) async fn unless_deleted<T>(
 }
 
 /// Asks the server for the states of `tenants`, and returns those that have this status now.
-pub(crate) async fn with_status(
+pub(crate) async fn tenants_with_status(
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
@@ -119,11 +119,11 @@ pub(crate) struct Presence {
     pub live: Handle,
     /// True if the job may activate a tenant that it finds deactivated.
     pub may_activate: bool,
-    known: Mutex<Known>,
+    known: Mutex<KnownTenants>,
 }
 
 /// The states of a job's tenants as they were last seen, which [`Presence`] keeps behind a lock.
-struct Known {
+struct KnownTenants {
     /// The tenants whose states are tracked. Empty for a collection without tenants.
     tenants: BTreeSet<Tenant>,
     /// The tenants that cannot be read in their present state, each with the reason.
@@ -140,7 +140,7 @@ impl Presence {
         inactive: &BTreeSet<Tenant>,
         may_activate: bool,
     ) -> Arc<Self> {
-        let known = Known {
+        let known = KnownTenants {
             tenants: BTreeSet::new(),
             obstacles: inactive
                 .iter()
@@ -153,12 +153,12 @@ impl Presence {
             may_activate,
             known: Mutex::new(known),
         };
-        presence.include(tenants);
+        presence.track_tenants(tenants);
         Arc::new(presence)
     }
 
     /// Starts to track more tenants, which count as active.
-    pub fn include(&self, tenants: &[Tenant]) {
+    pub fn track_tenants(&self, tenants: &[Tenant]) {
         let named = tenants.iter().filter(|it| it.name().is_some());
         self.known.lock().tenants.extend(named.cloned());
     }
@@ -169,7 +169,7 @@ impl Presence {
     }
 
     /// How many changes of a tenant's state have been seen so far.
-    pub fn changes(&self) -> u64 {
+    pub fn change_count(&self) -> u64 {
         self.known.lock().changes
     }
 
@@ -180,7 +180,7 @@ impl Presence {
 
     /// The first tenant at or after `from` that has an obstacle for which `matters` returns true. `matters` runs under
     /// the lock of this `Presence`, so it must not call its methods.
-    pub fn next_obstacle(
+    pub fn next_tenant_with_obstacle(
         &self,
         from: &Tenant,
         matters: impl Fn(&Tenant, Obstacle) -> bool,
@@ -202,13 +202,13 @@ impl Presence {
     }
 
     /// True if the job cannot read the tenant at all, because it is deleted, or is not active and may not be activated.
-    pub fn is_absent(&self, tenant: &Tenant) -> bool {
+    pub fn is_deleted_or_unreadable(&self, tenant: &Tenant) -> bool {
         self.obstacle(tenant)
             .is_some_and(|it| it != Obstacle::Inactive)
     }
 
     /// True if at least one tenant is inactive, so that the job must activate it to read it.
-    pub fn activates_any(&self) -> bool {
+    pub fn has_tenants_to_activate(&self) -> bool {
         self.known
             .lock()
             .obstacles
@@ -218,7 +218,7 @@ impl Presence {
 
     /// Asks the server which tracked tenants were deactivated or deleted, and remembers that. Returns the tenants that
     /// the server lists as active, except those that already count as absent.
-    pub async fn refresh(&self) -> Result<Vec<Tenant>> {
+    pub async fn refresh_states(&self) -> Result<Vec<Tenant>> {
         let Handle { client, name, .. } = &self.live;
         let mut unlisted = self.tenants();
         if unlisted.is_empty() {
@@ -227,17 +227,20 @@ impl Presence {
         let listed = client.tenants(name).await?.into_iter();
         let listed = BTreeMap::from_iter(listed.map(|it| (Tenant::named(&it.name), it.status)));
         unlisted.retain(|it| !listed.contains_key(it) && !self.is_deleted(it));
-        for tenant in deleted(client, name, &unlisted).await? {
-            self.set(&tenant, Some(Obstacle::Deleted));
+        for tenant in deleted_tenants(client, name, &unlisted).await? {
+            self.set_obstacle(&tenant, Some(Obstacle::Deleted));
         }
         let mut active = Vec::new();
-        for (tenant, status) in listed.into_iter().filter(|it| !self.is_absent(&it.0)) {
+        for (tenant, status) in listed
+            .into_iter()
+            .filter(|it| !self.is_deleted_or_unreadable(&it.0))
+        {
             match status {
                 TenantStatus::Hot => active.push(tenant),
                 TenantStatus::Cold if self.may_activate => {
-                    self.set(&tenant, Some(Obstacle::Inactive))
+                    self.set_obstacle(&tenant, Some(Obstacle::Inactive))
                 }
-                status => self.set(&tenant, Some(Obstacle::Unreadable(status))),
+                status => self.set_obstacle(&tenant, Some(Obstacle::Unreadable(status))),
             }
         }
         Ok(active)
@@ -245,17 +248,17 @@ impl Presence {
 
     /// Asks the server which tenants were deactivated, deleted or activated, and remembers that. Call this between two
     /// passes. The tenants in `own`, which the job itself has activated, do not count as activated.
-    pub async fn refresh_all(&self, own: &[String]) -> Result<()> {
-        for tenant in self.refresh().await? {
+    pub async fn refresh_states_and_activations(&self, own: &[String]) -> Result<()> {
+        for tenant in self.refresh_states().await? {
             if own.iter().all(|it| it != tenant.as_str()) {
-                self.set(&tenant, None);
+                self.set_obstacle(&tenant, None);
             }
         }
         Ok(())
     }
 
     /// Remembers the obstacle of a tracked tenant, or that it has none, and counts the change if it is one.
-    fn set(&self, tenant: &Tenant, obstacle: Option<Obstacle>) {
+    fn set_obstacle(&self, tenant: &Tenant, obstacle: Option<Obstacle>) {
         let mut known = self.known.lock();
         if known.tenants.contains(tenant) {
             let before = match obstacle {
@@ -278,13 +281,13 @@ impl Presence {
 
     /// Runs a request, and repeats it for as long as deleted or deactivated tenants may be the reason why it fails. The
     /// states of the tenants are refreshed before each repeat.
-    pub async fn despite_changes<T, F: Future<Output = Result<T>>>(
+    pub async fn repeat_after_tenant_changes<T, F: Future<Output = Result<T>>>(
         &self,
         request: impl Fn() -> F,
     ) -> Result<T> {
         let mut repeats = 0;
         loop {
-            let changes = self.changes();
+            let changes = self.change_count();
             let error = match request().await {
                 Err(error) if !self.known.lock().tenants.is_empty() => error,
                 done => return done,
@@ -293,11 +296,11 @@ impl Presence {
             if !is_refused && error.reaction() != Reaction::Suspect {
                 return Err(error);
             }
-            match Box::pin(self.refresh()).await {
+            match Box::pin(self.refresh_states()).await {
                 Err(other) if !self.is_refusal(&other) => return Err(other),
-                Ok(_) if self.changes() != changes => {}
-                Ok(_) if is_refused && repeats < REPEATS => {
-                    tokio::time::sleep(PAUSE * repeats * repeats).await;
+                Ok(_) if self.change_count() != changes => {}
+                Ok(_) if is_refused && repeats < MAX_REPEATS_AFTER_REFUSAL => {
+                    tokio::time::sleep(REPEAT_DELAY * repeats * repeats).await;
                     repeats += 1;
                 }
                 _ => return Err(error),
@@ -311,25 +314,28 @@ impl Presence {
     }
 
     /// Counts the objects in each of `tenants` that is active. The result leaves out all other tenants.
-    pub async fn counted(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
+    pub async fn object_counts_of_active(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
         let mut counts = Vec::new();
         if self.is_activated_by_reads() {
-            self.refresh().await?;
+            self.refresh_states().await?;
         }
-        for some in tenants.chunks(COUNTED_AT_ONCE) {
-            counts.extend(self.despite_changes(|| self.count_active(some)).await?);
+        for some in tenants.chunks(TENANTS_COUNTED_AT_ONCE) {
+            counts.extend(
+                self.repeat_after_tenant_changes(|| self.count_active_once(some))
+                    .await?,
+            );
         }
         Ok(counts)
     }
 
     /// The number of objects in each of `tenants`, in their order, with `None` for a tenant that is not active.
-    pub async fn counts(&self, tenants: &[Tenant]) -> Result<Vec<Option<u64>>> {
-        let counts = BTreeMap::from_iter(self.counted(tenants).await?);
+    pub async fn object_counts_in_order(&self, tenants: &[Tenant]) -> Result<Vec<Option<u64>>> {
+        let counts = BTreeMap::from_iter(self.object_counts_of_active(tenants).await?);
         Ok(tenants.iter().map(|it| counts.get(it).copied()).collect())
     }
 
     /// Counts the objects in those of `tenants` that were last seen active, without a repeat after a refusal.
-    async fn count_active(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
+    async fn count_active_once(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
         let active = Vec::from_iter(tenants.iter().filter(|it| self.is_active(it)).cloned());
         let counts = self.live.client.counts_of(&self.live.name, &active).await?;
         Ok(active.into_iter().zip(counts).collect())

@@ -35,14 +35,16 @@ type Entries = BTreeMap<String, TenantRecord>;
 
 impl TenantRecord {
     /// Reads the records of all inactive tenants that a job creates, by the names of their collections.
-    pub fn all(folder: &JobFolder) -> Result<Entries> {
+    pub fn read_all(folder: &JobFolder) -> Result<Entries> {
         let entries = INACTIVE_TENANTS.in_folder(folder).read()?;
         Ok(entries.unwrap_or_default())
     }
 
     /// Reads the record of the inactive tenants that the job creates in one collection. It is empty if none was saved.
     pub fn read(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
-        Ok(Self::all(folder)?.remove(name.as_str()).unwrap_or_default())
+        Ok(Self::read_all(folder)?
+            .remove(name.as_str())
+            .unwrap_or_default())
     }
 
     /// Saves this record of created tenants as the entry of the collection `name`. A record without tenants removes the

@@ -37,13 +37,14 @@ impl<'a> TenantScope<'a> {
 
     /// Does `work` while `tenants` are active. Whether the work succeeds or fails, it then deactivates those tenants
     /// that this attempt or an interrupted one has activated.
-    pub async fn with_active<T>(
+    pub async fn with_tenants_active<T>(
         &self,
         tenants: &[String],
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         // A tenant that the job has created may be active because it identifies the collection.
-        let (created, mut own) = owed::split_created(self.folder, self.client, self.name, tenants)?;
+        let (created, mut own) =
+            owed::split_created_from_existing(self.folder, self.client, self.name, tenants)?;
         if !created.is_empty() {
             let states = ServerHandle::new(self.policy, self.client).states_of(self.name, &created);
             let inactive = states
@@ -52,15 +53,15 @@ impl<'a> TenantScope<'a> {
                 .filter(|it| it.status == TenantStatus::Cold);
             own.extend(inactive.map(|it| it.name));
         }
-        self.enter(&own).await?;
+        self.activate_tenants(&own).await?;
         let outcome = work.await;
-        self.leave(&own).await?;
+        self.deactivate_tenants(&own).await?;
         outcome
     }
 
     /// Records and activates those of `tenants` that are inactive, with retries. This is the first half of
     /// `with_tenants_active`, for work that is not a single call.
-    pub async fn enter(&self, tenants: &[String]) -> Result<()> {
+    pub async fn activate_tenants(&self, tenants: &[String]) -> Result<()> {
         if tenants.is_empty() {
             return Ok(());
         }
@@ -70,12 +71,12 @@ impl<'a> TenantScope<'a> {
 
     /// Deactivates those of `tenants` that the job has activated, with retries. This is the second half of
     /// `with_tenants_active`.
-    pub async fn leave(&self, tenants: &[String]) -> Result<()> {
+    pub async fn deactivate_tenants(&self, tenants: &[String]) -> Result<()> {
         if tenants.is_empty() {
             return Ok(());
         }
         let deactivate = || {
-            Box::pin(owed::deactivate_own(
+            Box::pin(owed::deactivate_own_activations(
                 self.folder,
                 self.client,
                 self.name,

@@ -7,7 +7,9 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use crate::commands::live::tenants::inactive::{InactiveTenants, TenantsInUse, divide};
+use crate::commands::live::tenants::inactive::{
+    InactiveTenants, TenantsInUse, divide_into_windows,
+};
 use crate::commands::live::tenants::writes::OwnWrites;
 use crate::error::{Error, Kind, Result};
 use crate::job::Lane;
@@ -64,34 +66,46 @@ impl<K: Sink> ActivatingSink<K> {
 
     /// Records with `record` the start or the end of a write, for those objects of a page that are in borrowed tenants
     /// and that the merge has decided to write.
-    fn note(&self, page: &Page, record: fn(&OwnWrites, &[Key]) -> Result<()>) -> Result<()> {
+    fn record_own_writes(
+        &self,
+        page: &Page,
+        record: fn(&OwnWrites, &[Key]) -> Result<()>,
+    ) -> Result<()> {
         let keys = page
             .keys
             .iter()
-            .filter(|it| self.target.borrows(&it.tenant));
+            .filter(|it| self.target.is_borrowed(&it.tenant));
         self.target
             .own_writes
             .as_ref()
-            .map_or(Ok(()), |own| record(own, &own.among(keys)?))
+            .map_or(Ok(()), |own| record(own, &own.recorded_among(keys)?))
     }
 
     /// Tells the sink how many objects it will get for each tenant. A share of a partitioned job deactivates a tenant
     /// only after it has written all of those objects, because until then another share may be writing to the tenant.
-    pub fn expecting(self, counts: &[(Tenant, u64)]) -> Self {
+    pub fn with_expected_counts(self, counts: &[(Tenant, u64)]) -> Self {
         self.unwritten.lock().extend(counts.iter().cloned());
         self
     }
 
     /// Counts the objects of `page` as written, and returns the tenants of its `window` that can now be deactivated.
     /// The tenant `last` stays active if the next batch may have more objects for it.
-    fn finished(&self, mut window: Vec<Tenant>, page: &Page, last: Option<&Tenant>) -> Vec<Tenant> {
+    fn finish_window(
+        &self,
+        mut window: Vec<Tenant>,
+        page: &Page,
+        last: Option<&Tenant>,
+    ) -> Vec<Tenant> {
         let mut unwritten = self.unwritten.lock();
         for key in &page.keys {
             if let Some(count) = unwritten.get_mut(&key.tenant) {
                 *count = count.saturating_sub(1);
             }
         }
-        let is_share = self.collections.iter().any(|it| it.is_share());
+        let is_share = self
+            .collections
+            .iter()
+            .any(|it| it.is_share_of_partitioned_job());
         window.retain(|it| unwritten.get(it) == Some(&0) || !is_share && Some(it) != last);
         window
     }
@@ -123,9 +137,10 @@ impl<K: Sink> Sink for ActivatingSink<K> {
         }
         let unreadable = page.unreadable.iter().map(|reject| &reject.key);
         let tenants = page.keys.iter().chain(unreadable).map(|key| &key.tenant);
-        let is_inactive = |tenant: &Tenant| self.collections.iter().any(|it| it.has(tenant));
-        for window in divide(tenants, is_inactive) {
-            let part = InTenants(window.clone()).of(page);
+        let is_inactive =
+            |tenant: &Tenant| self.collections.iter().any(|it| it.manages_tenant(tenant));
+        for window in divide_into_windows(tenants, is_inactive) {
+            let part = TenantMask(window.clone()).filter_page(page);
             batch.windows.push_back((window, part));
         }
         batch.last = page.keys.last().map(|key| key.tenant.clone());
@@ -144,8 +159,8 @@ impl<K: Sink> Sink for ActivatingSink<K> {
                     None => batch.applied = Some(applied),
                 }
                 if let Some((window, page)) = batch.windows.pop_front() {
-                    self.note(&page, OwnWrites::finish)?;
-                    batch.to_deactivate = self.finished(window, &page, batch.last.as_ref());
+                    self.record_own_writes(&page, OwnWrites::record_write_end)?;
+                    batch.to_deactivate = self.finish_window(window, &page, batch.last.as_ref());
                 }
             }
             for inactive in &self.collections {
@@ -159,7 +174,7 @@ impl<K: Sink> Sink for ActivatingSink<K> {
             for inactive in &self.collections {
                 in_use.extend(Box::pin(inactive.activate(window)).await?);
             }
-            self.note(page, OwnWrites::intend)?;
+            self.record_own_writes(page, OwnWrites::record_write_start)?;
             let mut next = self.sink.begin(&batch.lane);
             self.sink.append(&mut next, page)?;
             (batch.current, batch.in_use) = (Some(next), in_use);
@@ -176,24 +191,27 @@ impl<K: Sink> Sink for ActivatingSink<K> {
 }
 
 /// A mask that reduces a page to the objects of some tenants. The list of tenants must be sorted.
-struct InTenants(Vec<Tenant>);
+struct TenantMask(Vec<Tenant>);
 
-impl InTenants {
-    fn has(&self, key: &Key) -> bool {
+impl TenantMask {
+    fn includes_key(&self, key: &Key) -> bool {
         self.0.binary_search(&key.tenant).is_ok()
     }
 
     /// Returns the part of a page that belongs to the tenants of this mask.
-    fn of(self, page: &Page) -> Page {
+    fn filter_page(self, page: &Page) -> Page {
         let unreadable = page.unreadable.iter();
         Page {
             keys: page
                 .keys
                 .iter()
-                .filter(|it| self.has(it))
+                .filter(|it| self.includes_key(it))
                 .cloned()
                 .collect(),
-            unreadable: unreadable.filter(|it| self.has(&it.key)).cloned().collect(),
+            unreadable: unreadable
+                .filter(|it| self.includes_key(&it.key))
+                .cloned()
+                .collect(),
             unselected: Vec::new(),
             objects: Arc::new(Masked(page.objects.clone(), self)),
             end: page.end.clone(),
@@ -203,8 +221,8 @@ impl InTenants {
     }
 }
 
-impl Mask for InTenants {
+impl Mask for TenantMask {
     fn shows(&self, _: usize, key: &Key) -> bool {
-        self.has(key)
+        self.includes_key(key)
     }
 }

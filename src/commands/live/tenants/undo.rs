@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::live::identity::{Marks, Same, ask, is_home};
-use crate::commands::live::obligations::may_undo;
+use crate::commands::live::identity::{Marks, Same, identify_collection, is_at_job_address};
+use crate::commands::live::obligations::may_undo_changes;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::record::TenantRecord;
 use crate::commands::live::tenants::scope::TenantScope;
@@ -20,26 +20,27 @@ use crate::weaviate::{Client, TenantStatus};
 
 /// True if the job has records of created, paused or borrowed tenants, so that `restore_tenant_states` needs the
 /// server.
-pub(crate) fn is_due(folder: &JobFolder, state: &State) -> Result<bool> {
-    Ok(!changed_targets(folder, state)?.is_empty() || !borrowed::all(folder)?.is_empty())
+pub(crate) fn has_tenant_changes_to_undo(folder: &JobFolder, state: &State) -> Result<bool> {
+    Ok(!targets_with_tenant_changes(folder, state)?.is_empty()
+        || !borrowed::read_all_records(folder)?.is_empty())
 }
 
 /// Puts back the tenant states in the targets of a job that ends: activates paused tenants, and deactivates borrowed
 /// ones and those created as inactive. Changes only the collections in which the job may undo its changes.
-pub(crate) async fn in_targets(
+pub(crate) async fn restore_tenant_states(
     session: &Session,
     client: &Client,
     folder: &JobFolder,
     state: &State,
 ) -> Result<()> {
-    let policy = session.first_contact();
-    for name in changed_targets(folder, state)? {
+    let policy = session.first_contact_policy();
+    for name in targets_with_tenant_changes(folder, state)? {
         let marks = Marks::read(folder, state, &name)?;
-        let same = ask(&policy, client, &name, &marks).await?;
-        if !may_undo(session, (folder, state), (client, &name), &same).await? {
+        let same = identify_collection(&policy, client, &name, &marks).await?;
+        if !may_undo_changes(session, (folder, state), (client, &name), &same).await? {
             continue;
         }
-        let end_pause = || Box::pin(paused::end(folder, client, &name));
+        let end_pause = || Box::pin(paused::activate_paused_tenants(folder, client, &name));
         policy.run("activate tenants", end_pause).await?;
         let record = TenantRecord::read(folder, &name)?;
         let listed = ServerHandle::new(&policy, client)
@@ -51,21 +52,21 @@ pub(crate) async fn in_targets(
             .map(|it| it.name);
         let left = Vec::from_iter(active.filter(|it| record.tenants.contains(&Tenant::named(it))));
         TenantScope::new(&policy, folder, client, &name)
-            .leave(&left)
+            .deactivate_tenants(&left)
             .await?;
     }
-    give_back(session, client, folder).await
+    deactivate_borrowed_tenants(session, client, folder).await
 }
 
 /// Deactivates the existing tenants that a restore or a copy has activated. Warns of those that stay active because
 /// another program has written to them.
-pub(crate) async fn give_back(
+pub(crate) async fn deactivate_borrowed_tenants(
     session: &Session,
     client: &Client,
     folder: &JobFolder,
 ) -> Result<()> {
-    let policy = session.first_contact();
-    for (name, entry) in borrowed::all(folder)? {
+    let policy = session.first_contact_policy();
+    for (name, entry) in borrowed::read_all_records(folder)? {
         let name = CollectionName::parse(&name)?;
         let state = folder.state()?;
         let mut marks = Marks::default();
@@ -74,17 +75,17 @@ pub(crate) async fn give_back(
             marks.definition = None;
         }
         // A collection that was re-created meanwhile has only new objects, and these keep their tenants active.
-        let same = ask(&policy, client, &name, &marks).await?;
-        if same.is_yes() || is_home(&state, client) && !matches!(same, Same::No(_)) {
+        let same = identify_collection(&policy, client, &name, &marks).await?;
+        if same.is_yes() || is_at_job_address(&state, client) && !matches!(same, Same::No(_)) {
             let tenants = Vec::from_iter(entry.active.into_keys());
             TenantScope::new(&policy, folder, client, &name)
-                .leave(&tenants)
+                .deactivate_tenants(&tenants)
                 .await?;
-        } else if !is_home(&state, client) {
+        } else if !is_at_job_address(&state, client) {
             continue;
         }
         let mut in_use = BTreeSet::new();
-        borrowed::change(folder, &name, |entry| in_use = std::mem::take(entry).in_use)?;
+        borrowed::update_record(folder, &name, |entry| in_use = std::mem::take(entry).in_use)?;
         if !in_use.is_empty() {
             let names = some_of(&Vec::from_iter(in_use.iter().map(String::as_str)));
             let warning = format!(
@@ -98,14 +99,17 @@ pub(crate) async fn give_back(
 }
 
 /// The targets of a job in which it has recorded tenants as created inactive or as paused.
-fn changed_targets(folder: &JobFolder, state: &State) -> Result<BTreeSet<CollectionName>> {
-    let recorded = TenantRecord::all(folder)?.into_keys();
+fn targets_with_tenant_changes(
+    folder: &JobFolder,
+    state: &State,
+) -> Result<BTreeSet<CollectionName>> {
+    let recorded = TenantRecord::read_all(folder)?.into_keys();
     let mut all: BTreeSet<_> = recorded
         .map(|it| CollectionName::parse(&it))
         .collect::<Result<_>>()?;
     for name in state.spec.identity.targets() {
         let name = CollectionName::parse(name)?;
-        if !paused::recorded(folder, &name)?.is_empty() {
+        if !paused::paused_tenants(folder, &name)?.is_empty() {
             all.insert(name);
         }
     }

@@ -11,7 +11,7 @@ use crate::journal::JobFolder;
 use crate::model::Tenant;
 
 /// The few inactive tenants that one lane activates together in order to read them.
-pub(super) struct Window {
+pub(super) struct TenantWindow {
     /// The tenants that are activated together, sorted.
     pub tenants: Vec<Tenant>,
     /// True if the tenants of the window are known to be active. It is reset after a failed read, because the job or an
@@ -24,9 +24,9 @@ pub(super) struct Window {
     is_checked: bool,
 }
 
-impl Window {
-    pub fn of(tenants: Vec<Tenant>) -> Self {
-        Window {
+impl TenantWindow {
+    pub fn new(tenants: Vec<Tenant>) -> Self {
+        TenantWindow {
             tenants,
             is_active: false,
             is_unseen: true,
@@ -36,27 +36,33 @@ impl Window {
 
     /// Activates the tenants of the window, unless they are known to be active. Until it has succeeded once, it also
     /// checks their replicas and records whether their vector compression is trained.
-    pub async fn open(&mut self, live: &Handle, folder: &JobFolder) -> Result<()> {
+    pub async fn activate_and_check(&mut self, live: &Handle, folder: &JobFolder) -> Result<()> {
         if !self.is_active {
-            owed::activate(folder, &live.client, &live.name, &self.names()).await?;
+            owed::activate(folder, &live.client, &live.name, &self.tenant_names()).await?;
             self.is_active = true;
         }
         if !self.is_checked {
-            live.source(Fields::ListedKeys, self.tenants.clone())
+            live.source(Fields::KeysOverRest, self.tenants.clone())
                 .check_replica()
                 .await?;
-            Box::pin(quantizers::add_activated(live, folder, &self.tenants)).await?;
+            Box::pin(quantizers::record_activated_tenants(
+                live,
+                folder,
+                &self.tenants,
+            ))
+            .await?;
             self.is_checked = true;
         }
         Ok(())
     }
 
     /// Deactivates those tenants of the window that the job has activated.
-    pub async fn close(&self, live: &Handle, folder: &JobFolder) -> Result<()> {
-        owed::deactivate_own(folder, &live.client, &live.name, &self.names()).await
+    pub async fn deactivate(&self, live: &Handle, folder: &JobFolder) -> Result<()> {
+        owed::deactivate_own_activations(folder, &live.client, &live.name, &self.tenant_names())
+            .await
     }
 
-    fn names(&self) -> Vec<String> {
+    fn tenant_names(&self) -> Vec<String> {
         self.tenants.iter().map(Tenant::to_string).collect()
     }
 }

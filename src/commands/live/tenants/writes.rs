@@ -16,7 +16,7 @@ use crate::weaviate::{Client, Collection};
 
 /// The number of milliseconds by which the clocks of the server's nodes may differ from each other. The difference
 /// between the server's clock and ours is measured instead.
-const MARGIN: i64 = 100;
+const CLOCK_MARGIN_MILLIS: i64 = 100;
 
 /// The time at which the job activated a tenant, and its object count then. They show later whether other programs have
 /// written to the tenant.
@@ -32,7 +32,7 @@ pub(super) struct Activation {
 /// Returns those of the active `tenants` that anybody has written to since their activation. A request that fails
 /// counts as no write: the job may be ending because objects cannot be read, and that must not leave its tenants
 /// active.
-pub(super) async fn written_to(
+pub(super) async fn tenants_written_since_activation(
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
@@ -41,7 +41,7 @@ pub(super) async fn written_to(
     let first: Option<Vec<u64>> = tenants.iter().map(|it| activation(it)?.count).collect();
     let (is_exact, before) = match first {
         Some(first) => (true, first),
-        None => (false, counts(client, name, tenants).await),
+        None => (false, object_counts_or_empty(client, name, tenants).await),
     };
     let mut written = Vec::new();
     for tenant in tenants {
@@ -57,9 +57,9 @@ pub(super) async fn written_to(
         }
     }
     // The listings take a while, so the single request that counts all tenants comes last.
-    let after = counts(client, name, tenants).await;
+    let after = object_counts_or_empty(client, name, tenants).await;
     for (tenant, (before, after)) in tenants.iter().zip(before.into_iter().zip(after)) {
-        if after > before || after < before && is_exact && keeps_objects(client, name).await {
+        if after > before || after < before && is_exact && has_no_time_to_live(client, name).await {
             written.push(tenant.clone());
         }
     }
@@ -67,13 +67,17 @@ pub(super) async fn written_to(
 }
 
 /// The number of objects in each of `tenants`, in their order. The list is empty if the request fails.
-pub(super) async fn counts(client: &Client, name: &CollectionName, tenants: &[String]) -> Vec<u64> {
+pub(super) async fn object_counts_or_empty(
+    client: &Client,
+    name: &CollectionName,
+    tenants: &[String],
+) -> Vec<u64> {
     let tenants = Vec::from_iter(tenants.iter().map(|it| Tenant::named(it)));
     client.counts_of(name, &tenants).await.unwrap_or_default()
 }
 
 /// True if the collection is known to have no time to live, so that the server never deletes objects by itself.
-async fn keeps_objects(client: &Client, name: &CollectionName) -> bool {
+async fn has_no_time_to_live(client: &Client, name: &CollectionName) -> bool {
     let found = client.collection(name).await;
     matches!(found, Ok(Collection::Found(it)) if matches!(it.has_ttl(), Ok(false)))
 }
@@ -103,7 +107,7 @@ impl OwnWrites {
     }
 
     /// Records that the job is about to write these objects. The record is durable on return.
-    pub fn intend(&self, keys: &[Key]) -> Result<()> {
+    pub fn record_write_start(&self, keys: &[Key]) -> Result<()> {
         if keys.is_empty() {
             return Ok(());
         }
@@ -112,21 +116,21 @@ impl OwnWrites {
     }
 
     /// Records that the job has finished writing these objects, so that later updates count as those of other programs.
-    pub fn finish(&self, keys: &[Key]) -> Result<()> {
+    pub fn record_write_end(&self, keys: &[Key]) -> Result<()> {
         self.0.set(
             keys,
-            Version::Updated(Timestamp::now().as_millisecond() + MARGIN),
+            Version::Updated(Timestamp::now().as_millisecond() + CLOCK_MARGIN_MILLIS),
         )
     }
 
     /// Returns those of `keys` that the job has recorded as its own writes.
-    pub fn among<'k>(&self, keys: impl Iterator<Item = &'k Key>) -> Result<Vec<Key>> {
+    pub fn recorded_among<'k>(&self, keys: impl Iterator<Item = &'k Key>) -> Result<Vec<Key>> {
         self.0.among(keys).map(Vec::from_iter)
     }
 
     /// True if another program has written to an active tenant after the time `since`, in Unix milliseconds. The job's
     /// recorded writes do not count, and a request that fails counts as no write.
-    pub(super) async fn has_others(
+    pub(super) async fn has_writes_by_others(
         &self,
         client: &Client,
         name: &CollectionName,

@@ -14,16 +14,16 @@ use crate::model::{CollectionName, Key};
 use crate::sync::Mutex;
 
 /// The update times that objects had in their sources, as recorded by the merges into collections of one name.
-pub(super) struct Ages {
+pub(super) struct OriginalUpdateTimes {
     folder: MergeFolder,
     /// The records of the merges that ran before this one was opened.
-    earlier: Vec<Written>,
+    earlier: Vec<MergeRecord>,
     /// The record of the current merge; `None` until that merge records its first objects.
-    own: Mutex<Option<Written>>,
+    own: Mutex<Option<MergeRecord>>,
 }
 
 /// What one attempt of a merge has recorded about the objects that it wrote.
-struct Written {
+struct MergeRecord {
     /// The update time that each object had in the source.
     times: Versions,
     /// For each object, a checksum of its contents and its original update time, which shows whether the object has
@@ -31,23 +31,23 @@ struct Written {
     checksums: Versions,
 }
 
-impl Written {
+impl MergeRecord {
     fn open(folder: &Path) -> Result<Self> {
-        Ok(Written {
+        Ok(MergeRecord {
             times: Versions::open(&folder.join("times"))?,
             checksums: Versions::open(&folder.join("checksums"))?,
         })
     }
 }
 
-impl Ages {
+impl OriginalUpdateTimes {
     /// Opens the records that earlier merges into collections named `name` have made in the state directory.
     pub fn open(state: &StateDir, name: &CollectionName) -> Result<Self> {
         let folder = state.merges(name);
         let runs: Vec<PathBuf> = folder.runs()?;
-        Ok(Ages {
+        Ok(OriginalUpdateTimes {
             // Another process may just be deleting an old record. Without a record, the existing object is kept.
-            earlier: runs.iter().flat_map(|run| Written::open(run)).collect(),
+            earlier: runs.iter().flat_map(|run| MergeRecord::open(run)).collect(),
             own: Mutex::default(),
             folder,
         })
@@ -55,7 +55,7 @@ impl Ages {
 
     /// Returns for each existing object the update time that it had in its source, if an earlier merge has written
     /// exactly these contents. `objects` must be sorted by key.
-    pub fn of(&self, objects: &[(&Key, &Content)]) -> Result<Vec<Option<i64>>> {
+    pub fn look_up(&self, objects: &[(&Key, &Content)]) -> Result<Vec<Option<i64>>> {
         let keys = Vec::from_iter(objects.iter().map(|(key, _)| (*key).clone()));
         let mut found = vec![None; keys.len()];
         for run in &self.earlier {
@@ -63,7 +63,8 @@ impl Ages {
             let mut checksums = run.checksums.around(&keys);
             for ((key, content), found) in objects.iter().zip(&mut found) {
                 if let Some(Version::Updated(time)) = times.of(key)?
-                    && checksums.of(key)? == Some(Version::Updated(content.checksum(time)))
+                    && checksums.of(key)?
+                        == Some(Version::Updated(content.checksum_with_time(time)))
                 {
                     *found = Some(time).max(*found);
                 }
@@ -80,7 +81,7 @@ impl Ages {
         let mut own = self.own.lock();
         let own = match &mut *own {
             Some(own) => own,
-            none => none.insert(Written::open(&self.folder.add_run()?)?),
+            none => none.insert(MergeRecord::open(&self.folder.add_run()?)?),
         };
         let add = |file: &Versions, number: fn(&Content) -> i64| {
             file.add(
@@ -91,6 +92,6 @@ impl Ages {
             file.make_durable()
         };
         add(&own.times, |it| it.times.updated)?;
-        add(&own.checksums, |it| it.checksum(it.times.updated))
+        add(&own.checksums, |it| it.checksum_with_time(it.times.updated))
     }
 }

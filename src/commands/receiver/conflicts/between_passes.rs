@@ -19,34 +19,38 @@ use crate::weaviate::{Lookout, ReferenceSink};
 impl ExistingObjects {
     /// Makes a reference sink skip the objects whose properties or references in the target have changed since the job
     /// wrote them. `self` must be set up not to read vectors.
-    pub fn watching(self, sink: ReferenceSink) -> ReferenceSink {
+    pub fn skip_changed_objects_in(self, sink: ReferenceSink) -> ReferenceSink {
         let existing = Arc::new(self);
         sink.watching(Box::new(move |page| {
             let objects = Arc::new(Masked(page.objects.clone(), WithoutVectors));
-            let ours = existing.contents(&[Page {
+            let ours = existing.source_contents(&[Page {
                 objects,
                 ..page.clone()
             }])?;
             let existing = existing.clone();
-            Ok(Arc::new(Archived { existing, ours }))
+            Ok(Arc::new(ChangedObjectsLookout { existing, ours }))
         }))
     }
 }
 
 /// Tells a reference sink which objects of a batch to skip, because their properties or references in the target differ
 /// from those in the source.
-pub(super) struct Archived {
+pub(super) struct ChangedObjectsLookout {
     pub existing: Arc<ExistingObjects>,
     /// The contents that the batch's objects have in the source.
     pub ours: BTreeMap<Key, Content>,
 }
 
-impl Lookout for Archived {
+impl Lookout for ChangedObjectsLookout {
     fn spared(&self, mut keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>> {
         Box::pin(async move {
             keys.sort();
-            let mut stored = self.existing.stored(&keys).await?;
-            stored.retain(|key, theirs| self.ours.get(key).is_some_and(|it| !it.includes(theirs)));
+            let mut stored = self.existing.read_target_contents(&keys).await?;
+            stored.retain(|key, theirs| {
+                self.ours
+                    .get(key)
+                    .is_some_and(|it| !it.equals_except_missing_references(theirs))
+            });
             Ok(stored.into_keys().collect())
         })
     }

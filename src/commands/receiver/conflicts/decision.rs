@@ -12,14 +12,14 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 
-use super::ages::Ages;
+use super::ages::OriginalUpdateTimes;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::tenants::inactive::InactiveTenants;
+use crate::commands::receiver::conflicts::conflict_error;
 use crate::commands::receiver::conflicts::lookup::ExistingObjects;
-use crate::commands::receiver::conflicts::policy::{self, Decision, Past, STAYS_DELETED};
-use crate::commands::receiver::conflicts::refuse_conflicts;
-use crate::commands::receiver::contents::{Content, Match};
-use crate::commands::receiver::{Rules, Target};
+use crate::commands::receiver::conflicts::policy::{self, ConflictFacts, Decision, STAYS_DELETED};
+use crate::commands::receiver::contents::{Content, ContentMatch};
+use crate::commands::receiver::{Target, TargetRules};
 use crate::commands::session::notes::{self, RECORDS_WRITES};
 use crate::error::Result;
 use crate::job::ConflictPolicy;
@@ -30,16 +30,16 @@ use crate::weaviate::Lookout;
 
 /// The maximum number of objects in one write request once the merge has noticed that another program writes to the
 /// target.
-const CONTENDED: usize = 50;
+const MAX_OBJECTS_UNDER_CONTENTION: usize = 50;
 /// How long the first lookup of a batch's existing objects stays valid. If that lookup began less than this long ago,
 /// the batch's first write request is sent without another one.
-const FRESH: Duration = Duration::from_secs(1);
+const MAX_LOOKUP_AGE: Duration = Duration::from_secs(1);
 /// The resolution of the server's clock in milliseconds: the server reports its time in whole seconds.
-const CLOCK_STEP: i64 = 1_000;
+const SERVER_CLOCK_STEP_MS: i64 = 1_000;
 
 /// Which objects a pass of a merge writes: all, only those that the target lacks, or only those that it already has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::commands::receiver) enum Scope {
+pub(in crate::commands::receiver) enum PassScope {
     /// The pass writes the missing objects and also decides about the existing ones.
     All,
     /// The pass writes only the objects that the target lacks. This is the first pass of a merge that may overwrite
@@ -52,12 +52,12 @@ pub(in crate::commands::receiver) enum Scope {
 
 /// Decides for the batches of one merge pass which objects are written, by looking up the existing objects of the
 /// target and applying the conflict policy.
-pub(in crate::commands::receiver) struct Resolver {
-    rules: Rules,
-    scope: Scope,
+pub(in crate::commands::receiver) struct ConflictResolver {
+    rules: TargetRules,
+    scope: PassScope,
     existing: ExistingObjects,
     /// The original update times of the objects that earlier merges have written; set only with `--on-conflict newer`.
-    ages: Option<Ages>,
+    ages: Option<OriginalUpdateTimes>,
     /// The start of the job in Unix milliseconds. An object with an earlier update time was not written by this job.
     began: i64,
     /// The start of the job whose rejects are sent again, in Unix milliseconds. Set only if the target has replicas, in
@@ -85,7 +85,7 @@ pub(in crate::commands::receiver) struct Resolver {
 
 /// What the files of this job and of earlier merges say about one existing object of the target.
 #[derive(Clone, Copy)]
-struct History {
+struct ObjectHistory {
     /// The update time that the object had in its source, if an earlier merge has written the object.
     original: Option<i64>,
     /// True if the object was written after the comparison of `--replace` had read it.
@@ -94,19 +94,19 @@ struct History {
 
 /// What a merge has decided about the objects of one batch. Before each write request, the decisions are checked
 /// against the target again.
-pub(super) struct Decisions {
-    resolver: Arc<Resolver>,
+pub(super) struct BatchDecisions {
+    resolver: Arc<ConflictResolver>,
     /// The contents that the batch's objects have in the source.
     ours: BTreeMap<Key, Content>,
 
     /// The keys of existing objects that need no write, but that an interrupted or failed write may have stored without
     /// indexing them.
     pub doubted: Vec<Key>,
-    state: Mutex<State>,
+    state: Mutex<DecisionState>,
 }
 
 /// The part of a batch's decisions that changes while the batch is being written.
-struct State {
+struct DecisionState {
     /// The decision about each object that exists or has existed in the target. New objects have no entry.
     decided: BTreeMap<Key, Decision>,
     /// The update time of each existing object when it was last looked up.
@@ -114,29 +114,30 @@ struct State {
     /// The keys of the objects that a request of this job may already have written.
     sent: HashSet<Key>,
     /// When the batch's first lookup of existing objects began; `None` once a write request has relied on that lookup.
-    first_look: Option<Instant>,
+    first_lookup_start: Option<Instant>,
 }
 
-impl Resolver {
+impl ConflictResolver {
     pub fn new(
         target: &Target<'_>,
         existing: ExistingObjects,
         updated_until: Option<i64>,
-        scope: Scope,
+        scope: PassScope,
     ) -> Result<Self> {
         let rules = target.rules;
         let is_by_age = rules.on_conflict == ConflictPolicy::Newer;
-        let ages = is_by_age.then(|| Ages::open(&target.session.state, &target.name));
+        let ages =
+            is_by_age.then(|| OriginalUpdateTimes::open(&target.session.state, &target.name));
         let spares = rules.on_conflict != ConflictPolicy::Overwrite
             || rules.retried_since.or(updated_until).is_some();
-        let seen = || Versions::open(&super::seen_path(&target.folder, target.member)?);
+        let seen = || Versions::open(&super::seen_objects_path(&target.folder, target.member)?);
         let seen = spares.then(seen).transpose()?.map(Arc::new);
-        let compared = super::compared_path(&target.folder, target.member)?;
+        let compared = super::compared_versions_path(&target.folder, target.member)?;
         let state = target.folder.state()?;
-        Ok(Resolver {
+        Ok(ConflictResolver {
             tenants: target.inactive.clone(),
             knows_own_writes: RECORDS_WRITES.is_in(&state) && target.has_references(),
-            unlinked: target.unlinked_keys()?,
+            unlinked: target.open_unlinked_keys()?,
             compared: compared
                 .exists()
                 .then(|| Versions::open(&compared))
@@ -145,8 +146,8 @@ impl Resolver {
             ages: ages.transpose()?,
             rules,
             scope,
-            existing: existing.noting_in(seen.clone()),
-            began: notes::began(&state)?,
+            existing: existing.recording_seen_keys_in(seen.clone()),
+            began: notes::job_start_millis(&state)?,
             updated_until,
             failed_since: rules.retried_since.filter(|_| target.has_replicas()),
             seen,
@@ -156,13 +157,13 @@ impl Resolver {
 
     /// Gives the resolver a file with the update times of existing objects that are known to equal the source's, so
     /// that their contents need not be read.
-    pub fn knowing_equal(self, equal: Option<Versions>) -> Self {
-        Resolver { equal, ..self }
+    pub fn with_known_equal_versions(self, equal: Option<Versions>) -> Self {
+        ConflictResolver { equal, ..self }
     }
 
     /// Returns the keys of the batch's objects that an earlier comparison has found equal to the source, and whose
     /// update time in the target has not changed since.
-    async fn still_equal(&self, pages: &[Page]) -> Result<BTreeSet<Key>> {
+    async fn keys_still_known_equal(&self, pages: &[Page]) -> Result<BTreeSet<Key>> {
         let Some(equal) = &self.equal else {
             return Ok(BTreeSet::new());
         };
@@ -177,47 +178,49 @@ impl Resolver {
             }
         }
         let keys = Vec::from_iter(known.keys().cloned());
-        let now = self.existing.update_times(&keys).await?;
+        let now = self.existing.read_update_times(&keys).await?;
         known.retain(|key, time| now.get(key) == Some(time));
         Ok(known.into_keys().collect())
     }
 
     /// Looks up which objects of a batch exist in the target, decides about each, and records the objects that are
     /// about to be written. `is_repeated` is true if an earlier attempt of the job may have sent the batch.
-    pub(super) async fn resolve(
+    pub(super) async fn decide_batch(
         self: &Arc<Self>,
         pages: &[Page],
         is_repeated: bool,
-    ) -> Result<Decisions> {
-        let equal = self.still_equal(pages).await?;
+    ) -> Result<BatchDecisions> {
+        let equal = self.keys_still_known_equal(pages).await?;
         let ours = if equal.is_empty() {
-            self.existing.contents(pages)?
+            self.existing.source_contents(pages)?
         } else {
             let others = pages.iter().map(|it| it.only(|key| !equal.contains(key)));
-            self.existing.contents(&Vec::from_iter(others))?
+            self.existing.source_contents(&Vec::from_iter(others))?
         };
         let keys = Vec::from_iter(ours.keys().cloned());
         let began = Instant::now();
-        let is_unread = self.scope == Scope::Missing && !is_repeated;
+        let is_unread = self.scope == PassScope::Missing && !is_repeated;
         let own_writes = self
             .tenants
             .own_writes
             .as_ref()
             .filter(|_| self.knows_own_writes);
         let sent: HashSet<Key> = match own_writes {
-            Some(own) if !is_unread => own.among(keys.iter())?.into_iter().collect(),
+            Some(own) if !is_unread => own.recorded_among(keys.iter())?.into_iter().collect(),
             _ => keys.iter().filter(|_| is_repeated).cloned().collect(),
         };
         let stored = if is_unread {
-            self.existing.unread(&keys).await?
+            self.existing.read_update_times_as_contents(&keys).await?
         } else {
-            self.existing.stored_among(&keys, equal.len()).await?
+            self.existing
+                .read_target_contents_among_others(&keys, equal.len())
+                .await?
         };
         let mut absent = keys;
         absent.retain(|key| !stored.contains_key(key));
-        let mut decided = self.in_deleted_tenants(&absent);
+        let mut decided = self.reject_keys_in_deleted_tenants(&absent);
         // The first pass, an earlier attempt or the comparison of `--replace` may have seen the absent objects.
-        let were_seen = self.scope == Scope::Existing;
+        let were_seen = self.scope == PassScope::Existing;
         if let Some(seen) = &self.seen
             && !absent.is_empty()
         {
@@ -233,27 +236,32 @@ impl Resolver {
         let mut written = Vec::from_iter(absent.iter().map(|key| (key, &ours[key])));
         let mut doubted = Vec::new();
         let since = self.failed_since.or(is_repeated.then_some(self.began));
-        for ((key, theirs), history) in stored.iter().zip(self.histories(&stored)?) {
+        for ((key, theirs), history) in stored.iter().zip(self.read_object_histories(&stored)?) {
             let ours = &ours[key];
-            let decision = self.decide(key, ours, theirs, history, sent.contains(key))?;
-            let is_renewed = decision == Decision::Leave
+            let decision =
+                self.decide_existing_object(key, ours, theirs, history, sent.contains(key))?;
+            let is_renewed = decision == Decision::AlreadyEqual
                 && history.original.is_some_and(|it| it < ours.times.updated);
-            if is_renewed || matches!(decision, Decision::Overwrite | Decision::Complete) {
+            if is_renewed || matches!(decision, Decision::Overwrite | Decision::AddReferences) {
                 written.push((key, ours));
             }
             let may_be_ours = since.is_some_and(|since| theirs.times.updated >= since);
-            if may_be_ours && matches!(decision, Decision::Leave | Decision::Adopt) {
+            if may_be_ours && matches!(decision, Decision::AlreadyEqual | Decision::Adopt) {
                 doubted.push(key.clone());
             }
-            let is_later = self.scope == Scope::Missing && decision == Decision::Leave;
+            let is_later = self.scope == PassScope::Missing && decision == Decision::AlreadyEqual;
             decided.insert(
                 key.clone(),
-                if is_later { Decision::Later } else { decision },
+                if is_later {
+                    Decision::DeferToSecondPass
+                } else {
+                    decision
+                },
             );
         }
         let of_equal = match self.scope {
-            Scope::Missing => Decision::Later,
-            Scope::All | Scope::Existing => Decision::Leave,
+            PassScope::Missing => Decision::DeferToSecondPass,
+            PassScope::All | PassScope::Existing => Decision::AlreadyEqual,
         };
         decided.extend(equal.into_iter().map(|key| (key, of_equal)));
         if let Some(ages) = &self.ages {
@@ -261,19 +269,19 @@ impl Resolver {
         }
         let written = Vec::from_iter(written.into_iter().map(|it| it.0.clone()));
         match own_writes {
-            Some(own) => own.intend(&written)?,
-            None => self.tenants.intend(&written)?,
+            Some(own) => own.record_write_start(&written)?,
+            None => self.tenants.record_intended_writes(&written)?,
         }
         // The sink indexes the doubted objects again, which gives them new update times.
-        self.tenants.intend(&doubted)?;
+        self.tenants.record_intended_writes(&doubted)?;
         let updated = stored.into_iter().map(|(key, it)| (key, it.times.updated));
-        Ok(Decisions {
+        Ok(BatchDecisions {
             resolver: self.clone(),
-            state: Mutex::new(State {
+            state: Mutex::new(DecisionState {
                 decided,
                 updated: updated.collect(),
                 sent,
-                first_look: Some(began),
+                first_lookup_start: Some(began),
             }),
             ours,
             doubted,
@@ -282,9 +290,9 @@ impl Resolver {
 
     /// Looks up each existing object in the records of earlier merges and in the comparison of `--replace`. The result
     /// has the order of `stored`.
-    fn histories(&self, stored: &BTreeMap<Key, Content>) -> Result<Vec<History>> {
+    fn read_object_histories(&self, stored: &BTreeMap<Key, Content>) -> Result<Vec<ObjectHistory>> {
         let originals = match &self.ages {
-            Some(ages) => ages.of(&Vec::from_iter(stored))?,
+            Some(ages) => ages.look_up(&Vec::from_iter(stored))?,
             None => vec![None; stored.len()],
         };
         let keys = Vec::from_iter(stored.keys().cloned());
@@ -299,7 +307,7 @@ impl Resolver {
                 }
                 None => false,
             };
-            all.push(History {
+            all.push(ObjectHistory {
                 original,
                 is_changed,
             });
@@ -309,7 +317,7 @@ impl Resolver {
 
     /// Returns a rejection for each key whose tenant was found deleted. Such objects are not sent, because a write
     /// would create the tenant again if the collection allows that.
-    fn in_deleted_tenants(&self, keys: &[Key]) -> BTreeMap<Key, Decision> {
+    fn reject_keys_in_deleted_tenants(&self, keys: &[Key]) -> BTreeMap<Key, Decision> {
         let deleted = self.existing.deleted.lock();
         let keys = keys.iter().filter(|key| deleted.contains(&key.tenant));
         keys.map(|key| (key.clone(), Decision::Reject(STAYS_DELETED)))
@@ -319,62 +327,66 @@ impl Resolver {
     /// Decides what happens to one existing object, from its contents in the source (`ours`) and in the target
     /// (`theirs`). `is_sent` is true if this job may have written the existing object. Fails if `--on-conflict fail`
     /// finds a difference.
-    fn decide(
+    fn decide_existing_object(
         &self,
         key: &Key,
         ours: &Content,
         theirs: &Content,
-        history: History,
+        history: ObjectHistory,
         is_sent: bool,
     ) -> Result<Decision> {
-        if self.scope == Scope::Missing && !is_sent {
-            return Ok(Decision::Later);
+        if self.scope == PassScope::Missing && !is_sent {
+            return Ok(Decision::DeferToSecondPass);
         }
-        let found = ours.compare(theirs);
+        let found = ours.compare_with_existing(theirs);
         let retried_since = self.rules.retried_since;
         let stamp = theirs.times.updated;
-        let is_lacking = found == Match::LacksReferences;
+        let is_lacking = found == ContentMatch::LacksReferences;
         let updated = history.original.unwrap_or(stamp);
         let may_be_stripped = is_sent
             && updated >= self.began
             && ours.has_references()
-            && (!theirs.has_references() || ours.lacking_beacons(theirs).is_some());
-        let past = Past {
+            && (!theirs.has_references() || ours.references_missing_in_copy(theirs).is_some());
+        let past = ConflictFacts {
             // The earlier job may have written a part of a list.
             is_own: is_lacking && is_sent
-                || retried_since.is_some() && ours.equals_without_references(theirs),
+                || retried_since.is_some() && ours.equals_ignoring_references(theirs),
             is_left_unlinked: may_be_stripped,
             is_protected: retried_since.is_some_and(|since| stamp >= since)
                 || self
                     .updated_until
                     .is_some_and(|until| updated > until || history.is_changed),
             is_older: updated < ours.times.updated,
-            has_other_values: ours.erases(theirs),
+            has_other_values: ours.would_erase_values_of(theirs),
         };
-        let refusal = || refuse_conflicts(&self.existing.name, self.rules.words, 1, Some(key));
-        let decision = policy::decide(self.rules.on_conflict, found, past).ok_or_else(refusal)?;
-        if decision.is_for_others()
-            && updated > self.updated_until.unwrap_or(self.began + CLOCK_STEP)
+        let refusal = || conflict_error(&self.existing.name, self.rules.words, 1, Some(key));
+        let decision =
+            policy::decide_by_policy(self.rules.on_conflict, found, past).ok_or_else(refusal)?;
+        if decision.leaves_object_untouched()
+            && updated
+                > self
+                    .updated_until
+                    .unwrap_or(self.began + SERVER_CLOCK_STEP_MS)
         {
             self.is_contended.store(true, Ordering::Relaxed);
         }
         Ok(match decision {
-            Decision::Leave | Decision::Adopt | Decision::Reject(_) => decision,
-            _ if self.scope == Scope::Missing => Decision::Later,
+            Decision::AlreadyEqual | Decision::Adopt | Decision::Reject(_) => decision,
+            _ if self.scope == PassScope::Missing => Decision::DeferToSecondPass,
             _ => decision,
         })
     }
 }
 
-impl Decisions {
-    pub fn decided(&self) -> BTreeMap<Key, Decision> {
+impl BatchDecisions {
+    pub fn current_decisions(&self) -> BTreeMap<Key, Decision> {
         self.state.lock().decided.clone()
     }
 
     /// Returns the final decisions once the batch is written, and records the objects that were kept although they lack
     /// references.
     pub fn finish(&self) -> Result<BTreeMap<Key, Decision>> {
-        let decided = self.decided();
+        let decided = self.current_decisions();
         if let Some(file) = &self.resolver.unlinked {
             let unlinked = decided.iter().filter(|it| it.1.lacks_only_references());
             file.add(unlinked.map(|it| (it.0.clone(), Version::Uncertain)))?;
@@ -384,32 +396,37 @@ impl Decisions {
 
     /// Looks up the objects of the next write request again, and changes the decision about those that another program
     /// has meanwhile changed or deleted. `keys` must be sorted.
-    async fn look_again(&self, keys: &[Key]) -> Result<()> {
+    async fn recheck_before_request(&self, keys: &[Key]) -> Result<()> {
         let resolver = &self.resolver;
         if resolver.seen.is_none() {
             // Only a deleted tenant matters, and one read in each tenant shows that.
             let mut firsts = keys.to_vec();
             firsts.dedup_by(|one, two| one.tenant == two.tenant);
             firsts.retain(|key| key.tenant.name().is_some());
-            resolver.existing.update_times(&firsts).await?;
+            resolver.existing.read_update_times(&firsts).await?;
             self.state
                 .lock()
                 .decided
-                .extend(resolver.in_deleted_tenants(keys));
+                .extend(resolver.reject_keys_in_deleted_tenants(keys));
             return Ok(());
         }
-        let now = resolver.existing.update_times(keys).await?;
+        let now = resolver.existing.read_update_times(keys).await?;
         let mut changed = keys.to_vec();
         changed.retain(|key| self.state.lock().updated.get(key) != now.get(key));
-        let stored = resolver.existing.stored(&changed).await?;
-        let histories = resolver.histories(&stored)?;
+        let stored = resolver.existing.read_target_contents(&changed).await?;
+        let histories = resolver.read_object_histories(&stored)?;
         let mut state = self.state.lock();
-        let mut spared = Vec::from_iter(resolver.in_deleted_tenants(keys));
+        let mut spared = Vec::from_iter(resolver.reject_keys_in_deleted_tenants(keys));
         for ((key, theirs), history) in stored.iter().zip(histories) {
             let is_sent = state.sent.contains(key);
-            let decision = resolver.decide(key, &self.ours[key], theirs, history, is_sent)?;
+            let decision =
+                resolver.decide_existing_object(key, &self.ours[key], theirs, history, is_sent)?;
             // An equal object may come from our own last request, whose outcome is unknown. That request is repeated.
-            spared.extend(decision.is_for_others().then(|| (key.clone(), decision)));
+            spared.extend(
+                decision
+                    .leaves_object_untouched()
+                    .then(|| (key.clone(), decision)),
+            );
             state.updated.insert(key.clone(), theirs.times.updated);
         }
         changed.retain(|key| !stored.contains_key(key));
@@ -426,18 +443,22 @@ impl Decisions {
     }
 }
 
-impl Lookout for Decisions {
+impl Lookout for BatchDecisions {
     fn spared(&self, mut keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>> {
         Box::pin(async move {
             keys.sort();
             keys.dedup();
-            let first_look = self.state.lock().first_look.take();
-            if first_look.is_none_or(|began| began.elapsed() > FRESH) {
-                self.look_again(&keys).await?;
+            let first_look = self.state.lock().first_lookup_start.take();
+            if first_look.is_none_or(|began| began.elapsed() > MAX_LOOKUP_AGE) {
+                self.recheck_before_request(&keys).await?;
             }
             let mut state = self.state.lock();
-            let is_spared =
-                |key: &mut Key| state.decided.get(key).is_some_and(|it| it.is_for_others());
+            let is_spared = |key: &mut Key| {
+                state
+                    .decided
+                    .get(key)
+                    .is_some_and(|it| it.leaves_object_untouched())
+            };
             let spared = Vec::from_iter(keys.extract_if(.., is_spared));
             if spared.is_empty() {
                 state.sent.extend(keys);
@@ -448,7 +469,7 @@ impl Lookout for Decisions {
 
     fn most(&self) -> usize {
         if self.resolver.is_contended.load(Ordering::Relaxed) {
-            CONTENDED
+            MAX_OBJECTS_UNDER_CONTENTION
         } else {
             usize::MAX
         }

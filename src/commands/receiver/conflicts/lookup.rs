@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::tenants::presence::unless_deleted;
-use crate::commands::receiver::contents::{Content, ContentHasher, Contents, Match};
+use crate::commands::live::tenants::presence::none_if_tenant_deleted;
+use crate::commands::receiver::contents::{Content, ContentHasher, ContentMatch, Contents};
 use crate::error::Result;
 use crate::format::Shape;
 use crate::job::{Bounds, Cursor, Lane};
@@ -20,23 +20,23 @@ use crate::sync::Mutex;
 use crate::weaviate::{CollectionSource, Mender};
 
 /// The maximum number of objects and bytes in one page of existing objects that is read from the target.
-const PAGE: Budget = Budget::of(2_000, 16 << 20);
+const MAX_PAGE: Budget = Budget::of(2_000, 16 << 20);
 /// The factor by which the target's objects in the id range of a batch may outnumber the batch. Beyond it, the existing
 /// objects are requested by their ids and not as a range.
 const MAX_DENSITY: usize = 4;
 /// How many more objects a page requests than its id range is expected to hold, so that the reply shows where the range
 /// ends.
-const MARGIN: usize = 64;
+const EXTRA_OBJECTS_PER_PAGE: usize = 64;
 
 /// The size of the next page of an id range that should hold `expected` objects, of which `read` were read. The size
 /// matters because the server knows no end of a range, and fills every page.
-fn page_for(expected: usize, read: usize) -> Budget {
+fn next_page_budget(expected: usize, read: usize) -> Budget {
     let wanted = expected
         .checked_sub(read)
-        .map_or(usize::MAX, |rest| rest + MARGIN);
+        .map_or(usize::MAX, |rest| rest + EXTRA_OBJECTS_PER_PAGE);
     Budget {
-        objects: wanted.min(PAGE.objects as usize) as u32,
-        ..PAGE
+        objects: wanted.min(MAX_PAGE.objects as usize) as u32,
+        ..MAX_PAGE
     }
 }
 
@@ -71,7 +71,7 @@ impl ExistingObjects {
     ) -> Result<Self> {
         Ok(ExistingObjects {
             name: live.name.clone(),
-            fields: Fields::of_objects(with_vectors),
+            fields: Fields::whole_objects(with_vectors),
             theirs: ContentHasher {
                 shape: Shape::of(&live.definition)?,
                 ..ours.clone()
@@ -86,8 +86,12 @@ impl ExistingObjects {
 
     /// Returns the pages that were `read` from the tenant of `keys`. If the read has failed because the tenant was
     /// deleted, remembers the tenant and returns no pages.
-    async fn or_none(&self, keys: &[Key], read: Result<Vec<Page>>) -> Result<Vec<Page>> {
-        let pages = unless_deleted(&self.live, &keys[0].tenant, read).await?;
+    async fn pages_unless_tenant_deleted(
+        &self,
+        keys: &[Key],
+        read: Result<Vec<Page>>,
+    ) -> Result<Vec<Page>> {
+        let pages = none_if_tenant_deleted(&self.live, &keys[0].tenant, read).await?;
         self.deleted
             .lock()
             .extend(pages.is_none().then(|| keys[0].tenant.clone()));
@@ -95,13 +99,13 @@ impl ExistingObjects {
     }
 
     /// Makes every lookup add the requested keys that it finds in the target to the file `seen`.
-    pub(super) fn noting_in(self, seen: Option<Arc<Versions>>) -> Self {
+    pub(super) fn recording_seen_keys_in(self, seen: Option<Arc<Versions>>) -> Self {
         ExistingObjects { seen, ..self }
     }
 
     /// Adds the `wanted` keys that the page contains to the file of seen objects, if there is one. Returns the page
     /// unchanged.
-    fn note(&self, wanted: &[Key], page: Page) -> Result<Page> {
+    fn record_seen_keys(&self, wanted: &[Key], page: Page) -> Result<Page> {
         if let Some(seen) = &self.seen {
             let shown = page
                 .keys
@@ -114,38 +118,42 @@ impl ExistingObjects {
     }
 
     /// Returns the keys of those objects of a source page that the target has, but without some of their references.
-    pub async fn lacking_references(&self, page: &Page) -> Result<HashSet<Key>> {
-        let (ours, mut stored) = self.both(page).await?;
-        stored.retain(|key, theirs| ours[key].compare(theirs) == Match::LacksReferences);
+    pub async fn keys_lacking_references(&self, page: &Page) -> Result<HashSet<Key>> {
+        let (ours, mut stored) = self.source_and_target_contents(page).await?;
+        stored.retain(|key, theirs| {
+            ours[key].compare_with_existing(theirs) == ContentMatch::LacksReferences
+        });
         Ok(stored.into_keys().collect())
     }
 
     /// Returns the hashed contents of a source page's objects, and those of the target's objects with the same keys.
-    pub async fn both(&self, page: &Page) -> Result<(Contents, Contents)> {
-        let ours = self.contents(std::slice::from_ref(page))?;
-        let stored = self.stored(&Vec::from_iter(ours.keys().cloned())).await?;
+    pub async fn source_and_target_contents(&self, page: &Page) -> Result<(Contents, Contents)> {
+        let ours = self.source_contents(std::slice::from_ref(page))?;
+        let stored = self
+            .read_target_contents(&Vec::from_iter(ours.keys().cloned()))
+            .await?;
         Ok((ours.into_iter().collect(), stored.into_iter().collect()))
     }
 
     /// Hashes the source's objects in these pages, and returns their contents by key.
-    pub(super) fn contents(&self, pages: &[Page]) -> Result<BTreeMap<Key, Content>> {
+    pub(super) fn source_contents(&self, pages: &[Page]) -> Result<BTreeMap<Key, Content>> {
         let mut ours = BTreeMap::new();
         for page in pages {
-            ours.extend(self.ours.of(&*page.objects)?);
+            ours.extend(self.ours.hash_objects(&*page.objects)?);
         }
         Ok(ours)
     }
 
     /// Reads the target's objects with these keys, and returns the hashed contents of those that exist. `keys` must be
     /// sorted.
-    pub async fn stored(&self, keys: &[Key]) -> Result<BTreeMap<Key, Content>> {
-        self.stored_among(keys, 0).await
+    pub async fn read_target_contents(&self, keys: &[Key]) -> Result<BTreeMap<Key, Content>> {
+        self.read_target_contents_among_others(keys, 0).await
     }
 
     /// Reads the target's objects with these sorted keys, and returns the hashed contents of those that exist. `others`
     /// is the number of other objects that are known to lie between the keys; if there are many, the objects are
     /// requested by their ids.
-    pub(super) async fn stored_among(
+    pub(super) async fn read_target_contents_among_others(
         &self,
         keys: &[Key],
         others: usize,
@@ -153,15 +161,15 @@ impl ExistingObjects {
         let mut stored = BTreeMap::new();
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
             let read = if others > keys.len() * MAX_DENSITY {
-                self.by_ids(of_tenant).await
+                self.fetch_by_ids(of_tenant).await
             } else {
-                self.existing(of_tenant).await
+                self.fetch_by_range_or_ids(of_tenant).await
             };
-            for mut page in self.or_none(of_tenant, read).await? {
+            for mut page in self.pages_unless_tenant_deleted(of_tenant, read).await? {
                 if let Some(mender) = &self.mender {
                     page.objects = mender.without_nudges(page.objects)?;
                 }
-                let readable = self.theirs.of(&*page.objects)?;
+                let readable = self.theirs.hash_objects(&*page.objects)?;
                 // An object that cannot be read cannot be compared, so it counts as different.
                 let unreadable = page.unreadable.into_iter();
                 let unreadable = unreadable.map(|reject| (reject.key, Content::default()));
@@ -174,8 +182,11 @@ impl ExistingObjects {
 
     /// Finds which of these sorted keys exist in the target, without reading properties or vectors. The content that is
     /// returned for each object holds only its update time.
-    pub(super) async fn unread(&self, keys: &[Key]) -> Result<BTreeMap<Key, Content>> {
-        let times = self.update_times(keys).await?;
+    pub(super) async fn read_update_times_as_contents(
+        &self,
+        keys: &[Key],
+    ) -> Result<BTreeMap<Key, Content>> {
+        let times = self.read_update_times(keys).await?;
         let unread = |key: &Key| {
             let mut content = Content::default();
             content.times.updated = *times.get(key)?;
@@ -186,22 +197,33 @@ impl ExistingObjects {
 
     /// Reads the update times of the target's objects with these sorted keys. The result may include other objects of
     /// the same id range, and has the time 0 for an object that cannot be read.
-    pub(super) async fn update_times(&self, keys: &[Key]) -> Result<HashMap<Key, i64>> {
+    pub(super) async fn read_update_times(&self, keys: &[Key]) -> Result<HashMap<Key, i64>> {
         let mut times = HashMap::new();
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
             let ids = self
                 .live
                 .source(Fields::Keys, [of_tenant[0].tenant.clone()]);
-            let most = (of_tenant.len() * MAX_DENSITY).max(PAGE.objects as usize);
+            let most = (of_tenant.len() * MAX_DENSITY).max(MAX_PAGE.objects as usize);
             let read = async {
                 let expected = of_tenant.len() + of_tenant.len() / 16;
-                let Some(mut pages) = self.pages_of(&ids, of_tenant, expected, most).await? else {
-                    return Ok(vec![self.note(of_tenant, ids.these(of_tenant).await?)?]);
+                let Some(mut pages) = self
+                    .fetch_key_range(&ids, of_tenant, expected, most)
+                    .await?
+                else {
+                    return Ok(vec![
+                        self.record_seen_keys(of_tenant, ids.these(of_tenant).await?)?,
+                    ]);
                 };
-                pages.extend(self.unlisted(&ids, of_tenant, &pages).await?);
+                pages.extend(
+                    self.fetch_keys_missing_from_listing(&ids, of_tenant, &pages)
+                        .await?,
+                );
                 Ok(pages)
             };
-            for page in self.or_none(of_tenant, read.await).await? {
+            for page in self
+                .pages_unless_tenant_deleted(of_tenant, read.await)
+                .await?
+            {
                 times.extend(page.times()?.into_iter().map(|(key, it)| (key, it.updated)));
                 times.extend(page.unreadable.into_iter().map(|it| (it.key, 0)));
             }
@@ -210,15 +232,15 @@ impl ExistingObjects {
     }
 
     /// Requests the target's objects with these keys by their ids. The keys must be sorted and of one tenant.
-    async fn by_ids(&self, keys: &[Key]) -> Result<Vec<Page>> {
+    async fn fetch_by_ids(&self, keys: &[Key]) -> Result<Vec<Page>> {
         let tenant = keys.first().map(|it| it.tenant.clone());
         let page = self.live.source(self.fields, tenant).these(keys).await?;
-        Ok(vec![self.note(keys, page)?])
+        Ok(vec![self.record_seen_keys(keys, page)?])
     }
 
     /// Fetches the target's objects with these keys, as an id range or by their ids, whichever is cheaper. The keys
     /// must be sorted and of one tenant. The pages may hold other objects, too.
-    async fn existing(&self, keys: &[Key]) -> Result<Vec<Page>> {
+    async fn fetch_by_range_or_ids(&self, keys: &[Key]) -> Result<Vec<Page>> {
         let [first, ..] = keys else {
             return Ok(Vec::new());
         };
@@ -226,10 +248,10 @@ impl ExistingObjects {
         let most = keys.len() * MAX_DENSITY + 100;
         let ids = self.live.source(Fields::Keys, [first.tenant.clone()]);
         let Some(listed) = self
-            .pages_of(&ids, keys, keys.len() + keys.len() / 16, most)
+            .fetch_key_range(&ids, keys, keys.len() + keys.len() / 16, most)
             .await?
         else {
-            return self.by_ids(keys).await;
+            return self.fetch_by_ids(keys).await;
         };
         let there: HashSet<&Key> = listed.iter().flat_map(|page| &page.keys).collect();
         let both: Vec<Key> = keys
@@ -241,19 +263,22 @@ impl ExistingObjects {
             0 => Vec::new(),
             // A range is one request; single objects may be one request each.
             count if there.len() <= 2 * count => self
-                .pages_of(&objects, keys, there.len(), usize::MAX)
+                .fetch_key_range(&objects, keys, there.len(), usize::MAX)
                 .await?
                 .unwrap_or_default(),
             _ => vec![objects.these(&both).await?],
         };
-        pages.extend(self.unlisted(&objects, keys, &listed).await?);
+        pages.extend(
+            self.fetch_keys_missing_from_listing(&objects, keys, &listed)
+                .await?,
+        );
         Ok(pages)
     }
 
     /// Requests by their ids those `keys` that the pages in `listed` lack, because a replica does not list an object
     /// that was created while it was down. `None` if no key is lacking, if replicas are not checked, or if the job
     /// knows that there was no outage.
-    async fn unlisted(
+    async fn fetch_keys_missing_from_listing(
         &self,
         source: &CollectionSource,
         keys: &[Key],
@@ -269,12 +294,12 @@ impl ExistingObjects {
             return Ok(None);
         }
         let page = Box::pin(source.these(&others)).await?;
-        self.note(keys, page).map(Some)
+        self.record_seen_keys(keys, page).map(Some)
     }
 
     /// Fetches all objects of the target from the first to the last of `keys`; `None` if there are more than `most`.
     /// The `expected` number of objects sets the size of the pages.
-    async fn pages_of(
+    async fn fetch_key_range(
         &self,
         source: &CollectionSource,
         keys: &[Key],
@@ -295,10 +320,10 @@ impl ExistingObjects {
         let mut pages = Vec::new();
         let mut count = 0;
         loop {
-            let page = self.note(
+            let page = self.record_seen_keys(
                 keys,
                 source
-                    .fetch(&lane, &lane.cursor, page_for(expected, count))
+                    .fetch(&lane, &lane.cursor, next_page_budget(expected, count))
                     .await?,
             )?;
             count += page.keys.len();
@@ -318,7 +343,7 @@ impl ExistingObjects {
 
 #[cfg(test)]
 mod tests {
-    use super::page_for;
+    use super::next_page_budget;
 
     #[test]
     fn a_page_reaches_little_beyond_the_expected_end_of_its_range() {
@@ -328,7 +353,7 @@ mod tests {
             (2_010, 2_000, 74),
             (100, 164, 2_000),
         ] {
-            assert_eq!(page_for(expected, read).objects, objects);
+            assert_eq!(next_page_budget(expected, read).objects, objects);
         }
     }
 }

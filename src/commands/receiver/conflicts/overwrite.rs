@@ -10,12 +10,12 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::between_passes::WithoutVectors;
-use super::decision::Scope;
-use super::owed::OwedReferences;
+use super::decision::PassScope;
+use super::owed::PendingReferences;
 use super::{ConflictBatch, ConflictSink};
 use crate::commands::receiver::conflicts::policy::Decision;
 use crate::commands::receiver::contents::ContentHasher;
-use crate::commands::receiver::sinks::Sinks;
+use crate::commands::receiver::sinks::SinkFactory;
 use crate::error::{Error, Kind, Result};
 use crate::job::Lane;
 use crate::model::Key;
@@ -23,7 +23,7 @@ use crate::pipe::{Appetite, Applied, Masked, Page, Sink};
 use crate::weaviate::{ReferenceSink, Renaming, is_inactive_tenant};
 
 /// The maximum number of objects of one batch that are overwritten without their references at the same time.
-const AT_ONCE: usize = 32;
+const MAX_UNLINKED_AT_ONCE: usize = 32;
 
 /// The sink of a merge's second pass for the objects that already existed in the target during the first pass. It
 /// overwrites them together with their references, as the conflict policy allows.
@@ -35,23 +35,24 @@ pub(in crate::commands) struct OverwriteSink {
     references: ReferenceSink,
     renaming: Renaming,
     hasher: ContentHasher,
-    owed: OwedReferences,
+    pending_references: PendingReferences,
 }
 
-impl Sinks<'_> {
+impl SinkFactory<'_> {
     /// Builds the sink with which the second pass overwrites the existing objects that the first pass did not write.
-    pub(in crate::commands::receiver) fn overwriting(&self) -> Result<OverwriteSink> {
+    pub(in crate::commands::receiver) fn overwrite_sink(&self) -> Result<OverwriteSink> {
         let target = self.target;
-        let resolver = self.resolver(Scope::Existing)?;
+        let resolver = self.conflict_resolver(PassScope::Existing)?;
         let renaming = Renaming::new(self.made, target.renames.clone())?;
-        let whole = self.without(&self.references - &target.definition.reference_names()?)?;
+        let whole =
+            self.sink_without_properties(&self.references - &target.definition.reference_names()?)?;
         Ok(OverwriteSink {
             whole: ConflictSink::new(whole.with_references(renaming.clone()), resolver.clone()),
-            without_references: ConflictSink::new(self.objects()?, resolver),
-            references: self.second_pass()?,
+            without_references: ConflictSink::new(self.object_sink()?, resolver),
+            references: self.second_pass_reference_sink()?,
             renaming,
-            hasher: ContentHasher::with_lists(self.made)?,
-            owed: OwedReferences::open(&target.folder, &target.name)?,
+            hasher: ContentHasher::with_separate_reference_lists(self.made)?,
+            pending_references: PendingReferences::open(&target.folder, &target.name)?,
         })
     }
 }
@@ -62,7 +63,7 @@ pub(in crate::commands) struct OverwriteBatch {
     lane: Lane,
     page: Option<Page>,
     /// The write steps that the batch still needs, in the order in which they run.
-    steps: VecDeque<Step>,
+    steps: VecDeque<OverwriteStep>,
     /// The combined result of the finished steps; `None` before the first one has ended.
     applied: Option<Applied>,
     /// How much work the finished steps have done, in the unit in which `Sink::done` reports progress.
@@ -70,7 +71,7 @@ pub(in crate::commands) struct OverwriteBatch {
 }
 
 /// One write in the sequence that overwrites a batch of existing objects.
-enum Step {
+enum OverwriteStep {
     /// Writes the objects together with their references.
     Whole(ConflictBatch),
     /// Writes a few objects that the server has refused again, without their references.
@@ -83,16 +84,16 @@ impl OverwriteSink {
     /// Plans the steps that follow the write of whole objects: objects that lack only references get them, and refused
     /// objects are written again without references. The objects that get this second try are removed from the rejects
     /// in `applied`.
-    fn after_whole(
+    fn plan_remaining_steps(
         &self,
         batch: &ConflictBatch,
         page: &Page,
         applied: &mut Applied,
-    ) -> Result<Vec<Step>> {
+    ) -> Result<Vec<OverwriteStep>> {
         let decided = batch
             .decisions
             .as_ref()
-            .map(|it| it.decided())
+            .map(|it| it.current_decisions())
             .unwrap_or_default();
         let was_sent = |key: &Key| decided.get(key).is_none_or(|it| *it == Decision::Overwrite);
         let mut refused = BTreeSet::new();
@@ -111,37 +112,42 @@ impl OverwriteSink {
             refused.insert(reject.key.clone());
             false
         });
-        let lacks_references =
-            |key: &Key| matches!(decided.get(key), Some(Decision::Adopt | Decision::Complete));
-        let mut steps = vec![self.add_references(&batch.lane, page.only(lacks_references))?];
-        for keys in Vec::from_iter(refused).chunks(AT_ONCE) {
+        let lacks_references = |key: &Key| {
+            matches!(
+                decided.get(key),
+                Some(Decision::Adopt | Decision::AddReferences)
+            )
+        };
+        let mut steps =
+            vec![self.step_to_add_references(&batch.lane, page.only(lacks_references))?];
+        for keys in Vec::from_iter(refused).chunks(MAX_UNLINKED_AT_ONCE) {
             let part = page.only(|key| keys.binary_search(key).is_ok());
             let mut next = self.without_references.begin(&batch.lane);
             self.without_references.append(&mut next, &part)?;
-            steps.push(Step::WithoutReferences(part, next));
+            steps.push(OverwriteStep::WithoutReferences(part, next));
         }
         Ok(steps)
     }
 
     /// Prepares the step that writes the references of the objects in `page`.
-    fn add_references(&self, lane: &Lane, page: Page) -> Result<Step> {
+    fn step_to_add_references(&self, lane: &Lane, page: Page) -> Result<OverwriteStep> {
         let mut batch = self.references.begin(lane);
         self.references.append(&mut batch, &page)?;
-        Ok(Step::References(page, batch))
+        Ok(OverwriteStep::References(page, batch))
     }
 
     /// Saves the references of the page's objects in the job's folder, before the objects are overwritten without them.
-    fn record_references(&self, page: &Page) -> Result<()> {
+    fn record_pending_references(&self, page: &Page) -> Result<()> {
         let objects = Arc::new(Masked(page.objects.clone(), WithoutVectors));
-        let mut contents = self.hasher.of(&*self.renaming.of(objects))?;
+        let mut contents = self.hasher.hash_objects(&*self.renaming.of(objects))?;
         contents.retain(|_, it| it.has_references());
-        self.owed.add(contents)
+        self.pending_references.add(contents)
     }
 }
 
 /// Adds the result of a later step to the batch's result `sum`, which has so far counted the objects of that step as
 /// accepted.
-fn amend(sum: &mut Applied, later: Applied) {
+fn add_step_outcome(sum: &mut Applied, later: Applied) {
     let receipt = &mut sum.receipt;
     let conflicts = later.receipt.conflicts;
     receipt.accepted = receipt.accepted.saturating_sub(later.receipt.rejected);
@@ -172,7 +178,7 @@ impl Sink for OverwriteSink {
     fn append(&self, batch: &mut OverwriteBatch, page: &Page) -> Result<Appetite> {
         let mut whole = self.whole.begin(&batch.lane);
         self.whole.append(&mut whole, page)?;
-        batch.steps.push_back(Step::Whole(whole));
+        batch.steps.push_back(OverwriteStep::Whole(whole));
         batch.page = Some(page.clone());
         Ok(Appetite::Full)
     }
@@ -182,40 +188,43 @@ impl Sink for OverwriteSink {
         let page = batch.page.as_ref().ok_or_else(unprepared)?;
         while let Some(step) = batch.steps.front_mut() {
             let (applied, next) = match step {
-                Step::Whole(whole) => {
+                OverwriteStep::Whole(whole) => {
                     let mut applied = Box::pin(self.whole.apply(whole)).await?;
-                    let next = self.after_whole(whole, page, &mut applied)?;
+                    let next = self.plan_remaining_steps(whole, page, &mut applied)?;
                     (applied, next)
                 }
-                Step::WithoutReferences(part, objects) => {
-                    self.record_references(part)?;
+                OverwriteStep::WithoutReferences(part, objects) => {
+                    self.record_pending_references(part)?;
                     let applied = Box::pin(self.without_references.apply(objects)).await?;
                     let rejected = applied.rejects.iter().map(|it| &it.key);
                     let unwritten = BTreeSet::from_iter(rejected.chain(&applied.left));
                     let written = part.only(|key| !unwritten.contains(key));
-                    (applied, vec![self.add_references(&batch.lane, written)?])
+                    (
+                        applied,
+                        vec![self.step_to_add_references(&batch.lane, written)?],
+                    )
                 }
-                Step::References(part, references) => {
+                OverwriteStep::References(part, references) => {
                     let applied = Box::pin(self.references.apply(references)).await?;
-                    self.owed.remove(&part.keys)?;
+                    self.pending_references.remove(&part.keys)?;
                     (applied, Vec::new())
                 }
             };
-            batch.done += batch.steps.pop_front().as_ref().map_or(0, done_in) + 1;
+            batch.done += batch.steps.pop_front().as_ref().map_or(0, progress_of_step) + 1;
             next.into_iter()
                 .rev()
                 .for_each(|it| batch.steps.push_front(it));
             match &mut batch.applied {
-                Some(sum) => amend(sum, applied),
+                Some(sum) => add_step_outcome(sum, applied),
                 None => batch.applied = Some(applied),
             }
         }
-        self.owed.remove(&page.keys)?;
+        self.pending_references.remove(&page.keys)?;
         batch.applied.take().ok_or_else(unprepared)
     }
 
     fn done(batch: &OverwriteBatch) -> usize {
-        batch.done + batch.steps.front().map_or(0, done_in)
+        batch.done + batch.steps.front().map_or(0, progress_of_step)
     }
 
     fn barrier(&self) -> Result<()> {
@@ -224,9 +233,11 @@ impl Sink for OverwriteSink {
 }
 
 /// How much of a step's batch is written, in the unit in which `Sink::done` reports progress.
-fn done_in(step: &Step) -> usize {
+fn progress_of_step(step: &OverwriteStep) -> usize {
     match step {
-        Step::Whole(batch) | Step::WithoutReferences(_, batch) => ConflictSink::done(batch),
-        Step::References(_, batch) => ReferenceSink::done(batch),
+        OverwriteStep::Whole(batch) | OverwriteStep::WithoutReferences(_, batch) => {
+            ConflictSink::done(batch)
+        }
+        OverwriteStep::References(_, batch) => ReferenceSink::done(batch),
     }
 }

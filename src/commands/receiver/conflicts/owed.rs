@@ -8,13 +8,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::between_passes::Archived;
+use super::between_passes::ChangedObjectsLookout;
 use crate::commands::live::handle::Handle;
-use crate::commands::live::identity::{Guard, Marks, ask_activating, check_address};
-use crate::commands::live::indexes::mender_of;
+use crate::commands::live::identity::{Guard, Marks, check_address, identify_activating_tenants};
+use crate::commands::live::indexes::open_mender;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::receiver::batch::apply_page;
+use crate::commands::receiver::batch::write_page_with_retries;
 use crate::commands::receiver::conflicts::lookup::ExistingObjects;
 use crate::commands::receiver::contents::{Content, ContentHasher};
 use crate::commands::session::Session;
@@ -39,17 +39,17 @@ const PENDING_REFERENCES: JobRecord<FilePerCollection, Vec<(Key, Content)>> = Jo
 
 /// The references that a job has yet to add to overwritten objects of one collection. Every change is saved to a file
 /// in the job's folder.
-pub(super) struct OwedReferences {
+pub(super) struct PendingReferences {
     folder: Arc<JobFolder>,
     collection: CollectionName,
     objects: Mutex<BTreeMap<Key, Content>>,
 }
 
-impl OwedReferences {
+impl PendingReferences {
     /// Reads the pending references of the collection `name` from the job's folder. Without a file there are none.
     pub fn open(folder: &Arc<JobFolder>, name: &CollectionName) -> Result<Self> {
         let objects = PENDING_REFERENCES.in_folder(folder, name.as_str()).read()?;
-        Ok(OwedReferences {
+        Ok(PendingReferences {
             folder: folder.clone(),
             collection: name.clone(),
             objects: Mutex::new(objects.into_iter().flatten().collect()),
@@ -80,7 +80,7 @@ impl OwedReferences {
 
 /// Adds the references that a cancelled job has recorded as pending to the objects that nobody has changed since. Warns
 /// of the objects that may still lack references, and empties the record.
-pub(in crate::commands) async fn add_owed_references(
+pub(in crate::commands) async fn add_pending_references(
     session: &Session,
     server: &Server,
     folder: &Arc<JobFolder>,
@@ -88,13 +88,13 @@ pub(in crate::commands) async fn add_owed_references(
     let state = folder.state()?;
     for name in state.spec.identity.targets() {
         let name = CollectionName::parse(name)?;
-        let owed = OwedReferences::open(folder, &name)?;
+        let owed = PendingReferences::open(folder, &name)?;
         let ours = owed.objects.lock().clone();
         if ours.is_empty() {
             continue;
         }
-        let client = server.client(Role::Target)?;
-        let policy = session.first_contact();
+        let client = server.new_client(Role::Target)?;
+        let policy = session.first_contact_policy();
         check_address(session, &state, &client)?;
         ServerHandle::new(&policy, &client).meta().await?;
         let found = ServerHandle::new(&policy, &client).collection(&name);
@@ -103,7 +103,7 @@ pub(in crate::commands) async fn add_owed_references(
         };
         let mut failed = ours.len();
         let marks = Marks::read(folder, &state, &name)?;
-        let same = ask_activating(&policy, &client, &name, &marks, folder);
+        let same = identify_activating_tenants(&policy, &client, &name, &marks, folder);
         if same.await?.is_yes() {
             let guard = Arc::new(Guard::new(
                 client.clone(),
@@ -112,7 +112,13 @@ pub(in crate::commands) async fn add_owed_references(
                 &state,
             )?);
             let live = Handle::new(session, &client, &name, &definition);
-            failed = Box::pin(add(&live, folder, guard, ours.clone())).await?;
+            failed = Box::pin(write_recorded_references(
+                &live,
+                folder,
+                guard,
+                ours.clone(),
+            ))
+            .await?;
         }
         if failed < ours.len() {
             let objects = counted((ours.len() - failed) as u64, "object");
@@ -135,15 +141,15 @@ pub(in crate::commands) async fn add_owed_references(
 
 /// Writes the recorded references in `ours` to the objects of the collection that have not changed since. Returns the
 /// number of objects that did not get all their references.
-async fn add(
+async fn write_recorded_references(
     live: &Handle,
     folder: &Arc<JobFolder>,
     guard: Arc<Guard>,
     ours: BTreeMap<Key, Content>,
 ) -> Result<usize> {
     let client = &live.client;
-    let mender = mender_of(client, folder, &live.definition)?;
-    let hasher = ContentHasher::with_lists(&live.definition)?;
+    let mender = open_mender(client, folder, &live.definition)?;
+    let hasher = ContentHasher::with_separate_reference_lists(&live.definition)?;
     let existing = Arc::new(ExistingObjects::new(
         live.clone(),
         hasher,
@@ -157,30 +163,30 @@ async fn add(
     tenants.dedup();
     let page = Page {
         keys: ours.keys().cloned().collect(),
-        objects: Arc::new(Lists(ours.clone())),
+        objects: Arc::new(ReferenceLists(ours.clone())),
         unreadable: Vec::new(),
         unselected: Vec::new(),
         end: Cursor::Start,
         bytes: 0,
         is_last: true,
     };
-    let lookout = Arc::new(Archived { existing, ours });
+    let lookout = Arc::new(ChangedObjectsLookout { existing, ours });
     let sink = ReferenceSink::new(client.clone(), &live.definition, Renames::default(), guard)?;
     let sink = sink.watching(Box::new(move |_| Ok(lookout.clone())));
     let scope = TenantScope::new(&live.policy, folder, client, &live.name);
-    let work = Box::pin(apply_page(&live.policy, &sink, &page));
-    Ok(scope.with_active(&tenants, work).await?.len())
+    let work = Box::pin(write_page_with_retries(&live.policy, &sink, &page));
+    Ok(scope.with_tenants_active(&tenants, work).await?.len())
 }
 
 /// Presents recorded references as objects that have only their reference properties, so that a reference sink can
 /// write them.
-struct Lists(BTreeMap<Key, Content>);
+struct ReferenceLists(BTreeMap<Key, Content>);
 
-impl Walk for Lists {
+impl Walk for ReferenceLists {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
         for (key, content) in &self.0 {
             visit.object(key, Times::default())?;
-            for (name, json) in content.lists() {
+            for (name, json) in content.reference_lists() {
                 visit.property(name, json)?;
             }
             visit.end()?;

@@ -3,7 +3,7 @@
 //! The decision depends on the policy, on how the object compares with the source's, and on what is known about who
 //! wrote it and when. This module does no I/O: `decision` gathers these facts, and the sinks carry the decision out.
 
-use crate::commands::receiver::contents::Match;
+use crate::commands::receiver::contents::ContentMatch;
 use crate::job::ConflictPolicy;
 
 /// The reason for rejecting an existing object that lacks only references, when the conflict policy forbids adding
@@ -23,18 +23,18 @@ pub(in crate::commands) const STAYS_DELETED: &str =
 
 /// The reason for rejecting an object whose existing version has a value in a property that the job does not write.
 /// Overwriting the object would erase that value.
-const WOULD_LOSE: &str = "it is kept, because it would lose the value of a property that only the \
+const WOULD_LOSE_PROPERTY: &str = "it is kept, because it would lose the value of a property that only the \
     collection has; --force-schema overwrites it";
 
 /// What a merge does with an object that exists in the target, or that existed there and was deleted during the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
     /// The existing object equals the source's, so nothing is written.
-    Leave,
+    AlreadyEqual,
     /// The existing object counts as written by this job, so only its references are written.
     Adopt,
     /// The existing object is to be overwritten but lacks only references, so only these are written.
-    Complete,
+    AddReferences,
     /// The existing object is replaced with the source's.
     Overwrite,
     /// The existing object differs from the source's, and stays as it is.
@@ -42,7 +42,7 @@ pub(super) enum Decision {
     /// The target is not changed, and the source's object is reported as rejected with this reason.
     Reject(&'static str),
     /// The first pass does not write the object, and the second pass decides about it.
-    Later,
+    DeferToSecondPass,
 }
 
 impl Decision {
@@ -54,15 +54,18 @@ impl Decision {
 
     /// True if the current pass must not write the object, because it is kept, rejected or deferred to the second pass.
     /// False for an object that is already equal.
-    pub fn is_for_others(self) -> bool {
-        matches!(self, Decision::Keep | Decision::Reject(_) | Decision::Later)
+    pub fn leaves_object_untouched(self) -> bool {
+        matches!(
+            self,
+            Decision::Keep | Decision::Reject(_) | Decision::DeferToSecondPass
+        )
     }
 }
 
 /// What a merge knows about an existing object besides its comparison with the source: who wrote it, when, and what
 /// overwriting it would erase.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Past {
+pub(super) struct ConflictFacts {
     /// True if this job, or the job whose rejects it sends again, has written the object and has not added all its
     /// references.
     pub is_own: bool,
@@ -81,9 +84,13 @@ pub(super) struct Past {
 
 /// Decides what a merge does with one existing object, from the conflict policy, the comparison with the source
 /// (`found`) and the object's history. `None` if the job must stop because of `--on-conflict fail`.
-pub(super) fn decide(policy: ConflictPolicy, found: Match, past: Past) -> Option<Decision> {
+pub(super) fn decide_by_policy(
+    policy: ConflictPolicy,
+    found: ContentMatch,
+    past: ConflictFacts,
+) -> Option<Decision> {
     let keeps = match policy {
-        _ if found == Match::Equal => return Some(Decision::Leave),
+        _ if found == ContentMatch::Equal => return Some(Decision::AlreadyEqual),
         _ if past.is_own => return Some(Decision::Adopt),
         _ if past.is_protected => true,
         ConflictPolicy::Overwrite => false,
@@ -91,15 +98,15 @@ pub(super) fn decide(policy: ConflictPolicy, found: Match, past: Past) -> Option
         ConflictPolicy::Newer => !past.is_older,
         ConflictPolicy::Fail => return None,
     };
-    let is_intact = found == Match::LacksReferences && !past.has_other_values;
+    let is_intact = found == ContentMatch::LacksReferences && !past.has_other_values;
     // Only a write after the user's confirmation is known to come from an application.
     let may_be_unfinished = past.is_left_unlinked || !past.is_protected;
     Some(match (keeps, found) {
         (true, _) if is_intact && may_be_unfinished => Decision::Reject(LACKS_REFERENCES),
         (true, _) if past.is_left_unlinked => Decision::Reject(CHANGED_WITHOUT_REFERENCES),
         (true, _) => Decision::Keep,
-        (false, Match::LacksReferences) => Decision::Complete,
-        (false, _) if past.has_other_values => Decision::Reject(WOULD_LOSE),
+        (false, ContentMatch::LacksReferences) => Decision::AddReferences,
+        (false, _) if past.has_other_values => Decision::Reject(WOULD_LOSE_PROPERTY),
         (false, _) => Decision::Overwrite,
     })
 }
@@ -108,14 +115,14 @@ pub(super) fn decide(policy: ConflictPolicy, found: Match, past: Past) -> Option
 mod tests {
     use super::*;
     use ConflictPolicy::{Fail, Newer, Overwrite, Skip};
-    use Match::{Different, Equal, LacksReferences};
+    use ContentMatch::{Different, Equal, LacksReferences};
 
     #[test]
     fn each_policy_decides_by_the_past_of_the_object() {
         let lacks = Decision::Reject(LACKS_REFERENCES);
-        let loses = Decision::Reject(WOULD_LOSE);
+        let loses = Decision::Reject(WOULD_LOSE_PROPERTY);
         for (policy, found, words, expected) in [
-            (Fail, Equal, "values", Some(Decision::Leave)),
+            (Fail, Equal, "values", Some(Decision::AlreadyEqual)),
             (Fail, Different, "", None),
             (Fail, LacksReferences, "own", Some(Decision::Adopt)),
             (Skip, Different, "older", Some(Decision::Keep)),
@@ -136,7 +143,7 @@ mod tests {
                 Newer,
                 LacksReferences,
                 "older values",
-                Some(Decision::Complete),
+                Some(Decision::AddReferences),
             ),
             (Overwrite, Different, "", Some(Decision::Overwrite)),
             (Overwrite, Different, "protected", Some(Decision::Keep)),
@@ -144,7 +151,7 @@ mod tests {
                 Overwrite,
                 LacksReferences,
                 "unlinked",
-                Some(Decision::Complete),
+                Some(Decision::AddReferences),
             ),
             (
                 Overwrite,
@@ -159,7 +166,7 @@ mod tests {
                 Some(lacks),
             ),
         ] {
-            let past = Past {
+            let past = ConflictFacts {
                 is_own: words.contains("own"),
                 is_left_unlinked: words.contains("unlinked"),
                 is_protected: words.contains("protected"),
@@ -167,7 +174,7 @@ mod tests {
                 has_other_values: words.contains("values"),
             };
             assert_eq!(
-                decide(policy, found, past),
+                decide_by_policy(policy, found, past),
                 expected,
                 "{policy:?} {found:?} {words}"
             );

@@ -21,14 +21,16 @@ use crate::commands::driver::{Driver, NewJob, Operation};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::listing::key_merge::KeyStream as _;
 use crate::commands::listing::keys::Keys;
-use crate::commands::live::identity::{Marks, Same, Witness, ask, check_address};
+use crate::commands::live::identity::{Marks, Same, Witness, check_address, identify_collection};
 use crate::commands::live::lookup;
 use crate::commands::live::permissions::{self, Step};
-use crate::commands::receiver::{Reshape, other_modules, subject_of, without_settings};
+use crate::commands::receiver::{
+    Reshape, display_names_of_group, non_vectorizer_modules, patch_removing_module_settings,
+};
 use crate::commands::request::{DrillOptions, RestoreOptions, Work};
 use crate::commands::restore::{self, ArchivePlan, RestoreOperation, may_continue};
 use crate::commands::session::server::Server;
-use crate::commands::session::{Claimed, Outcome, Running, Session, Unfinished};
+use crate::commands::session::{ClaimedJob, Outcome, Running, Session, Unfinished};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Plan;
 use crate::job::{Identity, JobKind};
@@ -77,7 +79,7 @@ pub(in crate::commands) fn drill<'a>(
         let setting = (Identity::DRILL.to_owned(), "yes".to_owned());
         identity.settings.push(setting);
         let mut operation = DrillOperation { restore, options };
-        let outcome = driver.drive(&mut operation).await;
+        let outcome = driver.plan_and_run(&mut operation).await;
         let RestoreOperation { group, in_use, .. } = &mut operation.restore;
         if let Some(in_use) = in_use {
             in_use.is_kept = outcome.is_err() && may_continue(session, &group.identity);
@@ -95,7 +97,7 @@ fn key(options: &DrillOptions) -> Result<Identity> {
         archives: _,
         settings: _,
     } = options;
-    let destination = lookup::absolute(destination)?;
+    let destination = lookup::absolute_path(destination)?;
     Ok(Identity::of(
         JobKind::Restore,
         &destination,
@@ -115,12 +117,12 @@ fn restore_options(
         .has_ttl()?
         .then(|| json!({"objectTtlConfig": null}));
     // Only with named vectors does the server ask for the modules, which a drill never calls.
-    let modules = other_modules(definition)?;
+    let modules = non_vectorizer_modules(definition)?;
     if !modules.is_empty() && !definition.vectors()?.named.is_empty() {
         patch.get_or_insert_with(|| json!({}))["moduleConfig"] =
-            without_settings(&modules)["moduleConfig"].take();
+            patch_removing_module_settings(&modules)["moduleConfig"].take();
     }
-    let destination = lookup::absolute(&options.destination)?;
+    let destination = lookup::absolute_path(&options.destination)?;
     Ok(RestoreOptions {
         name: Some(scratch::name(&destination, &archive.header().collection)?),
         verify: true,
@@ -164,7 +166,7 @@ pub(in crate::commands) async fn cancel(
     archives: &[PathBuf],
 ) -> Result<()> {
     if !folder.obligations()?.is_empty() {
-        let client = server.client(Role::Target)?;
+        let client = server.new_client(Role::Target)?;
         check_address(session, &folder.state()?, &client)?;
         scratch::remove(session, &client, &folder).await?;
     }
@@ -206,7 +208,13 @@ impl DrillOperation<'_> {
                     .with_hint(format!("back up `{target}`, or pass --skip-references")));
             }
             let steps = [Some(Step::DeleteCollection), Some(Step::ListShards)];
-            permissions::check(session, client, planned.target.name.as_str(), &steps).await?;
+            permissions::check_key_allows_steps(
+                session,
+                client,
+                planned.target.name.as_str(),
+                &steps,
+            )
+            .await?;
         }
         Ok(())
     }
@@ -214,7 +222,7 @@ impl DrillOperation<'_> {
     /// Refuses a scratch collection that the earlier job has not left, unless the user starts over.
     async fn free_name(&self, name: &CollectionName) -> Result<()> {
         let (session, client) = (self.restore.session, &self.restore.client);
-        let there = session.at(client).collection(name);
+        let there = session.server_handle(client).collection(name);
         if matches!(there.await?, Collection::Missing) {
             return Ok(());
         }
@@ -234,17 +242,17 @@ impl DrillOperation<'_> {
 impl Operation for DrillOperation<'_> {
     type Plan = Vec<ArchivePlan>;
 
-    fn key(&self) -> &Identity {
-        self.restore.key()
+    fn job_key(&self) -> &Identity {
+        self.restore.job_key()
     }
 
-    fn check_addresses(&self, job: &State) -> Result<()> {
-        self.restore.check_addresses(job)
+    fn check_same_servers(&self, job: &State) -> Result<()> {
+        self.restore.check_same_servers(job)
     }
 
-    async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+    async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
         let state = &earlier.state;
-        let is_outdated = state.spec.identity != *self.key();
+        let is_outdated = state.spec.identity != *self.job_key();
         if earlier.continues() && (is_outdated || ABANDONED.is_in(state)) {
             earlier.fate = starts_over(state);
         }
@@ -265,16 +273,28 @@ impl Operation for DrillOperation<'_> {
         self.restore.dry_run(group, earlier).await
     }
 
-    async fn check(&mut self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
+    async fn show_and_check_plan(
+        &mut self,
+        group: &Vec<ArchivePlan>,
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
         self.check_drill(group, earlier).await?;
-        self.restore.check(group, earlier).await
+        self.restore.show_and_check_plan(group, earlier).await
     }
 
-    async fn recognise(&self, group: &Vec<ArchivePlan>, earlier: &Earlier) -> Result<Fate> {
+    async fn decide_fate_of_earlier_job(
+        &self,
+        group: &Vec<ArchivePlan>,
+        earlier: &Earlier,
+    ) -> Result<Fate> {
         if RECORDED.is_in(&earlier.state) {
             return Ok(Fate::Continues);
         }
-        match self.restore.recognise(group, earlier).await {
+        match self
+            .restore
+            .decide_fate_of_earlier_job(group, earlier)
+            .await
+        {
             // Nobody needs what is in a scratch collection, so a doubt only costs time.
             Err(error) if matches!(error.kind(), Kind::Mismatch | Kind::TargetRefused) => {
                 Ok(starts_over(&earlier.state))
@@ -283,7 +303,7 @@ impl Operation for DrillOperation<'_> {
         }
     }
 
-    async fn make_room(
+    async fn prepare_for_new_job(
         &self,
         group: &mut Vec<ArchivePlan>,
         earlier: Option<&Earlier>,
@@ -298,15 +318,19 @@ impl Operation for DrillOperation<'_> {
         Ok(Vec::new())
     }
 
-    fn work(&self) -> Work {
+    fn options_to_record(&self) -> Work {
         Work::Drill(vec![self.options.clone()])
     }
 
-    async fn begin(&self, group: &mut Vec<ArchivePlan>, new: NewJob<'_>) -> Result<Claimed> {
-        self.restore.begin(group, new).await
+    async fn create_job(
+        &self,
+        group: &mut Vec<ArchivePlan>,
+        new: NewJob<'_>,
+    ) -> Result<ClaimedJob> {
+        self.restore.create_job(group, new).await
     }
 
-    async fn run(&mut self, group: Vec<ArchivePlan>, claimed: Claimed) -> Result<Outcome> {
+    async fn run_job(&mut self, group: Vec<ArchivePlan>, claimed: ClaimedJob) -> Result<Outcome> {
         let (session, client) = (self.restore.session, &self.restore.client);
         for planned in &group {
             scratch::claim(client, &claimed.folder, &planned.target.name)?;
@@ -322,7 +346,7 @@ impl Operation for DrillOperation<'_> {
             min_recall: self.options.settings.min_recall,
             restore: restore::verb(session, group, &claimed)?,
         };
-        match session.run(&drill, claimed, &subject).await {
+        match session.run_job(&drill, claimed, &subject).await {
             Ok(summary) => drill.complete_report(&summary).map(|()| summary.into()),
             Err(error) => Err(drill.abandon(error).await),
         }
@@ -333,7 +357,7 @@ fn subject(group: &[ArchivePlan]) -> String {
     let names = group
         .iter()
         .map(|it| it.archive.header().collection.as_str());
-    subject_of(&names.collect::<Vec<_>>())
+    display_names_of_group(&names.collect::<Vec<_>>())
 }
 
 fn starts_over(job: &State) -> Fate {
@@ -367,10 +391,10 @@ async fn is_own_cluster(session: &Session, planned: &ArchivePlan) -> Result<bool
             && let Ok(Some((key, times))) = keys.next().await
         {
             let created = times.created;
-            marks.add([Witness { key, created }]);
+            marks.add_witnesses([Witness { key, created }]);
         }
     }
-    match ask(&policy, client, &header.collection, &marks).await {
+    match identify_collection(&policy, client, &header.collection, &marks).await {
         // The key of a drill may be limited to the scratch collections.
         Err(error) if error.kind() == Kind::Unauthorised => Ok(false),
         same => Ok(matches!(same?, Same::Yes(_))),

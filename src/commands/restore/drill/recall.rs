@@ -135,7 +135,7 @@ pub(super) async fn measure(
             };
             let search = policy.run("search", || target.client.hits(request));
             let found = target
-                .with_active(std::slice::from_ref(&key.tenant), search)
+                .with_tenants_active(std::slice::from_ref(&key.tenant), search)
                 .await?;
             let found: Vec<ObjectId> = found.iter().map(|hit| hit.id).collect();
             let search = Search::new(key, query, index.distance, &found);

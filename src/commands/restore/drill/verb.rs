@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::archive::Archive;
 use crate::catalog::DrillMark;
 use crate::commands::inventory::record;
-use crate::commands::live::indexes::UNREACHED;
+use crate::commands::live::indexes::UNREACHED_BY_SEARCH;
 use crate::commands::receiver::{self, TargetFacts};
 use crate::commands::restore::dangling::count_dangling;
 use crate::commands::restore::drill::recall::{self, Recall};
@@ -17,7 +17,7 @@ use crate::commands::restore::drill::unproven::unproven;
 use crate::commands::restore::drill::{ABANDONED, RECORDED, RESULTS, scratch, seconds_spent};
 use crate::commands::restore::facts::RestoreFacts;
 use crate::commands::restore::verb::Restore;
-use crate::commands::session::facts::learned_by;
+use crate::commands::session::facts::require_stage_result;
 use crate::commands::session::{Session, add_to_report};
 use crate::engine::{self, Ends, Verb};
 use crate::error::{Error, Kind, Result};
@@ -94,7 +94,7 @@ impl Drill<'_> {
             let doing = &format!("measure the recall of `{name}`");
             self.session.reporter.event(&Event::Stage { doing });
             let source = member.source(facts).await?;
-            let definition = &facts.made()?.definition;
+            let definition = &facts.creation_result()?.definition;
             all.push(recall::measure(self.session, &member.target, definition, &source).await?);
         }
         Ok(all)
@@ -104,7 +104,7 @@ impl Drill<'_> {
     fn judge(&self, job: &Job, facts: &DrillFacts) -> Result<(Vec<DrillResult>, Summary)> {
         let mut summary = self.restore.summary(job, &facts.restore)?;
         summary.notes.clear();
-        let recalls = learned_by(Stage::Search, facts.recalls.as_ref())?;
+        let recalls = require_stage_result(Stage::Search, facts.recalls.as_ref())?;
         let (finished, mut results) = (self.restore.receiver.finished.lock(), Vec::new());
         let members = self.restore.receiver.members.iter().zip(&*finished);
         for (((member, restored), vectors), own) in members.zip(recalls).zip(&facts.restore.members)
@@ -123,14 +123,17 @@ impl Drill<'_> {
                     let mut note = format!("{found}, below --min-recall {least}");
                     if restored.verdict == Verdict::Complete {
                         note += &format!(
-                            "; no object differs, and the missed neighbours are {UNREACHED}"
+                            "; no object differs, and the missed neighbours are {UNREACHED_BY_SEARCH}"
                         );
                     }
                     notes.push(note);
                     verdict = Verdict::Different;
                 }
             }
-            let (asked, made) = (&member.target.definition, &own.made()?.definition);
+            let (asked, made) = (
+                &member.target.definition,
+                &own.creation_result()?.definition,
+            );
             notes.extend(unproven(member.archive.last_definition(), asked, made)?);
             let mark = DrillMark {
                 restore_seconds: facts.restore_seconds,
@@ -167,7 +170,7 @@ impl Drill<'_> {
         }
         match saved {
             // An outdated mark does no harm, and the key may not be allowed to delete.
-            Ok(()) => drop(mark.remove_outdated(&**storage)),
+            Ok(()) => drop(mark.remove_marks_of_deleted_archives(&**storage)),
             Err(error) => self.session.warn(&format!(
                 "the drill is not recorded beside `{name}`: {error}"
             )),

@@ -1,7 +1,7 @@
 //! Refuses objects that do not match the definition.
 
 use crate::archive::Archive;
-use crate::commands::receiver::incompatible;
+use crate::commands::receiver::incompatible_error;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::{AdvisedOption, Result};
@@ -137,14 +137,14 @@ pub(super) fn check_fit(
     });
     let for_list = request
         .reshape
-        .hint_for_list(archive.last_definition(), &omitted);
+        .hint_to_patch_properties_by_name(archive.last_definition(), &omitted);
     let message = format!(
         "the objects do not match the schema: {}",
         misfits.join("; ")
     );
     Err(match for_list {
         // Only a restore that changes the schema gets this hint, so it takes the advised option.
-        Some(hint) => incompatible(message, hint),
-        None => incompatible(message, hint).advising(options),
+        Some(hint) => incompatible_error(message, hint),
+        None => incompatible_error(message, hint).advising(options),
     })
 }

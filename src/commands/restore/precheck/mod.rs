@@ -78,24 +78,32 @@ impl Precheck<'_> {
         let unedited = self.archive.trailer().filter(|it| !it.is_edited());
         let archived = self.archive.last_definition();
         unedited
-            .map(|_| self.request.reshape.renamed(archived))
+            .map(|_| {
+                self.request
+                    .reshape
+                    .schema_with_new_property_names(archived)
+            })
             .transpose()
     }
 
     /// The number of restored objects that `target` will delete, by the clock of its server.
     async fn count_expired(&self, found: &Contents, target: &Definition) -> Result<u64> {
-        if !Expiry::is_by_property(target)? {
+        if !Expiry::counts_from_date_property(target)? {
             return Ok(0);
         }
         let mut restored = selection(self.request, self.archive, self.definition)?;
         self.choose_tenants(found, &mut restored)?;
-        let now = self.session.at(self.client).server_time().await?;
+        let now = self
+            .session
+            .server_handle(self.client)
+            .server_time()
+            .await?;
         let now = now.unwrap_or_else(|| Timestamp::now().as_millisecond());
         let target = self
             .request
             .reshape
-            .with_old_names(self.archive.last_definition(), target)?;
-        match Expiry::on_arrival(restored, &target, now)? {
+            .schema_with_old_property_names(self.archive.last_definition(), target)?;
+        match Expiry::select_expired_when_written(restored, &target, now)? {
             Some(expired) => {
                 contents::count(self.archive, expired, || self.session.stop.check()).await
             }

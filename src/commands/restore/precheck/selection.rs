@@ -7,7 +7,7 @@ use crate::commands::inventory::SAME_SERVER;
 use crate::commands::inventory::points::archive_words;
 use crate::commands::live::handle::Handle;
 use crate::commands::live::lookup;
-use crate::commands::receiver::{incompatible, lost_blobs};
+use crate::commands::receiver::{blob_hash_warning, incompatible_error};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::dimensions::{self, Known, There};
@@ -88,7 +88,7 @@ impl Precheck<'_> {
             tenants = ids_by_tenant(contents, &selection);
         }
         if retry.is_none() {
-            left_out.extend(lost_blobs(self.definition)?.filter(|_| expected > 0));
+            left_out.extend(blob_hash_warning(self.definition)?.filter(|_| expected > 0));
         }
         Ok(SelectedPart {
             selection,
@@ -127,7 +127,7 @@ impl Precheck<'_> {
         let live = Handle::new(self.session, self.client, self.name, &definition);
         let tenants = live.active_tenants().await?;
         if let Some(tenant) = tenants.first() {
-            lookup::confirm_grpc(self.session, self.client, self.name, tenant).await?;
+            lookup::check_grpc_is_same_server(self.session, self.client, self.name, tenant).await?;
         }
         let there = There { live, tenants };
         let policy = self.session.context().policy;
@@ -151,7 +151,7 @@ impl Precheck<'_> {
                     "leave out the vectors with --skip-vectors".to_owned(),
                 ),
             };
-            return Err(incompatible(
+            return Err(incompatible_error(
                 format!(
                     "no object matches the vector dimensions of `{}`: {}",
                     self.name,
@@ -305,7 +305,7 @@ pub(in crate::commands::restore) fn selection(
         true => None,
         false if archive.is_ours() => {
             let names = archive.tenants().iter().map(|tenant| tenant.name.as_str());
-            let chosen = lookup::matching(
+            let chosen = lookup::matching_tenants(
                 &request.tenants,
                 names,
                 archive.header().collection.as_str(),
@@ -321,7 +321,7 @@ pub(in crate::commands::restore) fn selection(
     };
     let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
     let described = match lacks_definition {
-        true if request.reshape.by_name().is_empty() => definition,
+        true if request.reshape.property_patches().is_empty() => definition,
         true => request.reshape.schema.as_ref().unwrap_or(definition),
         false => archive.last_definition(),
     };
@@ -331,6 +331,6 @@ pub(in crate::commands::restore) fn selection(
         without_vectors: request.skip_vectors,
         left_out,
         left_out_properties,
-        ..request.subset.selection(described)?
+        ..request.subset.to_checked_selection(described)?
     })
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::archive::{Archive, Selection, is_tenant_name};
 use crate::commands::live::lookup;
-use crate::commands::receiver::incompatible;
+use crate::commands::receiver::incompatible_error;
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::{AdvisedOption, Error, Kind, Result};
@@ -42,7 +42,7 @@ impl Precheck<'_> {
                 let all = contents.tenants.keys().cloned();
                 all.chain(names.map(Tenant::named)).collect()
             }
-            false => lookup::matching(&self.request.tenants, names, self.name.as_str())?
+            false => lookup::matching_tenants(&self.request.tenants, names, self.name.as_str())?
                 .iter()
                 .map(|name| Tenant::named(name))
                 .collect(),
@@ -60,8 +60,10 @@ impl Precheck<'_> {
         match self.archive.tenant_move().filter(|_| is_empty) {
             Some(moved) => {
                 let message = format!("the file has no object of tenant `{}`", moved.from);
-                Err(incompatible(message, "correct the name after --tenant")
-                    .advising(&[AdvisedOption::Tenant]))
+                Err(
+                    incompatible_error(message, "correct the name after --tenant")
+                        .advising(&[AdvisedOption::Tenant]),
+                )
             }
             None => Ok(()),
         }
@@ -78,15 +80,16 @@ impl Precheck<'_> {
         let Some(first) = contents.tenants.keys().find(|it| **it != Tenant::NONE) else {
             return Ok(());
         };
-        if self.request.reshape.removes_tenants() {
+        if self.request.reshape.disables_multi_tenancy() {
             let message = format!(
                 "collection `{}` would have no tenants, but objects of the archive have tenants, such as `{first}`",
                 self.name
             );
-            return Err(
-                incompatible(message, "name exactly one tenant with --tenant <NAME>")
-                    .advising(&[AdvisedOption::Tenant]),
-            );
+            return Err(incompatible_error(
+                message,
+                "name exactly one tenant with --tenant <NAME>",
+            )
+            .advising(&[AdvisedOption::Tenant]));
         }
         let message = format!(
             "collection `{}` has no tenants, but objects of the archive have tenants, \
@@ -96,12 +99,12 @@ impl Precheck<'_> {
         if !self.can_be_patched() {
             let hint = "--column tenant=PROPERTY stores the column as a property, \
                         and --column tenant= leaves it out";
-            return Err(incompatible(message, hint));
+            return Err(incompatible_error(message, hint));
         }
         let hint = "pass --schema-patch <FILE> with a file that holds \
                     {\"multiTenancyConfig\":{\"enabled\":true}} to restore them as tenants, \
                     or remove `tenant` from the objects";
-        Err(incompatible(message, hint).advising(&[AdvisedOption::SchemaPatch]))
+        Err(incompatible_error(message, hint).advising(&[AdvisedOption::SchemaPatch]))
     }
 
     /// Objects without a valid tenant cannot be written to a collection with tenants.
@@ -122,14 +125,14 @@ impl Precheck<'_> {
                                 or pass --schema-patch <FILE> with a file that holds \
                                 {\"multiTenancyConfig\":{\"enabled\":false}} \
                                 to restore them without tenants";
-                    incompatible(message, hint).advising(&[AdvisedOption::SchemaPatch])
+                    incompatible_error(message, hint).advising(&[AdvisedOption::SchemaPatch])
                 } else {
                     let hint = "pass --tenant-for-all NAME, \
                                 or --column NAME=tenant for the column that has the tenants";
-                    incompatible(message, hint)
+                    incompatible_error(message, hint)
                 }
             }
-            Some(first) => incompatible(
+            Some(first) => incompatible_error(
                 format!("no object has a valid tenant name: `{first}` is invalid"),
                 "use letters, digits, `_` and `-`, at most 64 characters",
             ),

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::archive::Trailer;
-use crate::commands::receiver::{NewModel, spellings, undefined_vectors, vector_names};
+use crate::commands::receiver::{
+    VectorModelChange, equivalent_vector_names, vector_names, vectors_missing_in_source,
+};
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::Result;
@@ -12,7 +14,7 @@ use crate::model::Definition;
 /// `there` is always the definition of the collection to merge into.
 impl Precheck<'_> {
     /// The restored vectors for which the target has another vectorizer than the archive.
-    pub fn new_models(&self, there: Option<&Definition>) -> Result<Vec<NewModel>> {
+    pub fn new_models(&self, there: Option<&Definition>) -> Result<Vec<VectorModelChange>> {
         let is_undefined = self.archive.foreign().is_some_and(|it| it.lacks_definition);
         if is_undefined || !self.request.moves_vectors(self.archive) {
             return Ok(Vec::new());
@@ -20,9 +22,9 @@ impl Precheck<'_> {
         let source = self
             .request
             .reshape
-            .renamed(self.archive.last_definition())?;
+            .schema_with_new_property_names(self.archive.last_definition())?;
         let is_edited = self.archive.trailer().is_some_and(Trailer::is_edited);
-        NewModel::all(&source, self.definition, there, is_edited)
+        VectorModelChange::find_all(&source, self.definition, there, is_edited)
     }
 
     /// The vectors that the server computes with its new model.
@@ -30,7 +32,9 @@ impl Precheck<'_> {
         if !self.request.revectorize {
             return Ok(BTreeSet::new());
         }
-        Ok(NewModel::outdated(&self.new_models(there)?))
+        Ok(VectorModelChange::outdated_vector_names(
+            &self.new_models(there)?,
+        ))
     }
 
     /// The vectors of existing objects that the archive may lack. Our own archives hold all that their collection had.
@@ -38,7 +42,7 @@ impl Precheck<'_> {
         match there.filter(|_| self.request.moves_vectors(self.archive)) {
             None => Ok(Vec::new()),
             Some(there) if self.archive.is_ours() => {
-                undefined_vectors(self.archive.last_definition(), there)
+                vectors_missing_in_source(self.archive.last_definition(), there)
             }
             Some(there) => vector_names(there),
         }
@@ -52,7 +56,7 @@ impl Precheck<'_> {
     ) -> Result<Vec<(String, u64)>> {
         let mut all = Vec::new();
         for vector in self.optional_vectors(there)? {
-            let names = spellings(there.unwrap_or(self.definition), &vector)?;
+            let names = equivalent_vector_names(there.unwrap_or(self.definition), &vector)?;
             let found = names.iter().map(|name| contents.lengths.with_vector(name));
             let missing = contents.count.saturating_sub(found.sum());
             all.extend((missing > 0).then_some((vector, missing)));

@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use crate::commands::driver::{NewJob, sole};
+use crate::commands::driver::{NewJob, into_unshared_folder};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::handle::Handle;
-use crate::commands::live::identity::{Guard, Marks, spread_witnesses};
+use crate::commands::live::identity::{Guard, Marks, witnesses_across_tenants};
 use crate::commands::live::obligations;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::scope::TenantScope;
@@ -45,8 +45,8 @@ impl<'a> Activation<'a> {
             (earlier.folder.clone(), None)
         } else {
             let mut marks = Marks::of_shards(Vec::new());
-            marks.of = Marks::key(&job, &live.name);
-            marks.add(spread_witnesses(live, active).await?);
+            marks.of = Marks::storage_key(&job, &live.name);
+            marks.add_witnesses(witnesses_across_tenants(live, active).await?);
             let note = |state: &mut State| {
                 PROVISIONAL.set(state);
                 state.address = Some(live.client.address().to_owned());
@@ -72,9 +72,9 @@ impl<'a> Activation<'a> {
     /// Activates the `first` tenants until the end: they may be all that identifies the collection.
     pub async fn start(&mut self, first: &[Tenant]) -> Result<TenantsToActivate> {
         let live = self.live;
-        self.scope().enter(&names(first)).await?;
+        self.scope().activate_tenants(&names(first)).await?;
         if let Some(marks) = &mut self.marks {
-            marks.add(spread_witnesses(live, first).await?);
+            marks.add_witnesses(witnesses_across_tenants(live, first).await?);
             marks.save(&self.folder)?;
         }
         Ok(TenantsToActivate {
@@ -85,10 +85,12 @@ impl<'a> Activation<'a> {
 
     /// Deactivates the tenants, however the comparison has ended.
     pub async fn end(self, session: &Session) -> Result<()> {
-        self.scope().leave(&names(self.tenants)).await?;
-        undo::give_back(session, &self.live.client, &self.folder).await?;
+        self.scope()
+            .deactivate_tenants(&names(self.tenants))
+            .await?;
+        undo::deactivate_borrowed_tenants(session, &self.live.client, &self.folder).await?;
         if self.marks.is_some() {
-            sole(self.folder)?.remove()?;
+            into_unshared_folder(self.folder)?.remove()?;
         }
         Ok(())
     }
@@ -111,7 +113,7 @@ pub(in crate::commands::restore) async fn put_back(
     let folder = &earlier.folder;
     for name in obligations::changed_collections(&folder.obligations()?)? {
         let guard = Guard::new(client.clone(), name, folder.clone(), &earlier.state)?;
-        obligations::settle_if_same(session, folder, client, &guard).await?;
+        obligations::undo_changes_if_same(session, folder, client, &guard).await?;
     }
     Ok(())
 }

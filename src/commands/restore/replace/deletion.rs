@@ -8,12 +8,12 @@ use crate::commands::listing::pages::Pages;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::{LastDeletion, MAX_FIRST_WITNESSES, Witness};
-use crate::commands::live::obligations::definition::active;
-use crate::commands::live::tenants::presence::unless_deleted;
-use crate::commands::receiver::{Target, apply_page};
+use crate::commands::live::obligations::definition::active_tenants_among;
+use crate::commands::live::tenants::presence::none_if_tenant_deleted;
+use crate::commands::receiver::{Target, write_page_with_retries};
 use crate::commands::restore::facts::Deleted;
 use crate::commands::restore::replace::surplus_path;
-use crate::commands::session::counter::Counter;
+use crate::commands::session::counter::ProgressCounter;
 use crate::engine::Amount;
 use crate::error::Result;
 use crate::event::Event;
@@ -35,7 +35,7 @@ pub(in crate::commands::restore) async fn delete_surplus(
     let surplus = Versions::open(&surplus_path(&target.folder, member))?;
     let mut deletion = Deletion {
         target,
-        live: target.handle(made),
+        live: target.collection_handle(made),
         done: Deleted::default(),
     };
     let (mut all, mut some) = (surplus.between(None, None), BTreeMap::new());
@@ -45,12 +45,15 @@ pub(in crate::commands::restore) async fn delete_surplus(
         target.session.reporter.event(&Event::Stage { doing });
         target.guard.check().await?;
         let tenant = [first.tenant.clone()];
-        target.with_active(&tenant, target.confirm_grpc()).await?;
+        target
+            .with_tenants_active(&tenant, target.confirm_grpc_reaches_same_server())
+            .await?;
         // Only tenants that stay active may give witnesses.
-        target.inactive_tenants().await?;
+        target.deactivate_and_list_inactive_tenants().await?;
         deletion.keep_identity(&surplus).await?;
     }
-    let mut counter = Counter::start(target.session, doing, surplus.count().await? as usize);
+    let mut counter =
+        ProgressCounter::start(target.session, doing, surplus.count().await? as usize);
     while let Some((key, version)) = next {
         next = all.next().await?;
         let is_last = next.as_ref().is_none_or(|it| it.0.tenant != key.tenant);
@@ -59,8 +62,8 @@ pub(in crate::commands::restore) async fn delete_surplus(
         if is_last || some.len() == IN_MEMORY {
             let delete =
                 Box::pin(deletion.delete_unchanged(std::mem::take(&mut some), &mut counter));
-            let outcome = target.with_active(&tenant, delete).await;
-            unless_deleted(&deletion.live, &tenant[0], outcome).await?;
+            let outcome = target.with_tenants_active(&tenant, delete).await;
+            none_if_tenant_deleted(&deletion.live, &tenant[0], outcome).await?;
         }
     }
     Ok(deletion.done)
@@ -82,7 +85,7 @@ impl Deletion<'_> {
         let (mut tenants, mut readable) = (Vec::new(), vec![Tenant::NONE]);
         if live.definition.has_tenants()? {
             tenants = live.client.tenants(&live.name).await?;
-            readable = active(&tenants);
+            readable = active_tenants_among(&tenants);
         }
         let source = live.source(Fields::Keys, readable);
         let (mut keys, mut doomed) = (
@@ -97,12 +100,12 @@ impl Deletion<'_> {
                 staying.push(Witness { key, created });
             }
         }
-        guard.change(|marks| {
+        guard.update_marks(|marks| {
             marks.last_deletion = staying.is_empty().then(|| LastDeletion {
                 definition: Definition::clone(&live.definition),
                 tenants: tenants.into_iter().map(|it| it.name).collect(),
             });
-            marks.add(staying);
+            marks.add_witnesses(staying);
         })
     }
 
@@ -110,7 +113,7 @@ impl Deletion<'_> {
     async fn delete_unchanged(
         &mut self,
         mut open: BTreeMap<Key, Version>,
-        counter: &mut Counter<'_>,
+        counter: &mut ProgressCounter<'_>,
     ) -> Result<()> {
         let Some(first) = open.keys().next().cloned() else {
             return Ok(());
@@ -161,8 +164,8 @@ impl Deletion<'_> {
             gone.extend(self.delete(&page, last_update).await?);
             drop(permit);
             self.done.gone += gone.len() as u64;
-            self.target.spread(gone, Effect::Deleted).await?;
-            counter.add(before - open.len());
+            self.target.replicate_objects(gone, Effect::Deleted).await?;
+            counter.add_done(before - open.len());
         }
         Ok(())
     }
@@ -177,7 +180,7 @@ impl Deletion<'_> {
                 target.guard.clone(),
             );
             let eraser = eraser.thorough().sparing_updated_since(Some(last_update));
-            let spared = apply_page(&self.live.policy, &eraser, page).await?;
+            let spared = write_page_with_retries(&self.live.policy, &eraser, page).await?;
             self.done.changed += spared.len() as u64;
             keys.retain(|key| spared.iter().all(|it| it.key != *key));
         }

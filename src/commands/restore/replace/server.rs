@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::commands::inventory::SAME_SERVER;
-use crate::commands::receiver::{has_aliases, visible_aliases};
+use crate::commands::receiver::{version_supports_aliases, visible_aliases};
 use crate::commands::request::LeftOut;
 use crate::commands::restore::opening::OpenedArchives;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
@@ -31,7 +31,7 @@ impl OpenedArchives {
                 planned.check_aliases_lead_here(session, true).await,
             );
             let mut referred = target.fitted.definition.referred_collections()?;
-            if let Some(found) = target.merged_into() {
+            if let Some(found) = target.schema_to_merge_into() {
                 referred.extend(found.referred_collections()?);
                 if !target.rules.force_schema {
                     let hint = format!(
@@ -40,7 +40,7 @@ impl OpenedArchives {
                     );
                     checked = checked.and(
                         target
-                            .check_schema(session, found)
+                            .check_schema_allows_merge(session, found)
                             .map_err(|it| it.with_hint(hint)),
                     );
                 }
@@ -119,7 +119,7 @@ async fn warn_of_others(
         collections.push(definition.name()?.to_string());
     }
     collections.retain(|it| !is_excluded(it) && archive_of(it).is_none());
-    if has_aliases(&first.version) {
+    if version_supports_aliases(&first.version) {
         for (alias, name) in visible_aliases(&policy, &first.client).await? {
             let has_it = |it: &ArchivePlan| it.archive.aliases().contains(&alias);
             match group.iter().find(|it| has_it(it)) {

@@ -6,9 +6,9 @@ use std::path::Path;
 use crate::commands::backup::safety::SafetyBackup;
 use crate::commands::driver::Driver;
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::{Marks, Same, ask};
+use crate::commands::live::identity::{Marks, Same, identify_collection};
 use crate::commands::live::source::Inactive;
-use crate::commands::receiver::{compared_path, seen_path};
+use crate::commands::receiver::{compared_versions_path, seen_objects_path};
 use crate::commands::request::BackupOptions;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replace::survey::{Survey, find_witnesses};
@@ -37,7 +37,8 @@ impl<'a> Start<'a> {
         job: &Identity,
         planned: &'a ArchivePlan,
     ) -> Result<Option<Self>> {
-        let (Some(survey), Collection::Found(found)) = (&planned.survey, &planned.target.there)
+        let (Some(survey), Collection::Found(found)) =
+            (&planned.survey, &planned.target.current_collection)
         else {
             return Ok(None);
         };
@@ -53,7 +54,7 @@ impl<'a> Start<'a> {
             marks: Marks::of_shards(survey.shards.clone()),
             overwrite_until: survey.seen_until,
         };
-        start.marks.of = Marks::key(job, &planned.target.name);
+        start.marks.of = Marks::storage_key(job, &planned.target.name);
         if let Some(destination) = &planned.request.backup_to
             && !survey.replaced.is_empty()
         {
@@ -86,7 +87,7 @@ impl<'a> Start<'a> {
             // A backup leaves a tenant active that others have written to.
             let active = &BTreeSet::from_iter(live.active_tenants().await?)
                 & &BTreeSet::from_iter(tenants.clone());
-            let source = live.source(Fields::ListedKeys, active);
+            let source = live.source(Fields::KeysOverRest, active);
             saved.exclude_changes(driver.session, &source).await?;
         }
         saved.announce(driver.session);
@@ -100,7 +101,7 @@ impl<'a> Start<'a> {
             name,
             ..
         } = &self.live;
-        if let Same::No(why) = ask(policy, client, name, &self.marks).await? {
+        if let Same::No(why) = identify_collection(policy, client, name, &self.marks).await? {
             return Err(
                 Error::new(Kind::Mismatch, format!("{why} after the comparison"))
                     .with_kept("nothing was changed")
@@ -112,8 +113,8 @@ impl<'a> Start<'a> {
         }
         let files = self.survey.files.as_ref();
         self.marks
-            .add(find_witnesses(&self.live, active, files).await?);
-        self.marks.add(self.survey.witnesses.clone());
+            .add_witnesses(find_witnesses(&self.live, active, files).await?);
+        self.marks.add_witnesses(self.survey.witnesses.clone());
         Ok(())
     }
 
@@ -121,8 +122,10 @@ impl<'a> Start<'a> {
         if let Some(files) = &self.survey.files {
             let member = self.planned.target.member;
             files.surplus.copy_to(&surplus_path(folder, member))?;
-            files.common.copy_to(&seen_path(folder, member)?)?;
-            files.common.copy_to(&compared_path(folder, member)?)?;
+            files.common.copy_to(&seen_objects_path(folder, member)?)?;
+            files
+                .common
+                .copy_to(&compared_versions_path(folder, member)?)?;
             let archive = &self.planned.archive;
             files.equal.copy_to(&equal_path(folder, member, archive)?)?;
         }

@@ -12,12 +12,14 @@ use crate::commands::earlier::Earlier;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::handle::Handle;
-use crate::commands::live::identity::{Witness, spread_witnesses};
+use crate::commands::live::identity::{Witness, witnesses_across_tenants};
 use crate::commands::live::lookup;
-use crate::commands::live::obligations::definition::active;
-use crate::commands::live::tenants::WINDOW;
+use crate::commands::live::obligations::definition::active_tenants_among;
+use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::receiver::{Additions, Caution, OTHER_WRITERS, put_by_hand};
+use crate::commands::receiver::{
+    Caution, MissingProperties, OTHER_WRITERS_PLAN_LINE, curl_put_command,
+};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::precheck::selection::archived_tenants;
 use crate::commands::restore::precheck::tenants::status_of;
@@ -59,7 +61,7 @@ impl Survey {
             written,
         );
         plan.number("objects to delete", self.extra);
-        plan.words(OTHER_WRITERS.0, OTHER_WRITERS.1);
+        plan.words(OTHER_WRITERS_PLAN_LINE.0, OTHER_WRITERS_PLAN_LINE.1);
     }
 }
 
@@ -70,7 +72,7 @@ pub(super) async fn find_witnesses(
     tenants: &[Tenant],
     files: Option<&Surveyed>,
 ) -> Result<Vec<Witness>> {
-    let mut found = spread_witnesses(live, tenants).await?;
+    let mut found = witnesses_across_tenants(live, tenants).await?;
     if let Some(Surveyed { surplus, .. }) = files
         && let Some((key, _)) = surplus.between(None, None).next().await?
         && tenants.contains(&key.tenant)
@@ -114,7 +116,7 @@ impl ArchivePlan {
         self.target
             .check_writable(session, earlier.map(|it| &it.state.job))
             .await?;
-        let Collection::Found(found) = self.target.there.clone() else {
+        let Collection::Found(found) = self.target.current_collection.clone() else {
             return Ok(());
         };
 
@@ -123,7 +125,7 @@ impl ArchivePlan {
             self.target.name.clone(),
             session.context().policy,
         );
-        let shards = lookup::incarnation(session, &client, &name, &found)
+        let shards = lookup::wait_for_shard_names(session, &client, &name, &found)
             .await?
             .shards;
         let precheck = self.precheck(session);
@@ -139,8 +141,8 @@ impl ArchivePlan {
         let (mut hot, mut others) = (vec![Tenant::NONE], Vec::new());
         let mut inactive = Vec::new();
         if found.has_tenants()? {
-            others = session.at(&client).tenants(&name).await?;
-            hot = active(&others);
+            others = session.server_handle(&client).tenants(&name).await?;
+            hot = active_tenants_among(&others);
             let cold = others.iter().filter(|it| it.status == TenantStatus::Cold);
             inactive.extend(cold.map(|it| Tenant::named(&it.name)));
             inactive.retain(|it| tenants.contains(it));
@@ -156,31 +158,33 @@ impl ArchivePlan {
             });
         }
 
-        let ((counts, seen_until), witnesses) = match new_job
-            .filter(|_| !inactive.is_empty() && !session.is_dry_run)
-        {
-            None => (
-                self.compare_with_target(session, selection, files.as_ref(), None)
-                    .await?,
-                Vec::new(),
-            ),
-            Some(new) => {
-                let live = Handle::new(session, &client, &name, &found);
-                let mut activation =
-                    Activation::prepare(&live, &inactive, &hot, earlier, new).await?;
-                let compared = Box::pin(async {
-                    let (first, files) = (&inactive[..inactive.len().min(WINDOW)], files.as_ref());
-                    let others = Some(activation.start(first).await?);
-                    let seen = self
-                        .compare_with_target(session, selection, files, others)
-                        .await?;
-                    Ok::<_, Error>((seen, find_witnesses(&live, first, files).await?))
-                })
-                .await;
-                activation.end(session).await?;
-                compared?
-            }
-        };
+        let ((counts, seen_until), witnesses) =
+            match new_job.filter(|_| !inactive.is_empty() && !session.is_dry_run) {
+                None => (
+                    self.compare_with_target(session, selection, files.as_ref(), None)
+                        .await?,
+                    Vec::new(),
+                ),
+                Some(new) => {
+                    let live = Handle::new(session, &client, &name, &found);
+                    let mut activation =
+                        Activation::prepare(&live, &inactive, &hot, earlier, new).await?;
+                    let compared = Box::pin(async {
+                        let (first, files) = (
+                            &inactive[..inactive.len().min(TENANTS_PER_WINDOW)],
+                            files.as_ref(),
+                        );
+                        let others = Some(activation.start(first).await?);
+                        let seen = self
+                            .compare_with_target(session, selection, files, others)
+                            .await?;
+                        Ok::<_, Error>((seen, find_witnesses(&live, first, files).await?))
+                    })
+                    .await;
+                    activation.end(session).await?;
+                    compared?
+                }
+            };
 
         self.add_what_stays(
             &found,
@@ -214,7 +218,10 @@ impl ArchivePlan {
         files: Option<&Surveyed>,
         to_activate: Option<TenantsToActivate>,
     ) -> Result<(diff::Counts, i64)> {
-        let began = session.at(&self.target.client).server_time().await?;
+        let began = session
+            .server_handle(&self.target.client)
+            .server_time()
+            .await?;
         let comparing = Session {
             reporter: Arc::new(WithoutPlan(session.reporter.clone())),
             ..session.clone()
@@ -246,7 +253,11 @@ impl ArchivePlan {
         let name = &self.target.name;
         for alias in self.archive.aliases() {
             let alias = CollectionName::parse(alias)?;
-            let found = match session.at(&self.target.client).alias_target(&alias).await {
+            let found = match session
+                .server_handle(&self.target.client)
+                .alias_target(&alias)
+                .await
+            {
                 Err(error) if error.kind() == Kind::Unauthorised => None,
                 found => found?,
             };
@@ -255,7 +266,7 @@ impl ArchivePlan {
                     "the archive has `{name}`, whose alias `{alias}` now leads to `{other}`"
                 );
                 let hint = if is_all {
-                    let command = put_by_hand(
+                    let command = curl_put_command(
                         &self.target.client,
                         &format!("aliases/{alias}"),
                         &json!({"class": name.as_str()}),
@@ -313,9 +324,9 @@ impl ArchivePlan {
                 ),
             );
         }
-        let later = Additions::of(found, &self.target.wanted.definition)?;
+        let later = MissingProperties::between_schemas(found, &self.target.wanted.definition)?;
         if !later.is_empty() {
-            let names = later.words();
+            let names = later.describe();
             add(
                 "later properties",
                 format!(

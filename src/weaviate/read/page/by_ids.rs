@@ -10,7 +10,7 @@ use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::{Grpc, Method};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::ListedPage;
-use crate::weaviate::read::page::{Place, ReadPage, ReadPlan};
+use crate::weaviate::read::page::{ObjectOrigin, ReadPage, ReadPlan};
 use crate::weaviate::read::search_page::{FoundPage, Parts, with_ids};
 
 /// The number of objects that are requested one by one at the same time.
@@ -61,7 +61,7 @@ impl Client {
         let others: Vec<(Key, Option<ListedPage>)> =
             others.buffer_unordered(AT_ONCE).try_collect().await?;
         for (key, alone) in others {
-            let place = alone.map(|alone| Place::Alone(Box::new(alone)));
+            let place = alone.map(|alone| ObjectOrigin::Alone(Box::new(alone)));
             page.objects.extend(place.map(|place| (key, place)));
         }
         page.objects.sort_by(|one, two| one.0.cmp(&two.0));

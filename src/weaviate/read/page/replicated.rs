@@ -10,7 +10,7 @@ use crate::model::{Key, ObjectId};
 use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::ListedPage;
-use crate::weaviate::read::page::{Place, ReadPage, ReadPlan};
+use crate::weaviate::read::page::{ObjectOrigin, ReadPage, ReadPlan};
 use crate::weaviate::read::read_ahead::ReadAhead;
 use crate::weaviate::replicas::stamps::Stamps;
 use crate::weaviate::replicas::state::{Replicated, ids_within};
@@ -208,7 +208,8 @@ impl Client {
         while let Some(object) = objects.try_next().await? {
             if let Some((key, alone)) = object {
                 stamps.insert(key.id, Some(alone.times(0).updated));
-                page.objects.push((key, Place::Alone(Box::new(alone))));
+                page.objects
+                    .push((key, ObjectOrigin::Alone(Box::new(alone))));
             }
         }
         page.objects.sort_by(|one, two| one.0.cmp(&two.0));
@@ -218,12 +219,14 @@ impl Client {
 
 impl ReadPage {
     /// The update time of an object of this page.
-    fn updated(&self, place: &Place) -> Option<i64> {
+    fn updated(&self, place: &ObjectOrigin) -> Option<i64> {
         let times = match place {
-            Place::Listed(at) | Place::Both { listed: at, .. } => self.listed.as_ref()?.times(*at),
-            Place::Found(at) => self.found.as_ref()?.times(*at),
-            Place::Alone(page) => page.times(0),
-            Place::Unknown | Place::Gone | Place::TooDeep => return None,
+            ObjectOrigin::Listed(at) | ObjectOrigin::Both { listed: at, .. } => {
+                self.listed.as_ref()?.times(*at)
+            }
+            ObjectOrigin::Found(at) => self.found.as_ref()?.times(*at),
+            ObjectOrigin::Alone(page) => page.times(0),
+            ObjectOrigin::Unknown | ObjectOrigin::Gone | ObjectOrigin::TooDeep => return None,
         };
         Some(times.updated)
     }

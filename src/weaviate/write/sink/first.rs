@@ -20,12 +20,12 @@ pub(super) struct First {
     /// The number of objects that the job will store.
     objects: u64,
     /// The rejections so far.
-    state: Mutex<State>,
+    state: Mutex<FirstBatchRejections>,
 }
 
 /// The results of the batches so far. A first batch with only a few objects is not enough to decide.
 #[derive(Default)]
-struct State {
+struct FirstBatchRejections {
     /// Set after the job was refused.
     refused: Option<Refused>,
     /// The number of objects with the same rejection, and its text.
@@ -36,7 +36,7 @@ struct State {
 /// The exclusive right to send the first batch.
 pub(super) struct Alone<'a> {
     first: &'a First,
-    state: MutexGuard<'a, State>,
+    state: MutexGuard<'a, FirstBatchRejections>,
 }
 
 /// The error for a first batch without stored objects.

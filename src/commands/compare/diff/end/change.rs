@@ -24,7 +24,7 @@ impl Seen {
         };
         let tenants: Vec<Tenant> = before.iter().map(|(tenant, _)| tenant.clone()).collect();
         let after = match session
-            .at(&live.client)
+            .server_handle(&live.client)
             .counts_of(&live.name, &tenants)
             .await
         {

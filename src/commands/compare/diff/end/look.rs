@@ -6,7 +6,7 @@ use crate::archive::{Archive, SKIPPED};
 use crate::commands::compare::diff::end::{Holds, Live, Seen};
 use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::Marks;
-use crate::commands::live::identity::spread_witnesses;
+use crate::commands::live::identity::witnesses_across_tenants;
 use crate::commands::live::lookup::{self, LiveCollection};
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
@@ -59,21 +59,26 @@ pub(super) async fn look_live(
     client: Arc<Client>,
     name: &CollectionName,
 ) -> Result<Seen> {
-    let found = lookup::find_to_move(session, &client, name).await?;
-    let now = lookup::incarnation(session, &client, name, &found.definition).await?;
+    let found = lookup::find_collection_and_connect_grpc(session, &client, name).await?;
+    let now = lookup::wait_for_shard_names(session, &client, name, &found.definition).await?;
     let states = match found.definition.has_tenants()? {
-        true => Some(session.at(&client).tenants(name).await?),
+        true => Some(session.server_handle(&client).tenants(name).await?),
         false => None,
     };
     let hides_tenants = states.is_some() && may_hide(session, &client, name).await?;
     let total = match &states {
-        None => Some(session.at(&client).count(name, &Tenant::NONE).await?),
+        None => Some(
+            session
+                .server_handle(&client)
+                .count(name, &Tenant::NONE)
+                .await?,
+        ),
         Some(_) => None,
     };
     lookup::warn_of_slow_counts(session, &client);
-    let aliases = match session.at(&client).aliases(name).await {
+    let aliases = match session.server_handle(&client).aliases(name).await {
         Ok(aliases) => {
-            let sees = session.at(&client).sees_aliases(name).await?;
+            let sees = session.server_handle(&client).sees_aliases(name).await?;
             sees.then(|| aliases.into_iter().collect())
         }
         // The key may have no permission to list aliases, and older servers have none.
@@ -81,11 +86,11 @@ pub(super) async fn look_live(
         Err(error) => return Err(error),
     };
     let (active, inactive) = by_activity(states.as_deref());
-    lookup::confirm_grpc_among(session, &client, name, &active).await?;
+    lookup::check_grpc_is_same_server_among_tenants(session, &client, name, &active).await?;
     let handle = Handle::new(session, &client, name, &found.definition);
     let mut marks = Marks::of_shards(now.shards);
     if marks.need_witnesses() {
-        marks.add(spread_witnesses(&handle, &active).await?);
+        marks.add_witnesses(witnesses_across_tenants(&handle, &active).await?);
     }
     Ok(Seen {
         title: format!("`{name}` at {}", client.address()),

@@ -20,9 +20,9 @@ use crate::commands::compare::diff::report::Comparison;
 use crate::commands::compare::diff::sorted_tenants::SortedTenants;
 use crate::commands::compare::diff::{PAGE, sort};
 use crate::commands::listing::pages::{Pages, ParallelPages};
-use crate::commands::live::assurance::{ReplicaCheck, warn_of_unproven};
+use crate::commands::live::assurance::{ReplicaCheck, warn_of_unproven_read};
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::{Doubt, Marks, Same, ask};
+use crate::commands::live::identity::{IdentityDoubt, Marks, Same, identify_collection};
 use crate::commands::live::lookup;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::activation::{
@@ -180,7 +180,7 @@ impl Seen {
         let tenants = live.in_scope(&live.tenants, scope).collect();
         let check = ReplicaCheck::new(session, policy, &live.client, &live.name, tenants);
         Some(match &live.presence {
-            Some(presence) => check.following(presence),
+            Some(presence) => check.with_tenant_presence(presence),
             None => check,
         })
     }
@@ -197,7 +197,7 @@ impl Seen {
             return;
         };
         if warns && assurance == Assurance::Unproven {
-            warn_of_unproven(session, &live.client, &live.name);
+            warn_of_unproven_read(session, &live.client, &live.name);
         }
         found.notes.push(format!("{}: {assurance}", self.title));
         if live.client.replicas().consistency == Consistency::All {
@@ -231,7 +231,7 @@ impl Seen {
         // The job checks its own.
         live.marks.witnesses.clear();
         if live.tenants != [Tenant::NONE] {
-            presence.include(&live.tenants);
+            presence.track_tenants(&live.tenants);
             (live.tenants, live.inactive) = (presence.tenants(), Vec::new());
             live.to_activate = Some(TenantsToActivate {
                 tenants: BTreeSet::new(),
@@ -355,10 +355,10 @@ impl Seen {
             return Ok(None);
         };
         let policy = session.context().policy;
-        match ask(&policy, &live.client, &live.name, &live.marks).await? {
+        match identify_collection(&policy, &live.client, &live.name, &live.marks).await? {
             Same::Yes(_) => Ok(None),
             // The collection was empty.
-            Same::Unknown(Doubt::NoMarks(_)) => Ok(None),
+            Same::Unknown(IdentityDoubt::NoMarks(_)) => Ok(None),
             Same::Unknown(doubt) => Ok(Some(format!("{}: {doubt}", self.title))),
             Same::No(why) => Err(Error::new(
                 Kind::SourceRefused,
@@ -373,7 +373,9 @@ impl Live {
     fn activates_any(&self) -> bool {
         self.presence
             .as_ref()
-            .map_or(self.to_activate.is_some(), |it| it.activates_any())
+            .map_or(self.to_activate.is_some(), |it| {
+                it.has_tenants_to_activate()
+            })
     }
 
     async fn feeds(
@@ -391,7 +393,7 @@ impl Live {
         let all: Vec<Tenant> = active.iter().chain(&inactive).cloned().collect();
         let counts = self.count(policy, &active).await?;
         let of_tenants = ranges_of(&counts);
-        let fields = Fields::of_objects(!scope.selection.without_vectors);
+        let fields = Fields::whole_objects(!scope.selection.without_vectors);
         let source = self.handle.source(fields, all.clone()).counted(counts);
         let source = source
             .shown_in(self.moved.clone())
@@ -403,7 +405,7 @@ impl Live {
         let mut source = ActivatingSource::new(source, &self.handle, folder, &all, &inactive);
         if let Some(presence) = &self.presence {
             source = source
-                .following(presence)
+                .tracking_tenant_changes(presence)
                 .if_unreadable(IfUnreadable::Ignore);
         }
         let of_tenants = if self.activates_any() {
@@ -444,7 +446,7 @@ impl Live {
     async fn count(&self, policy: &Policy, active: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
         if let Some(presence) = &self.presence {
             return policy
-                .run("count objects", || presence.counted(active))
+                .run("count objects", || presence.object_counts_of_active(active))
                 .await;
         }
         if let Some(count) = self.known_count {

@@ -12,7 +12,7 @@ use super::AwaitedTenants;
 use crate::catalog::TenantHash;
 use crate::commands::inventory::points::record::TenantSources;
 use crate::commands::inventory::stock::Stock;
-use crate::commands::session::notes::OWN_TIME;
+use crate::commands::session::notes::LOCAL_START_TIME;
 use crate::job::{JobKind, Verdict};
 use crate::journal::{State, StateDir};
 use crate::model::matches_glob;
@@ -49,10 +49,10 @@ pub(super) fn awaited(stock: &Stock, jobs: &StateDir) -> Vec<AwaitedTenants> {
         let identity = &job.spec.identity;
         identity.kind == JobKind::Restore && identity.with_data && codes.contains(&job.exit_code)
     }));
-    restores.sort_by_cached_key(|job| (job.started_at().ok(), OWN_TIME.of(job).ok()));
+    restores.sort_by_cached_key(|job| (job.started_at().ok(), LOCAL_START_TIME.of(job).ok()));
     let place_of = |path: &Path| {
         let mut archives = stock.holdings.archives.iter();
-        archives.position(|it| it.is_opened() && path.ends_with(&it.entry.file))
+        archives.position(|it| it.could_be_opened() && path.ends_with(&it.entry.file))
     };
     let mut found = Vec::new();
     for (nth, job) in restores.iter().enumerate() {
@@ -74,7 +74,7 @@ pub(super) fn awaited(stock: &Stock, jobs: &StateDir) -> Vec<AwaitedTenants> {
                     merge.tenants.retain(|it| !is_restored(it));
                 }
                 let tenants =
-                    BTreeSet::from_iter(merge.tenants.iter().map(|it| TenantHash::of(it)));
+                    BTreeSet::from_iter(merge.tenants.iter().map(|it| TenantHash::from_name(it)));
                 let has_left_out = |at: &usize| {
                     let left_out = stock.holdings.archives[*at].tenants.left_out.as_ref();
                     left_out.is_some_and(|it| it.is_superset(&tenants))
