@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use super::deletion_mark::DeletionMark;
 use super::entry::tests::entry;
-use super::mark::DeletionMark;
 use super::readers::is_deletion_announced;
 use super::{
     Candidate, DrillMark, Entry, FILE, Policy, RunFiles, Verification, cached, reader_of, select,

@@ -22,13 +22,13 @@
 mod awaited;
 mod cache;
 mod choice;
+mod deletion_mark;
 mod drill;
 mod entry;
 #[cfg(test)]
 mod fuzz_tests;
 mod holdings;
 mod losses;
-mod mark;
 mod naming;
 mod readers;
 mod removal;
@@ -46,6 +46,8 @@ pub(crate) use choice::{
     Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS, Obstacle, choose,
     choose_for_each_server,
 };
+pub(crate) use deletion_mark::archive_exists;
+pub use deletion_mark::leftovers;
 pub(crate) use drill::DrillMark;
 pub(crate) use entry::{
     ALIAS_TAG, HALF_FILLED_TAG, describe_left_out_tenants, is_differential, is_in_future,
@@ -55,8 +57,6 @@ pub use entry::{Entry, Group};
 pub(crate) use holdings::histories::TenantCounts;
 pub(crate) use holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};
 pub(crate) use losses::{OpenLoss, is_half_or_more_lost};
-pub(crate) use mark::archive_exists;
-pub use mark::leftovers;
 pub use naming::select;
 pub(crate) use naming::{find_archive_index, find_latest_archive};
 pub use readers::{Reading, reader_of, used};

@@ -13,7 +13,7 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::mark::{DELETION_TIMEOUT, archive_exists};
+use super::deletion_mark::{DELETION_TIMEOUT, archive_exists};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::storage::Storage;
 use crate::storage::small_file::{read, rfc3339, to_bytes};

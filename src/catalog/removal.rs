@@ -13,7 +13,7 @@ use std::time::Instant;
 use jiff::{SignedDuration, Timestamp};
 
 use super::awaited::AwaitedTenantsMark;
-use super::mark::{DELETION_TIMEOUT, DeletionMark, archive_exists};
+use super::deletion_mark::{DELETION_TIMEOUT, DeletionMark, archive_exists};
 use super::readers::{DeletionAnnouncement, reader_of, remove_all_usage_notes};
 use super::verification::Verification;
 use crate::error::{Error, Kind, Result};

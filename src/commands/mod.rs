@@ -79,14 +79,14 @@ pub use request::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels,
 pub(crate) use restore::RestoreOperation;
 pub(crate) use restore::drill::{DrillResult, drill_groups};
 pub(crate) use restore::earlier_options::EarlierRestore;
-pub(crate) use restore::everything::{Triage, Triaged};
 pub(crate) use restore::opening::{OpenedArchives, Wishes};
+pub(crate) use restore::triage::{Triage, Triaged};
 pub(crate) use restore::{has_waiting_restore, use_other_archives};
 pub(crate) use run::jobs::{
     Entry, cancel, cancel_run, describe_run, options_for_rejects, run_id_of, run_of, status_of_run,
 };
 pub use run::jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
-pub(crate) use run::recorded::{Endpoint, Recorded, check_resumable};
+pub(crate) use run::recorded_request::{Endpoint, Recorded, check_resumable};
 pub(crate) use run::released_runs::has_unlabelled_backup;
 pub use session::pipes;
 pub(crate) use session::server::{Server, Servers};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::catalog::ALIAS_TAG;
-use crate::commands::backup::request::identity;
+use crate::commands::backup::job_settings::identity;
 use crate::commands::driver::Driver;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::server::Server;

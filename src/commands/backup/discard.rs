@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::catalog::{self, Reading};
-use crate::commands::backup::request::{identity, is_append_only, is_piped, storage_of};
+use crate::commands::backup::job_settings::{identity, is_append_only, is_piped, storage_of};
 use crate::commands::backup::{BASE, lease};
 use crate::commands::driver::checkpoint::take_over_log;
 use crate::commands::live::identity::{check_address, is_at_job_address};

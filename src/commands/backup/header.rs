@@ -10,12 +10,12 @@ use crate::archive::{
     UnfinishedArchive,
 };
 use crate::catalog::{HALF_FILLED_TAG, swap_full_and_diff_in_name};
+use crate::commands::backup::base_and_keys::{open_base, workspace};
 use crate::commands::backup::completeness::notes;
 use crate::commands::backup::facts::{BackupFacts, Census, Created};
 use crate::commands::backup::job::{Backup, SEALED_STATE};
-use crate::commands::backup::lineage::{open_base, workspace};
+use crate::commands::backup::source_fingerprint::TRAITS;
 use crate::commands::backup::stream::Stream;
-use crate::commands::backup::traits::TRAITS;
 use crate::commands::backup::{ARCHIVE_KEY, CLUSTER, FILLER, SERVER_VERSION};
 use crate::commands::inventory::note_of_left_out;
 use crate::commands::live::quantizers;

@@ -4,9 +4,9 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 use crate::archive::{Archive, Outline, Selection, Trailer, UnfinishedArchive};
+use crate::commands::backup::base_and_keys::Lineage;
 use crate::commands::backup::lease::{self, Lease};
-use crate::commands::backup::lineage::Lineage;
-use crate::commands::backup::papers::put_paper;
+use crate::commands::backup::sidecar_files::put_paper;
 use crate::commands::backup::stream::Stream;
 use crate::commands::backup::{BackupOptions, DECRYPTED, archive_name};
 use crate::commands::compare::verify::stage;

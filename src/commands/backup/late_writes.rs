@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use crate::archive::Archive;
 use crate::commands::backup::job::Backup;
-use crate::commands::backup::repeat::READ_AGAIN;
+use crate::commands::backup::second_attempt::READ_AGAIN;
 use crate::commands::backup::tenants::Roster;
 use crate::commands::compare::diff::{Lacking, SLOWEST_WRITE, SinceBackup};
 use crate::commands::listing::key_merge::KeyStream as _;

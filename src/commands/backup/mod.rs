@@ -1,33 +1,33 @@
 //! `col backup`: writes a collection to an archive.
 
 pub(super) mod alias;
+mod base_and_keys;
 mod blocked_writes;
-mod by_index;
 mod comparison;
 mod completeness;
 mod destination;
 mod differential;
 mod discard;
-mod earlier;
 mod facts;
 mod header;
 mod job;
+mod job_settings;
 mod late_writes;
 mod lease;
-mod lineage;
-mod misfits;
 mod next_backup;
-mod papers;
 mod plan;
-mod repeat;
 mod replicas;
-mod request;
-pub(super) mod safety;
+pub(super) mod safety_backup;
+mod second_attempt;
 mod shares;
+mod sidecar_files;
+mod source_fingerprint;
 mod stream;
 mod tenants;
-mod traits;
+mod unfinished_job;
+mod unrestorable_parts;
 mod verb;
+mod verify_by_hashes;
 mod versions;
 
 use std::collections::BTreeSet;
@@ -39,7 +39,7 @@ use super::compare::verify::stage;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::inventory::new_archives::NewArchives;
-use super::inventory::reading::ArchivesInUse;
+use super::inventory::read_marks::ArchivesInUse;
 use super::live::identity::{Guard, check_address, unfinished_writers, warn_of_unfinished_writers};
 use super::live::lookup::{self, LiveCollection};
 use super::live::source::{Inactive, ReadScope, SourceState};
@@ -56,18 +56,18 @@ use crate::model::matches_glob;
 use crate::pipe::Selection;
 use crate::storage::{Places, Storage, Writing};
 use crate::weaviate::{Client, Role};
+use base_and_keys::{Lineage, Origin};
 pub(crate) use destination::{check_destination_is_there, mark_destination};
 use discard::discard;
 pub(super) use discard::{cancel, discard_orphan};
 pub(super) use job::complete_if_killed;
 use job::{Backup, FinishedBackup};
+pub use job_settings::put_beside_archive;
+pub(super) use job_settings::{identity, is_piped, with_noted_wishes};
 use lease::{Lease, LeaseRequest};
-use lineage::{Lineage, Origin};
 pub(super) use next_backup::{Follow, is_recent};
 use plan::{describe_size, plan};
-use repeat::READ_AGAIN;
-pub use request::put_beside_archive;
-pub(super) use request::{identity, is_piped, with_noted_wishes};
+use second_attempt::READ_AGAIN;
 use tenants::Roster;
 
 /// The address of the server at the start of the job, which may have moved since then.
@@ -175,7 +175,7 @@ pub(super) fn back_up<'a>(
             job.is_repeated = is_repeated;
         };
         if let Some(archive) = replaced.filter(|_| outcome.exit_code == 0 && request.verify) {
-            repeat::remove_replaced(driver.session, &*destination, &archive);
+            second_attempt::remove_replaced(driver.session, &*destination, &archive);
         }
         // Before a clear, only the archive of the current state counts.
         Ok(match earlier.filter(|_| !is_before_clear) {
@@ -300,7 +300,7 @@ impl Operation for BackupOperation<'_> {
             reads_again |= self.is_read_again(earlier)?;
             if earlier.continues()
                 && found.definition.has_tenants()?
-                && !earlier::was_swept(&*self.storage, &earlier.state)?
+                && !unfinished_job::was_swept(&*self.storage, &earlier.state)?
             {
                 roster = Roster::of(&earlier.folder)?;
             }
@@ -400,7 +400,7 @@ impl Operation for BackupOperation<'_> {
         earlier: &Earlier,
     ) -> Result<Fate> {
         let state = &earlier.state;
-        if earlier::was_swept(&*self.storage, state)? {
+        if unfinished_job::was_swept(&*self.storage, state)? {
             return Ok(Fate::Replaced(Some(format!(
                 "the unfinished archive of job {} was deleted; the backup starts over",
                 state.job
@@ -410,7 +410,7 @@ impl Operation for BackupOperation<'_> {
         if !is_archive_published(state) {
             plan.seen.check_tenant_selection_unchanged(state)?;
         }
-        let note = |state: &mut State| request::note_wishes(self.request, state);
+        let note = |state: &mut State| job_settings::note_wishes(self.request, state);
         earlier.folder.update_state(note)?;
         Ok(Fate::Continues)
     }
@@ -451,10 +451,10 @@ impl Operation for BackupOperation<'_> {
         };
         new.create(self.identity.clone(), fill, |state| {
             state.incarnation = Some(seen.incarnation.shards.clone());
-            traits::note(state, self.session, client.address(), seen, &marks);
-            misfits::note_none(state);
+            source_fingerprint::note(state, self.session, client.address(), seen, &marks);
+            unrestorable_parts::note_none(state);
             seen.record_tenant_selection(state);
-            request::note_wishes(request, state);
+            job_settings::note_wishes(request, state);
             if let Some(job) = &plan.filler {
                 FILLER.set(state, &job.to_string());
             }
@@ -484,7 +484,7 @@ impl Operation for BackupOperation<'_> {
         let (claimed, lease) = take_lease(session, storage, request, claimed).await?;
         let (client, name) = (self.client.clone(), request.collection.clone());
         let guard = Guard::new(client.clone(), name, claimed.folder.clone(), &claimed.state)?;
-        let guard = guard.with_witness_renewal(repeat::renewal(
+        let guard = guard.with_witness_renewal(second_attempt::renewal(
             request,
             &claimed.state,
             self.is_before_clear,
@@ -572,7 +572,7 @@ impl Operation for BackupOperation<'_> {
 }
 
 fn is_lacking(folder: &JobFolder, error: &Error) -> Result<bool> {
-    Ok(error.kind() == Kind::Exhausted && repeat::reason(&folder.state()?)?.is_some())
+    Ok(error.kind() == Kind::Exhausted && second_attempt::reason(&folder.state()?)?.is_some())
 }
 
 /// Closes a job whose archive could not be delivered: its reader is gone, so nobody can resume it.

@@ -3,8 +3,8 @@
 //! An inactive tenant is never cut, because one share would deactivate it while another reads it.
 
 use crate::archive::List;
+use crate::commands::backup::base_and_keys::workspace;
 use crate::commands::backup::job::Backup;
-use crate::commands::backup::lineage::workspace;
 use crate::commands::live::handle::Fields;
 use crate::commands::session::shares::lane_and_share_counts_to_plan;
 use crate::error::Result;

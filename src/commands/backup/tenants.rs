@@ -11,8 +11,8 @@ use crate::commands::backup::job::Backup;
 use crate::commands::live::identity::witnesses_across_tenants;
 use crate::commands::live::source::{Inactive, SourceState};
 use crate::commands::live::tenants::activation::TENANT_CUT_SHORT;
-use crate::commands::live::tenants::owed;
 use crate::commands::live::tenants::presence::Obstacle;
+use crate::commands::live::tenants::temporary_activation;
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Job;
@@ -75,9 +75,10 @@ impl Backup<'_> {
             &self.request.collection,
             Vec::from_iter(some.iter().map(Tenant::to_string)),
         );
-        owed::activate(&self.folder, &self.client, name, &names).await?;
+        temporary_activation::activate(&self.folder, &self.client, name, &names).await?;
         let witnesses = witnesses_across_tenants(&self.seen.live, &some).await?;
-        owed::deactivate_own_activations(&self.folder, &self.client, name, &names).await?;
+        temporary_activation::deactivate_own_activations(&self.folder, &self.client, name, &names)
+            .await?;
         // The witnesses may be from a collection that has just replaced this one.
         self.guard.check().await?;
         self.guard
@@ -86,8 +87,11 @@ impl Backup<'_> {
 
     /// Learns the states of the tenants. Call it between two passes over them.
     pub(super) async fn look_at_tenants(&self) -> Result<()> {
-        let own =
-            owed::tenants_to_deactivate(&self.folder, &self.client, &self.request.collection)?;
+        let own = temporary_activation::tenants_to_deactivate(
+            &self.folder,
+            &self.client,
+            &self.request.collection,
+        )?;
         self.seen
             .presence
             .refresh_states_and_activations(&own)
@@ -210,7 +214,7 @@ impl Backup<'_> {
     /// The state of each tenant without the job's own changes.
     async fn states_now(&self) -> Result<BTreeMap<String, TenantStatus>> {
         let name = &self.request.collection;
-        let own = owed::tenants_to_deactivate(&self.folder, &self.client, name)?;
+        let own = temporary_activation::tenants_to_deactivate(&self.folder, &self.client, name)?;
         let state = |it: TenantState| {
             let status = if own.contains(&it.name) {
                 TenantStatus::Cold

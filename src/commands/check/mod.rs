@@ -2,8 +2,8 @@
 //!
 //! The check only reads, and is no job. A repair is a job that makes the same scan and mends what it finds.
 
-mod mending;
 mod repair;
+mod repair_writes;
 mod report;
 mod scan;
 

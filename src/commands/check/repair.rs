@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::check::mending::Mending;
+use crate::commands::check::repair_writes::Mending;
 use crate::commands::check::report::CheckReport;
 use crate::commands::check::scan::{Scan, ScanPlan};
 use crate::commands::copy::RepairedStandby;

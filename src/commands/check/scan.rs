@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::commands::check::mending::Mending;
+use crate::commands::check::repair_writes::Mending;
 use crate::commands::check::report::CheckReport;
 use crate::commands::listing::keys::Keys;
 use crate::commands::live::handle::Fields;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::commands::backup::safety::SafetyBackup;
+use crate::commands::backup::safety_backup::SafetyBackup;
 use crate::commands::clear::archived_copy::{ArchivedCopy, changed_since_backup};
 use crate::commands::clear::plan::ClearPlan;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};

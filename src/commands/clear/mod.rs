@@ -5,25 +5,25 @@
 //! written to plain files with fsync before the first call, and a scratch collection shows that this server re-creates
 //! the definition exactly. Objects are deleted by id if only some tenants are selected, or if that check fails.
 
-mod agreement;
 mod archived_copy;
 mod backup_first;
+mod cancellation;
+mod collection_identity;
 mod compression;
-mod earlier;
 mod facts;
-mod give_up;
 mod method;
 mod plan;
 mod recreate;
 mod scratch_check;
-mod selected;
+mod selected_count;
+mod unfinished_job;
 mod unloaded;
 mod verb;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use super::backup::safety::SafetyBackup;
+use super::backup::safety_backup::SafetyBackup;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::live::identity::{Guard, check_address};
@@ -40,7 +40,7 @@ use crate::job::{Identity, JobKind};
 use crate::journal::{JobFolder, Note, Obligation, State};
 use crate::weaviate::{Client, Role, TenantStatus};
 use archived_copy::ArchivedCopy;
-pub(super) use give_up::cancel;
+pub(super) use cancellation::cancel;
 pub use plan::ClearPlan;
 pub(super) use plan::plan_clear;
 use recreate::{Planned, Recreation};
@@ -189,7 +189,7 @@ impl Operation for ClearOperation<'_> {
             return Ok(());
         }
         let collection = (&*self.client, &self.request.collection);
-        earlier::deactivate_counted(self.session, collection, earlier.job()).await
+        unfinished_job::deactivate_counted(self.session, collection, earlier.job()).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<ClearPlan> {
@@ -279,7 +279,7 @@ impl Operation for ClearOperation<'_> {
             // The user has confirmed a new plan.
             return Ok(Fate::Replaced(None));
         }
-        earlier::recognise(self.session, self.request, plan, earlier).await
+        unfinished_job::recognise(self.session, self.request, plan, earlier).await
     }
 
     async fn prepare_for_new_job(
@@ -288,8 +288,9 @@ impl Operation for ClearOperation<'_> {
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Obligation>> {
         if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
-            plan.undone =
-                Some(earlier::undo(self.session, self.request, &self.client, earlier).await?);
+            plan.undone = Some(
+                unfinished_job::undo(self.session, self.request, &self.client, earlier).await?,
+            );
         }
         Ok(Vec::new())
     }
@@ -308,7 +309,7 @@ impl Operation for ClearOperation<'_> {
 
     async fn create_job(&self, plan: &mut ClearPlan, new: NewJob<'_>) -> Result<ClaimedJob> {
         if plan.undone.is_some() {
-            *plan = earlier::plan_again(self.session, self.request, plan).await?;
+            *plan = unfinished_job::plan_again(self.session, self.request, plan).await?;
         }
         match self.back_up_and_create(plan, new).await {
             Ok(claimed) => Ok(claimed),
@@ -343,7 +344,7 @@ impl ClearOperation<'_> {
         new: NewJob<'_>,
     ) -> Result<ClaimedJob> {
         let (session, request) = (self.session, self.request);
-        earlier::check_may_begin(request, plan)?;
+        unfinished_job::check_may_begin(request, plan)?;
         if let (None, Some(destination)) = (&plan.archived, &request.backup_to) {
             // The backup is a job of its own. Its resume continues with the clear.
             let driver = Driver {
@@ -352,13 +353,13 @@ impl ClearOperation<'_> {
             };
             let saved = backup_first::save(&driver, self.server, request, plan, destination);
             let archived = saved.await?;
-            if earlier::has_deactivated_tenants(session, request, plan).await? {
-                *plan = earlier::plan_again(session, request, plan).await?;
+            if unfinished_job::has_deactivated_tenants(session, request, plan).await? {
+                *plan = unfinished_job::plan_again(session, request, plan).await?;
             }
             plan.archived = Some(archived);
         }
         if !self.is_unloaded {
-            earlier::check_as_planned(session, request, plan).await?;
+            unfinished_job::check_as_planned(session, request, plan).await?;
         }
         let kept =
             SavedSchema::new(plan.found.definition.clone(), plan.tenants.clone()).to_text()?;
@@ -418,7 +419,7 @@ fn verb<'a>(
     plan: ClearPlan,
     claimed: &ClaimedJob,
 ) -> Result<Clear<'a>> {
-    let chosen = earlier::still_chosen(request, &plan, claimed)?;
+    let chosen = unfinished_job::still_chosen(request, &plan, claimed)?;
     let guard = Guard::new(
         plan.client.clone(),
         request.collection.clone(),

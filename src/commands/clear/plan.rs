@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::commands::clear::agreement::ask_for;
 use crate::commands::clear::archived_copy::ArchivedCopy;
+use crate::commands::clear::collection_identity::ask_for;
 use crate::commands::clear::method::{choose_method, usage};
 use crate::commands::clear::recreate::{self, Undone};
-use crate::commands::clear::selected::{Selected, total};
+use crate::commands::clear::selected_count::{Selected, total};
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
 use crate::commands::earlier::Earlier;
 use crate::commands::live::handle::{Fields, Handle};

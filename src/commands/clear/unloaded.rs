@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::commands::clear::plan::ClearPlan;
-use crate::commands::clear::selected::Selected;
+use crate::commands::clear::selected_count::Selected;
 use crate::commands::clear::{ClearMethod, ClearOptions};
 use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::Marks;

@@ -17,7 +17,7 @@ use crate::commands::live::identity::{LastDeletion, first_witnesses};
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
-use crate::commands::live::tenants::owed;
+use crate::commands::live::tenants::temporary_activation;
 use crate::commands::session::Session;
 use crate::commands::session::notes::job_start_millis;
 use crate::count::counted;
@@ -268,10 +268,11 @@ impl Clear<'_> {
 
     async fn count_activated(&self, tenants: &[String]) -> Result<u64> {
         let name = &self.request.collection;
-        owed::activate(&self.folder, &self.client, name, tenants).await?;
+        temporary_activation::activate(&self.folder, &self.client, name, tenants).await?;
         let named: Vec<Tenant> = tenants.iter().map(|name| Tenant::named(name)).collect();
         let count = self.client.count_in(name, &named).await?;
-        owed::deactivate_own_activations(&self.folder, &self.client, name, tenants).await?;
+        temporary_activation::deactivate_own_activations(&self.folder, &self.client, name, tenants)
+            .await?;
         Ok(count)
     }
 
@@ -282,7 +283,8 @@ impl Clear<'_> {
         }
         let tenants: Vec<String> = self.to_activate.iter().map(Tenant::to_string).collect();
         let name = &self.request.collection;
-        let activate = || owed::activate(&self.folder, &self.client, name, &tenants);
+        let activate =
+            || temporary_activation::activate(&self.folder, &self.client, name, &tenants);
         self.activated.get_or_try_init(activate).await?;
         Ok(true)
     }

@@ -2,7 +2,7 @@
 
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::request::vectors_left_out;
+use crate::commands::copy::job_settings::vectors_left_out;
 use crate::commands::live::identity::{as_source, check_address};
 use crate::commands::receiver::{Expiry, is_finished_job_still_valid, report_job_already_done};
 use crate::commands::session::notes::job_start_millis;

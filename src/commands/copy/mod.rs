@@ -4,25 +4,25 @@ mod already_done;
 mod cancel;
 mod changes;
 mod checks;
+mod collection_copy;
 mod collection_plan;
 mod conversion;
-mod dangling;
-mod earlier;
+mod dangling_references;
 mod facts;
-mod member;
+mod first_sync_writes;
+mod job_settings;
 mod migration;
 mod plan;
 mod replicas;
 mod report;
-mod request;
 mod searchable;
 mod second_pass;
-mod sent;
 mod source;
 mod sync;
 mod tenant_move;
 mod tenants;
 mod training;
+mod unfinished_job;
 mod unloaded;
 mod verb;
 
@@ -50,14 +50,14 @@ use crate::job::{ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, matches_glob};
 pub(super) use cancel::cancel;
+use collection_copy::CollectionCopy;
 use collection_plan::{CollectionPlan, Ends};
-pub(super) use earlier::decode_definitions;
-use member::CollectionCopy;
+use job_settings::first;
+pub(super) use job_settings::with_noted_wishes;
 use plan::plan;
-use request::first;
-pub(super) use request::with_noted_wishes;
+pub(super) use sync::index_repair::RepairedStandby;
 pub(super) use sync::lag::StandbyLag;
-pub(super) use sync::repaired::RepairedStandby;
+pub(super) use unfinished_job::decode_definitions;
 pub(super) use unloaded::copy_what_loads;
 use verb::Copy;
 
@@ -123,7 +123,7 @@ async fn attempt(
             CopyOperation::connect(driver.session, source, target, requests).await?;
         operation.access = driver.access;
         let (identity, ends) = (&operation.identity, operation.servers()?);
-        Box::pin(sync::leftover::cancel_opposite(
+        Box::pin(sync::stopped_job::cancel_opposite(
             driver.session,
             identity,
             [source, target],
@@ -176,7 +176,7 @@ impl<'a> CopyOperation<'a> {
             ));
         }
         Ok(CopyOperation {
-            identity: request::identity(requests)?,
+            identity: job_settings::identity(requests)?,
             ends: Ends::connect(session, source, target, requests).await?,
             requests: requests.to_vec(),
             access: None,
@@ -255,14 +255,14 @@ impl Operation for CopyOperation<'_> {
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<CollectionPlan>> {
         let known = match earlier.filter(|it| !it.is_refused()) {
-            Some(earlier) => earlier::known(earlier, &self.requests)?,
+            Some(earlier) => unfinished_job::known(earlier, &self.requests)?,
             None => Vec::new(),
         };
         let mut group =
             CollectionPlan::all(self.session, &self.requests, self.ends.clone(), known).await?;
         let continued = earlier.filter(|it| it.continues());
         for (member, planned) in (0..).zip(&mut group) {
-            let recorded = continued.map(|it| request::vectors_left_out(&it.state, member));
+            let recorded = continued.map(|it| job_settings::vectors_left_out(&it.state, member));
             let lacking = planned.choose_vectors(recorded.transpose()?)?;
             planned
                 .target
@@ -302,7 +302,7 @@ impl Operation for CopyOperation<'_> {
         }
         self.check_group(group, earlier).await?;
         match earlier.filter(|it| !it.is_refused()) {
-            Some(earlier) => earlier::check_in_dry_run(self.session, group, earlier).await,
+            Some(earlier) => unfinished_job::check_in_dry_run(self.session, group, earlier).await,
             None => Ok(()),
         }
     }
@@ -350,9 +350,10 @@ impl Operation for CopyOperation<'_> {
         group: &Vec<CollectionPlan>,
         earlier: &Earlier,
     ) -> Result<Fate> {
-        let fate = earlier::recognise_targets(self.session, group, earlier).await?;
+        let fate = unfinished_job::recognise_targets(self.session, group, earlier).await?;
         if fate == Fate::Continues {
-            migration::pause::check_targets_unused(self.session, group, &earlier.state).await?;
+            migration::target_in_use::check_targets_unused(self.session, group, &earlier.state)
+                .await?;
             if is_sync_job(&earlier.state) {
                 Box::pin(sync::check_not_promoted(
                     self.session,
@@ -402,7 +403,7 @@ impl Operation for CopyOperation<'_> {
         }
         let fill = |folder: &JobFolder| {
             marks.iter().try_for_each(|marks| marks.save(folder))?;
-            folder.save_definition(&earlier::encode_definitions(
+            folder.save_definition(&unfinished_job::encode_definitions(
                 group.iter().map(|it| &it.target.wanted.definition),
             ))
         };
@@ -420,10 +421,10 @@ impl Operation for CopyOperation<'_> {
             record_source_address(state, &ends.source, self.source.reached.as_ref());
             note_wishes(group, state);
             if is_sync_job(state) {
-                sent::RECORDS_SENT.set(state);
+                first_sync_writes::RECORDS_SENT.set(state);
             }
             for (member, planned) in (0..).zip(group) {
-                request::note_vectors(&planned.selection.left_out, member, state);
+                job_settings::note_vectors(&planned.selection.left_out, member, state);
             }
             if let Some(time) = server_time {
                 SERVER_START_TIME.set(state, &time);
@@ -446,7 +447,8 @@ impl Operation for CopyOperation<'_> {
             access: self.access.filter(|_| !only_syncs),
         };
         let run = Box::pin(self.session.run_job(&job, claimed, &subject));
-        let outcome = migration::pause::with_heartbeat(first(&verb.receiver.members)?, run).await;
+        let outcome =
+            migration::target_in_use::with_heartbeat(first(&verb.receiver.members)?, run).await;
         for member in &verb.receiver.members {
             member.put_tenants_back(&outcome).await?;
         }
@@ -455,7 +457,7 @@ impl Operation for CopyOperation<'_> {
             Err(error) if verb.is_sync() => {
                 verb.receiver.clean_up_after_failure(&error).await;
                 // A job that stays is replaced by the next sync.
-                let _ = sync::leftover::close_refused(&verb.receiver.folder, &error);
+                let _ = sync::stopped_job::close_refused(&verb.receiver.folder, &error);
                 Err(error)
             }
             Err(error) => Err(verb.receiver.end_failed_attempt(error).await),
@@ -465,7 +467,7 @@ impl Operation for CopyOperation<'_> {
 
 fn note_wishes(group: &[CollectionPlan], state: &mut State) {
     for (member, planned) in (0..).zip(group) {
-        request::note(&planned.request, member, state);
+        job_settings::note(&planned.request, member, state);
     }
 }
 
@@ -487,8 +489,8 @@ fn verb<'a>(
             members.collect::<Result<_>>()?,
         ),
         moves_together: is_sync_job(state)
-            || request::switches_aliases(state)
-            || request::block_writes(state)?.is_some(),
+            || job_settings::switches_aliases(state)
+            || job_settings::block_writes(state)?.is_some(),
         judged: OnceLock::new(),
     })
 }
@@ -506,7 +508,8 @@ fn member<'a>(
     let source_name = request.collection.clone();
     let source_guard = Guard::of_source(source.clone(), source_name, folder.clone())?;
     // The last comparison must show every object that is not the source's, and no application may depend on it.
-    let is_cut_over = request::switches_aliases(state) || request::block_writes(state)?.is_some();
+    let is_cut_over =
+        job_settings::switches_aliases(state) || job_settings::block_writes(state)?.is_some();
     let may_renew = request.sync.is_some() || !request.merge && !is_cut_over;
     let source_guard = source_guard.with_witness_renewal(if may_renew {
         Renewal::IfAnyExists

@@ -2,8 +2,8 @@
 //! every replica of the target.
 
 use crate::commands::copy::changes::{Change, Comparison};
+use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::member::{CollectionCopy, Definitions};
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::listing::keys::Keys;
 use crate::commands::live::assurance::AssuranceRecord;

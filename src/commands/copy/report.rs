@@ -5,10 +5,10 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::commands::copy::changes::{ALTERED, Changes};
+use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{MemberFacts, Synced};
-use crate::commands::copy::member::CollectionCopy;
+use crate::commands::copy::job_settings::block_writes;
 use crate::commands::copy::migration::{DAMAGE, left_blocked};
-use crate::commands::copy::request::block_writes;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::drain;
 use crate::commands::receiver::{FoundConflicts, dangling_references_note};

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 use crate::archive::Training;
+use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::member::CollectionCopy;
+use crate::commands::copy::first_sync_writes::Sent;
+use crate::commands::copy::job_settings::block_writes;
 use crate::commands::copy::migration::batch::Copier;
-use crate::commands::copy::request::block_writes;
-use crate::commands::copy::sent::Sent;
 use crate::commands::listing::pages::Pages;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::Fields;

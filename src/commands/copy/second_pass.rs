@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::member::CollectionCopy;
 use crate::commands::copy::source::{OnRead, PassSource};
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::Fields;

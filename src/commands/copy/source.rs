@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::commands::copy::sent::Sent;
+use crate::commands::copy::first_sync_writes::Sent;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::Handle;
 use crate::commands::live::tenants::activation::ActivatingSource;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::commands::copy::changes::Changes;
+use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{FollowedTenants, MemberFacts};
-use crate::commands::copy::member::CollectionCopy;
 use crate::commands::live::tenants::presence;
 use crate::error::{Error, Kind, Result};
 use crate::model::Tenant;

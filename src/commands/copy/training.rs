@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::archive::Training;
+use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::member::CollectionCopy;
 use crate::commands::live::indexes::{FillProgress, SourceTraining};
 use crate::commands::live::quantizers;
 use crate::commands::receiver::TrainingLikeness;

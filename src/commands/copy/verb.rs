@@ -6,11 +6,11 @@ use std::sync::OnceLock;
 use serde_json::json;
 
 use crate::commands::compare::verify::stage;
+use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CopyFacts, MemberFacts};
-use crate::commands::copy::member::CollectionCopy;
+use crate::commands::copy::job_settings::{block_writes, switches_aliases};
 use crate::commands::copy::migration::{self, Participant};
 use crate::commands::copy::report::Judged;
-use crate::commands::copy::request::{block_writes, switches_aliases};
 use crate::commands::copy::sync;
 use crate::commands::receiver::{
     FinishedTarget, Receiver, Stage, Supplier, Target, create_or_check_targets,

@@ -11,9 +11,9 @@ use crate::catalog::{self, Absence, Choice, CollectionChoice, RunMember};
 use crate::commands::inventory::chooser::{
     ArchiveChoice, Chooser, ChosenArchives, Paths, WantedState, choose_cluster, nothing_selected,
 };
-use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::none_at;
 use crate::commands::inventory::replacement::Replacement;
+use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::Stock;
 use crate::commands::inventory::{describe, minute, record};
 use crate::commands::session::Session;

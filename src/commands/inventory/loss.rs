@@ -11,8 +11,8 @@ use crate::catalog::{
     split_archive_name,
 };
 use crate::commands::inventory::folder_of;
-use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::Listing;
+use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::Stock;
 use crate::commands::inventory::use_archive;
 use crate::commands::session::Session;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::catalog::{self, DrillMark};
-use crate::commands::inventory::fresh::{CheckedCollection, judge_collections};
+use crate::commands::inventory::freshness::{CheckedCollection, judge_collections};
 use crate::commands::inventory::points::AwaitedTenants;
 use crate::commands::inventory::stock::Stock;
 use crate::commands::session::Session;

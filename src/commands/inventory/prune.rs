@@ -8,9 +8,9 @@ use jiff::Timestamp;
 
 use crate::catalog::{self, Candidate, Group, Holdings, Policy, Reason, Removal, RestorePointRole};
 use crate::commands::inventory::archived::{Archived, Status};
-use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::{Listing, in_parallel};
 use crate::commands::inventory::runs::prune_runs;
+use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::Stock;
 use crate::commands::inventory::{Scope, open, protected};
 use crate::commands::session::Session;

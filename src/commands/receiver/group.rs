@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::live::tenants::undo;
-use crate::commands::receiver::creation::PreparedCollection;
 use crate::commands::receiver::stage::{Stage, TargetFacts};
+use crate::commands::receiver::target::creation::PreparedCollection;
 use crate::commands::receiver::{Target, TargetRules};
 use crate::commands::session::{Running, Session, is_forbidden, is_permanent_refusal};
 use crate::count::some_of;

@@ -6,51 +6,15 @@
 //! to the restore and the copy, which each implement [`Supplier`]. This module changes only collections that are
 //! identified as the job's, and records temporary changes before it makes them.
 
-mod absent;
-mod alias;
-mod batch;
-mod by_hand;
-mod checks;
-mod compatibility;
+mod aliases;
 mod conflicts;
-mod contents;
-mod conversion;
-mod created;
-mod creation;
-mod dangling;
-mod definition;
-mod erasure;
-mod existing;
-mod expiry;
-mod findability;
 mod group;
-mod index_type;
-mod indexing;
-mod left;
-mod leftovers;
-mod life;
-mod modules;
-mod patch;
-mod patch_check;
-mod patch_group;
+mod indexes;
 mod plan;
-mod properties;
-mod references;
-mod replicas;
-mod roles;
-mod searchable;
-mod searched;
-mod second_pass;
-mod sinks;
+mod schema;
 mod stage;
-mod switch;
-mod tenants;
-mod times;
-mod training;
-mod unnamed_vector;
-mod vectorizer;
-mod vectors;
-mod windows;
+mod target;
+mod writing;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -65,58 +29,60 @@ use crate::job::{ConflictPolicy, Member};
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition, Renames, Tenant};
 use crate::weaviate::{Client, Collection, Fitted};
-pub(super) use alias::{alias_in_use_error, visible_aliases};
-pub(super) use batch::{IncompleteObjects, write_page_with_retries};
-pub(super) use by_hand::curl_put_command;
-pub(super) use checks::{
-    check_referenced_collections, find_invalid_reference, plan_tenant_activations,
-    refuse_unconfirmed_vectorization, too_few_nodes_error, vectorization_cost_question,
-};
-pub(super) use compatibility::{adapt_schema_to_server_version, blob_hash_warning};
+pub(super) use aliases::in_use::{alias_in_use_error, visible_aliases};
+pub(super) use aliases::switch::COPY_SWITCH_ALIAS;
+pub(super) use conflicts::content_hashes::{Content, ContentHasher, Contents};
 pub(super) use conflicts::lookup::ExistingObjects;
 pub(super) use conflicts::policy::STAYS_DELETED;
 pub(super) use conflicts::{
     ConflictSink, FoundConflicts, OTHER_WRITERS_PLAN_LINE, compared_versions_path, conflict_error,
     seen_objects_path,
 };
-pub(super) use contents::{Content, ContentHasher, Contents};
-pub(super) use conversion::implicitly_dropped_properties;
-pub(super) use created::CreatedCollection;
-pub(super) use creation::PreparedCollection;
-pub(super) use dangling::{DanglingReferenceFinder, dangling_references_note};
-pub use definition::Reshape;
-pub(super) use definition::WantedSchema;
-pub(super) use expiry::Expiry;
 pub(super) use group::{
     FinishedTarget, Receiver, Supplier, create_or_check_targets, display_names_of_group,
 };
-pub(super) use indexing::IndexingState;
-pub(super) use left::{is_finished_job_still_valid, report_job_already_done};
-pub(super) use life::{
+pub(super) use indexes::searchable::IndexStageJob;
+pub(super) use indexes::state::IndexingState;
+pub(super) use indexes::training::TrainingLikeness;
+pub(super) use plan::checks::{
+    check_referenced_collections, find_invalid_reference, plan_tenant_activations,
+    refuse_unconfirmed_vectorization, too_few_nodes_error, vectorization_cost_question,
+};
+pub(super) use plan::curl_command::curl_put_command;
+pub(super) use plan::description::ConflictCounts;
+pub(super) use plan::missing_modules::{
+    find_missing_modules, non_vectorizer_modules, patch_removing_module_settings,
+};
+pub(super) use plan::server_compatibility::{adapt_schema_to_server_version, blob_hash_warning};
+pub(super) use plan::time_to_live::Expiry;
+pub(super) use schema::computed_vectors::{
+    VectorComputation, VectorModelChange, equivalent_vector_names, vector_names,
+    vectors_missing_in_source,
+};
+pub(super) use schema::merge_compatibility::MissingProperties;
+pub(super) use schema::object_conversion::implicitly_dropped_properties;
+pub use schema::reshape::Reshape;
+pub(super) use schema::reshape::WantedSchema;
+pub(super) use schema::validation::{check_all_distance_metrics, check_handwritten_schema};
+pub(super) use schema::vectorizer::{inherit_vectorizer_settings, is_ref2vec_module};
+pub(super) use stage::{CommonTargetFacts, Stage, TargetFacts};
+pub(super) use target::created_collection::CreatedCollection;
+pub(super) use target::creation::PreparedCollection;
+pub(super) use target::finished_target::{is_finished_job_still_valid, report_job_already_done};
+pub(super) use target::life_cycle::{
     are_all_written_targets_gone, cancel, check_cancel_is_safe, prepare_targets_for_writing,
     questions_before_restart, refuse_earlier_job_if_targets_in_use, state_initializer_for_new_job,
     undo_temporary_changes,
 };
-pub(super) use modules::{
-    find_missing_modules, non_vectorizer_modules, patch_removing_module_settings,
-};
-pub(super) use patch_check::{check_all_distance_metrics, check_handwritten_schema};
-pub(super) use plan::ConflictCounts;
-pub(super) use properties::MissingProperties;
-pub(super) use searchable::IndexStageJob;
-pub(super) use second_pass::{FirstPassOutcome, SecondPassMember, second_pass_source_and_sink};
-pub(super) use sinks::SinkFactory;
-pub(super) use stage::{CommonTargetFacts, Stage, TargetFacts};
-pub(super) use switch::COPY_SWITCH_ALIAS;
-pub(super) use tenants::{
+pub(super) use target::tenants::{
     SkippedAliases, refuse_collection_named_like_alias, version_supports_aliases,
 };
-pub(super) use training::TrainingLikeness;
-pub(super) use vectorizer::{inherit_vectorizer_settings, is_ref2vec_module};
-pub(super) use vectors::{
-    VectorComputation, VectorModelChange, equivalent_vector_names, vector_names,
-    vectors_missing_in_source,
+pub(super) use writing::dangling_references::{DanglingReferenceFinder, dangling_references_note};
+pub(super) use writing::direct_batch::{IncompleteObjects, write_page_with_retries};
+pub(super) use writing::second_pass::{
+    FirstPassOutcome, SecondPassMember, second_pass_source_and_sink,
 };
+pub(super) use writing::sinks::SinkFactory;
 
 /// The phrases in which the messages and hints of a restore differ from those of a copy.
 #[derive(Clone, Copy, Debug)]

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::compare::verify::stage::Verification;
-use crate::commands::receiver::creation::PreparedCollection;
+use crate::commands::receiver::target::creation::PreparedCollection;
 use crate::commands::session::facts::require_stage_result;
 use crate::count::some_of;
 use crate::engine;

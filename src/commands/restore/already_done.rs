@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::commands::compare::diff::{self, Comparison, RestoredPart};
 use crate::commands::compare::verify::stage;
-use crate::commands::inventory::reading;
+use crate::commands::inventory::read_marks;
 use crate::commands::listing::reconcile;
 use crate::commands::receiver::{is_finished_job_still_valid, report_job_already_done};
 use crate::commands::restore::ArchivePlan;
@@ -54,7 +54,7 @@ pub(super) async fn answer_again(
             .iter()
             .map(Path::new)
             .chain(holders.iter().map(Path::new));
-        let _ = reading::forget(&state.spec.identity, archives);
+        let _ = read_marks::forget(&state.spec.identity, archives);
     }
     let done = match group {
         [_] => "restored this archive",

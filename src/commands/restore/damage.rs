@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::catalog::Entry;
 use crate::commands::driver::Driver;
 use crate::commands::inventory::{
-    SAME_COMMAND, minute, next_older, reading, record, replace_archives, use_archive,
+    SAME_COMMAND, minute, next_older, read_marks, record, replace_archives, use_archive,
 };
 use crate::commands::request::{Request, Work};
 use crate::commands::restore::RestoreOperation;
@@ -60,7 +60,7 @@ fn switch(folder: &JobFolder, identity: Identity, archives: &[&Path]) -> Result<
         state.archives = archives.iter().map(|it| it.display().to_string()).collect();
     })?;
     // What is left keeps the archives for some days and does no other harm.
-    let _ = reading::forget(&old.spec.identity, old.archives.iter().map(Path::new));
+    let _ = read_marks::forget(&old.spec.identity, old.archives.iter().map(Path::new));
     Ok(())
 }
 

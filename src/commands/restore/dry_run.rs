@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::commands::backup::safety::SafetyBackup;
+use crate::commands::backup::safety_backup::SafetyBackup;
 use crate::commands::compare::diff::{self, RestoredPart};
 use crate::commands::earlier::Earlier;
 use crate::commands::receiver::{ConflictCounts, check_handwritten_schema};

@@ -11,8 +11,8 @@ use crate::commands::receiver::{
     incompatible_error,
 };
 use crate::commands::request::RestoreOptions;
-use crate::commands::restore::everything::{awaited_target, is_decision, possible_cost};
 use crate::commands::restore::group::Group;
+use crate::commands::restore::triage::{awaited_target, is_decision, possible_cost};
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::Silent;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::archive::Archive;
 use crate::commands::receiver::check_referenced_collections;
-use crate::commands::restore::request::{Part, identity};
-use crate::commands::restore::rollback::check_archive;
+use crate::commands::restore::job_identity::{Part, identity};
+use crate::commands::restore::replacement_checks::check_archive;
 use crate::commands::restore::tenant_move::moved;
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions};
 use crate::commands::session::Session;

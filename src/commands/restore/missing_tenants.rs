@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 
 use super::ArchivePlan;
+use super::collection_restore::CollectionRestore;
 use super::drill::is_scratch;
 use super::holders::holder_search;
-use super::member::CollectionRestore;
 use crate::archive::Archive;
 use crate::catalog::TenantHash;
 use crate::commands::inventory::points::{AwaitedTenants, GapCause, HolderCheck, TenantRestore};

@@ -2,35 +2,35 @@
 
 mod already_done;
 mod cautions;
+mod collection_restore;
 mod damage;
-mod dangling;
+mod dangling_references;
 pub(super) mod drill;
 mod dry_run;
-mod earlier;
 pub(crate) mod earlier_options;
-pub(crate) mod everything;
 mod facts;
 pub(super) mod forecast;
+mod foreign_file_gaps;
 mod group;
 pub(super) mod holders;
-mod member;
+mod job_identity;
 mod missing_tenants;
-mod omissions;
 pub(super) mod opening;
 mod plan;
 mod precheck;
 mod questions;
 mod references;
 mod replace;
+mod replacement_checks;
 mod report;
-mod request;
 mod retry;
-mod rollback;
 mod searchable;
 mod switch;
 mod tenant_marks;
 mod tenant_move;
-mod tenant_words;
+mod tenant_patterns;
+pub(crate) mod triage;
+mod unfinished_job;
 mod unloaded;
 mod verb;
 
@@ -44,7 +44,7 @@ use super::access::WithAccess;
 use super::compare::verify::stage;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
-use super::inventory::reading::ArchivesInUse;
+use super::inventory::read_marks::ArchivesInUse;
 use super::live::identity::check_address;
 use super::live::lookup;
 use super::receiver::{
@@ -57,7 +57,7 @@ use super::session::server::Server;
 use super::session::{ClaimedJob, Outcome, Running, Session};
 use crate::archive::{Archive, Contents, Selection};
 use crate::commands::compare::diff::RestoredPart;
-use crate::commands::inventory::reading;
+use crate::commands::inventory::read_marks;
 use crate::commands::receiver::{
     Receiver, TargetPlan, check_referenced_collections, refuse_unconfirmed_vectorization,
 };
@@ -67,15 +67,15 @@ use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, Tenant, matches_glob};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Collection, Role};
+use collection_restore::CollectionRestore;
 pub(crate) use damage::{has_waiting_restore, use_other_archives};
 use group::Group;
-use member::CollectionRestore;
+pub(super) use job_identity::with_noted_wishes;
 use plan::plan;
 use precheck::{Precheck, contents, selection};
 pub(super) use questions::{cost_questions, merge_questions};
 use replace::start::Start;
 use replace::survey::Survey;
-pub(super) use request::with_noted_wishes;
 use retry::Copied;
 pub(super) use retry::{for_rejects, with_own_rejects};
 use verb::Restore;
@@ -190,9 +190,9 @@ impl ArchivePlan {
     /// Refuses if the server or the key does not allow this restore, or if the user has not confirmed its cost.
     async fn check(&self, session: &Session, earlier: Option<&Earlier>) -> Result<()> {
         let (request, client, name) = (&self.request, &self.target.client, &self.target.name);
-        for warning in omissions::partitions(self)
+        for warning in foreign_file_gaps::partitions(self)
             .into_iter()
-            .chain(omissions::erased(self))
+            .chain(foreign_file_gaps::erased(self))
         {
             session.warn(&warning);
         }
@@ -218,7 +218,7 @@ impl ArchivePlan {
             policy.run("check the permissions of the key", look).await?;
         }
         if writes && self.target.rules.is_narrowed && !earlier.is_some_and(Earlier::continues) {
-            Box::pin(omissions::check(session, self)).await?;
+            Box::pin(foreign_file_gaps::check(session, self)).await?;
         }
         refuse_unconfirmed_vectorization(questions::cost(session, self, earlier).await?)
     }
@@ -310,7 +310,7 @@ pub(super) async fn cancel(
         session.warn("what the job has replaced stays, so the collection may differ from the archive and from its earlier state; to make it equal to the archive, repeat the restore");
     }
     let archives = archives.iter().chain(&holders).map(PathBuf::as_path);
-    if let Err(error) = reading::forget(&identity, archives) {
+    if let Err(error) = read_marks::forget(&identity, archives) {
         session.warn(&format!(
             "`backups prune` will keep the archives of this job for another week: {error}"
         ));
@@ -349,7 +349,7 @@ pub(super) fn restore<'a>(
         let outcome = driver.plan_and_run(&mut operation).await;
         let outcome = outcome.map_err(|error| {
             let error = operation.requests.iter().fold(error, |error, request| {
-                rollback::complete_hint(request, error)
+                replacement_checks::complete_hint(request, error)
             });
             let error = operation.offer_exclusion(error);
             operation.explain_damage(driver, operation.offer_removal(error))
@@ -396,7 +396,7 @@ impl<'a> RestoreOperation<'a> {
         mut requests: Vec<RestoreOptions>,
     ) -> Result<Self> {
         for request in &mut requests {
-            rollback::check_options(request)?;
+            replacement_checks::check_options(request)?;
             request.merge |= request.replace;
             if let Some(alias) = &mut request.switch_alias {
                 *alias = CollectionName::parse(alias)?.to_string();
@@ -648,7 +648,7 @@ impl Operation for RestoreOperation<'_> {
         let mut fate = Fate::Continues;
         for planned in at_work(group) {
             if let replaced @ Fate::Replaced(_) =
-                earlier::recognise(self.session, planned, earlier).await?
+                unfinished_job::recognise(self.session, planned, earlier).await?
             {
                 fate = replaced;
             }

@@ -2,7 +2,7 @@
 
 use crate::commands::live::lookup;
 use crate::commands::restore::report::words_of_others;
-use crate::commands::restore::{ArchivePlan, RestoreOptions, omissions};
+use crate::commands::restore::{ArchivePlan, RestoreOptions, foreign_file_gaps};
 use crate::count::grouped;
 use crate::event::Plan;
 
@@ -94,7 +94,7 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
     if let Some(destination) = &request.backup_to {
         plan.words("backup first", destination.display());
     }
-    if let Some(erased) = omissions::erased(planned) {
+    if let Some(erased) = foreign_file_gaps::erased(planned) {
         plan.words("erased", erased);
     }
     for caution in &planned.target.cautions {

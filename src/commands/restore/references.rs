@@ -6,8 +6,8 @@
 use crate::archive::ArchiveSource;
 use crate::commands::listing::reconcile;
 use crate::commands::receiver::{FirstPassOutcome, SecondPassMember};
+use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::restore::member::CollectionRestore;
 use crate::error::Result;
 use crate::job::{Bounds, Cursor, Intent, Job, Lane, Pass, Written};
 use crate::model::Key;

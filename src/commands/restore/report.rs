@@ -6,8 +6,8 @@ use crate::commands::live::identity::replicas;
 use crate::commands::receiver::{
     FoundConflicts, STAYS_DELETED, Supplier, TargetFacts, dangling_references_note,
 };
+use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::restore::member::CollectionRestore;
 use crate::commands::restore::precheck::selection::selection;
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::commands::session::rejects;

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::ArchivePlan;
-use super::member::CollectionRestore;
+use super::collection_restore::CollectionRestore;
 use super::missing_tenants::some_names;
 use super::precheck::selection::archived_tenants;
 use crate::archive::Archive;

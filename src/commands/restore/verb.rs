@@ -14,9 +14,9 @@ use crate::commands::receiver::{
     create_or_check_targets, second_pass_source_and_sink,
 };
 use crate::commands::request::RestoreOptions;
-use crate::commands::restore::dangling::find_dangling;
+use crate::commands::restore::collection_restore::CollectionRestore;
+use crate::commands::restore::dangling_references::find_dangling;
 use crate::commands::restore::facts::{DAMAGED, MemberFacts, RestoreFacts};
-use crate::commands::restore::member::CollectionRestore;
 use crate::commands::restore::precheck::selection::is_offloaded;
 use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
 use crate::commands::restore::replace::deletion::delete_surplus;

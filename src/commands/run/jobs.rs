@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::recorded::Recorded;
+use super::recorded_request::Recorded;
 use super::{RunState, RunStatus, is_verdict};
 use crate::commands::driver::checkpoint::{server_with_lease_check, take_over_log};
 use crate::commands::driver::partitioned::Shares;

@@ -1,18 +1,18 @@
 //! Carries out a request: one job, or a run with one job for each of several collections.
 
-mod confirmed;
+mod confirmed_collections;
+mod deleted_collections;
 pub(super) mod jobs;
 mod open;
 mod outcomes;
-pub(super) mod recorded;
+mod partition_task;
+pub(super) mod recorded_request;
 mod recorder;
 pub(super) mod released_jobs;
 pub(super) mod released_runs;
 mod results;
 mod retention;
 mod state;
-mod task;
-mod vanished;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -39,10 +39,10 @@ use crate::storage::Places;
 use open::Run;
 pub use outcomes::Outcomes;
 pub(crate) use outcomes::{combined_exit_code, is_resumable};
+use partition_task::TaskOfJob;
 use recorder::Recorder;
 pub use results::CollectionResult;
 pub(crate) use state::{RunState, RunStatus, is_verdict};
-use task::TaskOfJob;
 
 /// Gives each of the jobs that run at the same time a reporter, by the number of its slot.
 pub(crate) type SlotReporters = Arc<dyn Fn(usize) -> Arc<dyn Reporter> + Send + Sync>;
@@ -247,7 +247,7 @@ impl Caller {
                 outcome.map_err(|error| checkpoint::replace_error_by_takeover(session, error));
             let is_last = is_last || checkpoint::lost_ownership_error(session).is_some();
             let has_vanished =
-                vanished::has_vanished(&driver, server, names[number], &outcome).await;
+                deleted_collections::has_vanished(&driver, server, names[number], &outcome).await;
             (slot, number, outcome, is_last, has_vanished)
         };
         let mut vanished = Vec::new();
@@ -269,7 +269,7 @@ impl Caller {
             running.extend(waiting.pop_front().map(|number| start(slot, number)));
         }
         drop(running);
-        vanished::leave_out(driver, server, vanished, outcomes).await;
+        deleted_collections::leave_out(driver, server, vanished, outcomes).await;
         if outcomes.is_step {
             return Ok(());
         }

@@ -20,7 +20,7 @@ use crate::commands::driver::Driver;
 use crate::commands::driver::checkpoint;
 use crate::commands::live::lookup;
 use crate::commands::request::{BackupOptions, ClearMethod, ClearOptions, Request, Work};
-use crate::commands::run::confirmed::Confirmed;
+use crate::commands::run::confirmed_collections::Confirmed;
 use crate::commands::run::outcomes::{Outcomes, is_resumable};
 use crate::commands::run::state::{RunState, RunStatus, is_verdict};
 use crate::commands::session::notes::time_since;

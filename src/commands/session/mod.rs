@@ -7,18 +7,18 @@
 //! Whether a job is started, resumed or refused is left to `driver`.
 
 pub(super) mod cancel;
-pub(super) mod counter;
+mod earlier_jobs;
 pub(super) mod estimate;
 pub(super) mod facts;
 pub(super) mod notes;
 pub mod pipes;
+pub(super) mod progress_counter;
 pub(crate) mod question;
 pub(super) mod rejects;
 pub(super) mod report;
 pub(super) mod server;
 pub(super) mod shares;
 pub(super) mod subset;
-mod unfinished;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,10 +30,10 @@ use crate::event::{Event, Notice, Plan, Reporter};
 use crate::job::{Identity, JobId, JobKind, Summary, Tally, Tuning};
 use crate::journal::{Claim, JobFolder, Opened, Reached, State, StateDir, StoreKind};
 use crate::retry::Policy;
+pub(super) use earlier_jobs::outcome_of_finished_job;
 use notes::PUBLISHED;
 pub(super) use report::add_to_report;
 use shares::{JobPart, PLANNED, SHARE};
-pub(super) use unfinished::outcome_of_finished_job;
 
 /// What to do if an unfinished job with the same source and target exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

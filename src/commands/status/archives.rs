@@ -7,8 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::context::StatusContext;
 use super::finding::{Finding, abbreviated_list, format_rough_duration, time_since};
-use super::scene::StatusContext;
 use super::{RemedyFlags, StatusRequest};
 use crate::catalog::{DrillMark, Entry};
 use crate::commands::inventory::{CheckedCollection, Status};

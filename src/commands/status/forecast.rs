@@ -3,8 +3,8 @@
 //! The checks are the restore's own, and `recovery.rs` has run them on the chosen archives. This module only turns
 //! their results into findings: a refusal is a problem, and a cost or an omission is a note.
 
+use super::context::StatusContext;
 use super::finding::Finding;
-use super::scene::StatusContext;
 use crate::error::Kind;
 
 impl StatusContext<'_> {

@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
+use super::context::StatusContext;
 use super::finding::{Finding, abbreviated_list};
-use super::scene::StatusContext;
 use crate::catalog::{Absence, CollectionChoice, Entry, Obstacle, is_half_or_more_lost};
 use crate::commands::inventory::{Shrinkage, accept_command, quoted};
 use crate::count::{counted, grouped};

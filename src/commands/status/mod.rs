@@ -8,18 +8,18 @@
 //! `catalog` decides which archives a restore would take, and `cli` prints the findings and sets the exit code.
 
 mod archives;
+mod backup_trial;
+mod context;
 mod finding;
 mod forecast;
-mod gaps;
+mod held_back;
+mod job_history;
 mod jobs;
 mod losses;
-mod past;
 mod recovery;
-mod scene;
+mod restore_obstacles;
 mod server;
 mod tenants;
-mod trial;
-mod undecided;
 mod unloaded;
 
 use std::path::PathBuf;
@@ -34,13 +34,13 @@ use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
 use crate::model::Selector;
 use crate::weaviate::{Client, Connection, Role};
+pub(crate) use backup_trial::BackupTrial;
+use context::StatusContext;
 pub(crate) use finding::Finding;
+use job_history::JobHistory;
 use jobs::StateDirFindings;
-use past::JobHistory;
 use recovery::{Recovery, empty_replacement_server_problem};
-use scene::StatusContext;
 use server::{LastBackup, ServerState};
-pub(crate) use trial::BackupTrial;
 
 /// The options of `status`: which destination and collections it checks, and how old a backup, a drill or the last sync
 /// of a standby may be before that is a problem.

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::context::StatusContext;
 use super::finding::{Finding, abbreviated_list, format_rough_duration, time_since};
-use super::scene::StatusContext;
 use crate::catalog::{CollectionChoice, TenantHash};
 use crate::commands::inventory::accept_command;
 use crate::commands::inventory::points::{AwaitedTenants, Gap, GapCause, TenantRestore};

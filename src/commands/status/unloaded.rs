@@ -3,8 +3,8 @@
 //! The intact shards of such a collection may have writes that no archive holds. So every remedy begins with steps that
 //! lose nothing, and `col rm` is offered only if no node has loaded a shard and an archive can restore the collection.
 
+use super::context::StatusContext;
 use super::finding::Finding;
-use super::scene::StatusContext;
 use super::server::ServerState;
 use crate::commands::inventory::minute;
 use crate::error::Unloaded;

@@ -16,7 +16,7 @@ use crate::commands::live::lookup;
 use crate::commands::request::{ClearMethod, CopyOptions, Limits, Request, RestoreOptions, Work};
 use crate::commands::restore::{self as restoring, RestoreOperation};
 use crate::commands::run::jobs;
-use crate::commands::run::recorded::{Recorded, check_resumable};
+use crate::commands::run::recorded_request::{Recorded, check_resumable};
 use crate::commands::run::released_jobs::work_of;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::{Server, Servers};

@@ -5,8 +5,8 @@
 //! then reads the wanted objects by their ids. An object of the base that is outdated and not read again is deleted.
 
 mod preview;
+mod read_by_ids;
 mod sample;
-mod wanted;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{Base, IndexWriter, Indexed, List};
+use crate::commands::backup::base_and_keys::workspace;
 use crate::commands::backup::job::Backup;
-use crate::commands::backup::lineage::workspace;
 use crate::commands::backup::versions::{LiveVersion, hashed};
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::count::{counted, grouped};

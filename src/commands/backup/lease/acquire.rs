@@ -11,7 +11,7 @@ use jiff::SignedDuration;
 
 use crate::archive::short_name;
 use crate::catalog;
-use crate::commands::backup::lease::note::{Note, now, read};
+use crate::commands::backup::lease::lease_file::{Note, now, read};
 use crate::commands::backup::{Session, complete_if_killed};
 use crate::commands::inventory::listing::in_parallel;
 use crate::commands::session::notes::ARCHIVE;

@@ -8,9 +8,9 @@
 //! Clusters with different labels ignore each other's leases.
 
 mod acquire;
-mod contend;
-mod note;
-mod stray;
+mod lease_file;
+mod simultaneous_starts;
+mod stray_archives;
 mod writer;
 
 use std::ops::ControlFlow;
@@ -25,8 +25,8 @@ use crate::job::JobId;
 use crate::storage::Storage;
 use crate::sync::{Heartbeat, Mutex};
 pub(super) use acquire::LeaseRequest;
-use contend::Admission;
-use note::{Note, now};
+use lease_file::{Note, now};
+use simultaneous_starts::Admission;
 use writer::Writer;
 
 /// How often a run renews its lease; much shorter than the lease timeout.
@@ -51,7 +51,7 @@ struct StoredNote {
 
 /// The file name of a job's lease.
 pub(super) fn key(collection: &str, job: &JobId) -> String {
-    note::name(collection, job.as_str())
+    lease_file::name(collection, job.as_str())
 }
 
 /// Removes the files that mark a job as running.
@@ -78,7 +78,7 @@ impl Lease {
         let folder = session.state.checkpoint().is_none().then_some(folder);
         let mut own = Note::of_this_process(collection, (job, folder), archive.cloned());
         own.checkpoint = session.state.checkpoint().map(|it| it.place().to_owned());
-        own.cluster = Some(note::cluster(label));
+        own.cluster = Some(lease_file::cluster(label));
         own.is_append_only = storage.is_append_only();
         let stored = Arc::new(StoredNote {
             storage: storage.clone(),

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::note::read;
+use super::lease_file::read;
 use crate::archive::short_name;
 use crate::error::Result;
 use crate::storage::Storage;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures_util::future::join_all;
 
 use crate::commands::clear::compression::creatable;
-use crate::commands::clear::recreate::owner::{Owner, Shape};
+use crate::commands::clear::recreate::creator::{Owner, Shape};
 use crate::commands::clear::recreate::{CREATED, Recreation};
 use crate::commands::live::obligations::definition::SavedSchema;
 use crate::commands::live::tenants::change;

@@ -4,8 +4,8 @@
 //! if it is still the one that was planned. A collection that another client creates in the meantime is never deleted.
 
 mod creation;
+mod creator;
 mod final_check;
-mod owner;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,7 +20,7 @@ use crate::model::{CollectionName, Definition, Tenant};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
 pub(super) use creation::create;
-use owner::{Owner, Shape};
+use creator::{Owner, Shape};
 
 /// Recorded in the job's state when the old collection is gone: any collection found later is a new one.
 const DELETED: Flag = Flag::named("deleted");

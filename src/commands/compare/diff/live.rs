@@ -11,13 +11,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde_json::{Value, json};
 
 use super::end::{End, Inspected, Seen};
-use super::late::{LATE, Lacking, SLOWEST_WRITE};
+use super::late_writes::{LATE, Lacking, SLOWEST_WRITE};
 use super::merge::{Computed, Judge, Judgement};
 use super::surplus::{KeyWriter, Surveyed};
 use super::{DiffRequest, Everything, Wanted, compare};
 use crate::archive::{Archive, Selection};
 use crate::commands::compare::diff::report::{Change, Comparison};
-use crate::commands::inventory::reading::ArchivesInUse;
+use crate::commands::inventory::read_marks::ArchivesInUse;
 use crate::commands::inventory::record;
 use crate::commands::listing::versions::Version;
 use crate::commands::live::obligations::blocked_writes;

@@ -4,16 +4,16 @@
 //! and there is no journal: an interrupted comparison starts over. An archive and a collection are compared in up to
 //! four ranges of keys at the same time. Memory holds two pages of each end and range, and the differences that are shown.
 
-mod copied;
+mod after_copy;
 mod definition;
+mod difference_text;
 mod end;
-mod late;
+mod late_writes;
 mod live;
 mod merge;
-mod names;
 mod reading;
+mod renamed_references;
 mod report;
-mod sentence;
 mod sort;
 mod sorted_tenants;
 mod surplus;
@@ -25,7 +25,7 @@ use std::sync::Arc;
 use futures_util::future::try_join_all;
 
 use crate::archive::{Archive, Assurance, Selection};
-use crate::commands::inventory::reading::ArchivesInUse;
+use crate::commands::inventory::read_marks::ArchivesInUse;
 use crate::commands::session::Running;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -36,10 +36,10 @@ use crate::model::{Key, Renames, Times};
 use crate::pipe::Budget;
 use crate::weaviate::Replicas;
 
-pub(crate) use copied::{CopiedPart, verify_copy};
+pub(crate) use after_copy::{CopiedPart, verify_copy};
 pub use end::End;
 pub(crate) use end::Inspected;
-pub(crate) use late::{LATE, Lacking, SLOWEST_WRITE};
+pub(crate) use late_writes::{LATE, Lacking, SLOWEST_WRITE};
 pub(crate) use live::verify_cluster;
 pub use live::verify_live;
 pub(crate) use live::{
@@ -171,9 +171,11 @@ async fn plan_and_compare(
     }
     let names = match &wanted.renames {
         Some(renames) => renames.clone(),
-        None => names::names(&one.definition, &two.definition)?,
+        None => renamed_references::names(&one.definition, &two.definition)?,
     };
-    found.notes.extend(names::notes(&one.definition, &names)?);
+    found
+        .notes
+        .extend(renamed_references::notes(&one.definition, &names)?);
     if wanted.is_definition_compared {
         definition::compare((&one, &two), &names, &scope, wanted.limit, &mut found)?;
     }

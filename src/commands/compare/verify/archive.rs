@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::archive::{self, Archive, Salvaged, Sealed, Verdict};
-use crate::commands::inventory::reading::ArchivesInUse;
+use crate::commands::inventory::read_marks::ArchivesInUse;
 use crate::commands::inventory::{record, runs};
 use crate::error::{Kind, Result};
 use crate::storage::hurried;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::copy::changes::{ALTERED, Comparison};
-use crate::commands::copy::member::{CollectionCopy, Definitions};
+use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
 use crate::commands::receiver::{IncompleteObjects, write_page_with_retries};
 use crate::error::Result;
 use crate::job::Cursor;

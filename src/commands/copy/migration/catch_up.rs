@@ -13,10 +13,10 @@ use std::time::{Duration, Instant};
 use futures_util::future::try_join_all;
 
 use crate::commands::copy::changes::{Change, Changes, Comparison};
+use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CaughtUp, MemberFacts, PassResult};
-use crate::commands::copy::member::CollectionCopy;
+use crate::commands::copy::job_settings::block_writes;
 use crate::commands::copy::migration::batch::Copier;
-use crate::commands::copy::request::block_writes;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::commands::listing::keys::Keys;

@@ -9,12 +9,12 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use crate::archive::Assurance;
+use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CutOver, MemberFacts};
-use crate::commands::copy::member::CollectionCopy;
+use crate::commands::copy::job_settings::{block_writes, switches_aliases};
 use crate::commands::copy::migration::catch_up::{CatchUp, millis};
 use crate::commands::copy::migration::left_blocked;
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
-use crate::commands::copy::request::{block_writes, switches_aliases};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::blocked_writes::{WriteBlock, is_write_block};
 use crate::commands::live::obligations::{self, drain};

@@ -7,8 +7,8 @@ pub(super) mod batch;
 mod catch_up;
 mod cut_over;
 pub(super) mod left_blocked;
-pub(super) mod pause;
 mod rounds;
+pub(super) mod target_in_use;
 
 pub(super) use cut_over::{DAMAGE, cut_over, switch_aliases};
 pub(super) use rounds::{Participant, catch_up};

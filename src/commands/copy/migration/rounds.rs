@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::member::CollectionCopy;
 use crate::commands::copy::migration::catch_up::CatchUp;
 use crate::engine::RateLimiter;
 use crate::error::Result;

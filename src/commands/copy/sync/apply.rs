@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::Synced;
-use crate::commands::copy::member::CollectionCopy;
+use crate::commands::copy::job_settings::CHANGES_STANDBYS;
 use crate::commands::copy::migration::batch::Copier;
-use crate::commands::copy::request::CHANGES_STANDBYS;
 use crate::commands::copy::sync::activation::{Activated, Window, names, windows};
 use crate::commands::copy::sync::record;
 use crate::commands::copy::sync::scan::{Scan, next_keys};

@@ -6,25 +6,25 @@
 
 mod activation;
 mod apply;
+mod expired_objects;
+mod foreign_changes;
+pub(super) mod index_repair;
 pub(super) mod lag;
-pub(super) mod leftover;
-mod lifetimes;
 mod losses;
-mod own;
 pub(super) mod record;
-pub(super) mod repaired;
 mod scan;
 mod searchable;
 mod settings;
 mod standby;
+pub(super) mod stopped_job;
 mod tenants;
 
 use crate::commands::copy::changes::Comparison;
+use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::facts::{MemberFacts, Synced};
-use crate::commands::copy::member::CollectionCopy;
+use crate::commands::copy::first_sync_writes::Sent;
 use crate::commands::copy::migration::Participant;
-use crate::commands::copy::sent::Sent;
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::Version;

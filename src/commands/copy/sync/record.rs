@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::Created;
-use crate::commands::copy::member::CollectionCopy;
-use crate::commands::copy::{CopyOptions, request};
+use crate::commands::copy::{CopyOptions, job_settings};
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::source::Inactive;
@@ -143,7 +143,7 @@ impl About {
 
 /// The settings that every sync of a standby must have. Each may read other tenants.
 fn settings(request: &CopyOptions) -> Result<Identity> {
-    request::identity(&[CopyOptions {
+    job_settings::identity(&[CopyOptions {
         tenants: Vec::new(),
         inactive: Inactive::Refuse,
         ..request.clone()

@@ -7,8 +7,8 @@ use jiff::Timestamp;
 
 use crate::commands::copy::CopyOptions;
 use crate::commands::copy::changes::{Comparison, End, computed_vectors};
+use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::member::{CollectionCopy, Definitions};
 use crate::commands::copy::sync::record::{About, Record, START_OVER};
 use crate::commands::copy::sync::settings::changed_setting;
 use crate::commands::copy::sync::tenants::{self, TenantPair, Treatment};

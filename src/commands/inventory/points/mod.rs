@@ -5,9 +5,9 @@
 
 mod awaited;
 mod command;
+mod missing_holders;
 mod record;
 mod search;
-mod unseen;
 
 pub(in crate::commands) use awaited::{
     AwaitedTenants, link_restored_tenants, note_restored_tenants,

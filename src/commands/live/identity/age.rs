@@ -6,7 +6,7 @@
 
 use super::is_at_job_address;
 use crate::commands::live::lookup::matching_tenants;
-use crate::commands::live::tenants::{TENANTS_PER_WINDOW, owed};
+use crate::commands::live::tenants::{TENANTS_PER_WINDOW, temporary_activation};
 use crate::commands::session::notes::LOCAL_START_TIME;
 use crate::error::Result;
 use crate::journal::{JobFolder, State};
@@ -57,9 +57,9 @@ pub(crate) async fn age_of_collection(
         inactive.retain(|it| selected.contains(it));
     }
     for some in inactive.chunks(TENANTS_PER_WINDOW) {
-        owed::activate(folder, client, name, some).await?;
+        temporary_activation::activate(folder, client, name, some).await?;
         let found = age_of_tenants(client, name, some, &state).await;
-        owed::deactivate_own_activations(folder, client, name, some).await?;
+        temporary_activation::deactivate_own_activations(folder, client, name, some).await?;
         if !matches!(found, Ok(CollectionAge::Empty)) {
             return found;
         }

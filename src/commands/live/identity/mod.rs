@@ -14,15 +14,15 @@
 //! times.
 
 mod activation;
+mod address;
 mod age;
+mod copy_source;
 mod guard;
-mod intended;
 mod marks;
-mod place;
 pub(crate) mod replicas;
-mod rewritten;
-mod source;
+mod unfinished_batches;
 mod witness;
+mod witness_renewal;
 mod writers;
 
 use std::fmt;
@@ -35,15 +35,15 @@ use crate::model::{CollectionName, Definition};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Incarnation, TenantStatus, definitions_match};
 pub(crate) use activation::identify_activating_tenants;
+pub(crate) use address::{are_different_clusters, check_address};
 pub(crate) use age::{CollectionAge, age_of_collection, age_of_tenants};
+pub use copy_source::as_source;
+pub(crate) use copy_source::{record_source_address, record_source_move};
 pub(crate) use guard::Guard;
-pub(crate) use intended::holds_only_unfinished_batches;
 pub(crate) use marks::{FinishedContents, LastDeletion, Marks, Witness};
-pub(crate) use place::{are_different_clusters, check_address};
-pub(crate) use rewritten::Renewal;
-pub use source::as_source;
-pub(crate) use source::{record_source_address, record_source_move};
+pub(crate) use unfinished_batches::holds_only_unfinished_batches;
 pub(crate) use witness::{MAX_FIRST_WITNESSES, first_witnesses, witnesses_across_tenants};
+pub(crate) use witness_renewal::Renewal;
 pub(crate) use writers::{unfinished_writers, warn_of_unfinished_writers};
 
 /// The answer to the question whether the collection on the server is still the one that a job has worked on.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::session::Session;
-use crate::commands::session::counter::ProgressCounter;
+use crate::commands::session::progress_counter::ProgressCounter;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::JobKind;

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::live::handle::Handle;
 use crate::commands::session::Session;
-use crate::commands::session::counter::ProgressCounter;
+use crate::commands::session::progress_counter::ProgressCounter;
 use crate::count::counted;
 use crate::engine::Permit;
 use crate::error::{Error, Result};

@@ -15,8 +15,10 @@ use crate::commands::live::identity::{
     CollectionAge, Guard, Marks, Same, age_of_tenants, as_source, identify_collection,
     is_at_job_address, is_vouched_for_at_job_address,
 };
-use crate::commands::live::tenants::owed::{deactivate_unused, tenants_to_deactivate};
 use crate::commands::live::tenants::presence::tenants_with_status;
+use crate::commands::live::tenants::temporary_activation::{
+    deactivate_unused, tenants_to_deactivate,
+};
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};

@@ -16,7 +16,7 @@ use crate::commands::live::tenants::change::{self, states_with_status};
 use crate::commands::live::tenants::presence::visible_tenants;
 use crate::commands::live::tenants::record::TenantRecord;
 use crate::commands::live::tenants::writes::OwnWrites;
-use crate::commands::live::tenants::{TENANTS_PER_WINDOW, borrowed, owed};
+use crate::commands::live::tenants::{TENANTS_PER_WINDOW, borrowed, temporary_activation};
 use crate::commands::session::shares::{PLANNED, SHARE, SHARES};
 use crate::error::{Error, Kind, Result};
 use crate::journal::JobFolder;
@@ -434,7 +434,9 @@ impl InactiveTenants {
             change::set_tenant_states(client, name, &states_with_status(&created, status)).await?;
             match status {
                 _ if existing.is_empty() => Ok(()),
-                TenantStatus::Hot => owed::activate(folder, client, name, &existing).await,
+                TenantStatus::Hot => {
+                    temporary_activation::activate(folder, client, name, &existing).await
+                }
                 _ => {
                     borrowed::deactivate_borrowed(
                         folder,

@@ -4,7 +4,7 @@
 //! good. This module adds the retries: every request is retried.
 
 use crate::commands::live::server::ServerHandle;
-use crate::commands::live::tenants::owed;
+use crate::commands::live::tenants::temporary_activation;
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::CollectionName;
@@ -43,8 +43,12 @@ impl<'a> TenantScope<'a> {
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         // A tenant that the job has created may be active because it identifies the collection.
-        let (created, mut own) =
-            owed::split_created_from_existing(self.folder, self.client, self.name, tenants)?;
+        let (created, mut own) = temporary_activation::split_created_from_existing(
+            self.folder,
+            self.client,
+            self.name,
+            tenants,
+        )?;
         if !created.is_empty() {
             let states = ServerHandle::new(self.policy, self.client).states_of(self.name, &created);
             let inactive = states
@@ -65,7 +69,14 @@ impl<'a> TenantScope<'a> {
         if tenants.is_empty() {
             return Ok(());
         }
-        let activate = || Box::pin(owed::activate(self.folder, self.client, self.name, tenants));
+        let activate = || {
+            Box::pin(temporary_activation::activate(
+                self.folder,
+                self.client,
+                self.name,
+                tenants,
+            ))
+        };
         self.policy.run("activate tenants", activate).await
     }
 
@@ -76,7 +87,7 @@ impl<'a> TenantScope<'a> {
             return Ok(());
         }
         let deactivate = || {
-            Box::pin(owed::deactivate_own_activations(
+            Box::pin(temporary_activation::deactivate_own_activations(
                 self.folder,
                 self.client,
                 self.name,

@@ -5,7 +5,7 @@
 
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::quantizers;
-use crate::commands::live::tenants::owed;
+use crate::commands::live::tenants::temporary_activation;
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::Tenant;
@@ -38,7 +38,8 @@ impl TenantWindow {
     /// checks their replicas and records whether their vector compression is trained.
     pub async fn activate_and_check(&mut self, live: &Handle, folder: &JobFolder) -> Result<()> {
         if !self.is_active {
-            owed::activate(folder, &live.client, &live.name, &self.tenant_names()).await?;
+            temporary_activation::activate(folder, &live.client, &live.name, &self.tenant_names())
+                .await?;
             self.is_active = true;
         }
         if !self.is_checked {
@@ -58,8 +59,13 @@ impl TenantWindow {
 
     /// Deactivates those tenants of the window that the job has activated.
     pub async fn deactivate(&self, live: &Handle, folder: &JobFolder) -> Result<()> {
-        owed::deactivate_own_activations(folder, &live.client, &live.name, &self.tenant_names())
-            .await
+        temporary_activation::deactivate_own_activations(
+            folder,
+            &live.client,
+            &live.name,
+            &self.tenant_names(),
+        )
+        .await
     }
 
     fn tenant_names(&self) -> Vec<String> {

@@ -12,13 +12,13 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 
-use super::ages::OriginalUpdateTimes;
+use super::original_times::OriginalUpdateTimes;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::receiver::conflicts::conflict_error;
+use crate::commands::receiver::conflicts::content_hashes::{Content, ContentMatch};
 use crate::commands::receiver::conflicts::lookup::ExistingObjects;
 use crate::commands::receiver::conflicts::policy::{self, ConflictFacts, Decision, STAYS_DELETED};
-use crate::commands::receiver::contents::{Content, ContentMatch};
 use crate::commands::receiver::{Target, TargetRules};
 use crate::commands::session::notes::{self, RECORDS_WRITES};
 use crate::error::Result;

@@ -10,7 +10,9 @@ use std::sync::Arc;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::tenants::presence::none_if_tenant_deleted;
-use crate::commands::receiver::contents::{Content, ContentHasher, ContentMatch, Contents};
+use crate::commands::receiver::conflicts::content_hashes::{
+    Content, ContentHasher, ContentMatch, Contents,
+};
 use crate::error::Result;
 use crate::format::Shape;
 use crate::job::{Bounds, Cursor, Lane};

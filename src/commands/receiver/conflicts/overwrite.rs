@@ -11,11 +11,11 @@ use std::sync::Arc;
 
 use super::between_passes::WithoutVectors;
 use super::decision::PassScope;
-use super::owed::PendingReferences;
+use super::pending_references::PendingReferences;
 use super::{ConflictBatch, ConflictSink};
+use crate::commands::receiver::conflicts::content_hashes::ContentHasher;
 use crate::commands::receiver::conflicts::policy::Decision;
-use crate::commands::receiver::contents::ContentHasher;
-use crate::commands::receiver::sinks::SinkFactory;
+use crate::commands::receiver::writing::sinks::SinkFactory;
 use crate::error::{Error, Kind, Result};
 use crate::job::Lane;
 use crate::model::Key;

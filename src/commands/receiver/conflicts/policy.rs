@@ -3,7 +3,7 @@
 //! The decision depends on the policy, on how the object compares with the source's, and on what is known about who
 //! wrote it and when. This module does no I/O: `decision` gathers these facts, and the sinks carry the decision out.
 
-use crate::commands::receiver::contents::ContentMatch;
+use crate::commands::receiver::conflicts::content_hashes::ContentMatch;
 use crate::job::ConflictPolicy;
 
 /// The reason for rejecting an existing object that lacks only references, when the conflict policy forbids adding

@@ -8,7 +8,7 @@ mod groups;
 mod neighbours;
 mod recall;
 mod scratch;
-mod unproven;
+mod unproven_settings;
 mod verb;
 
 use std::path::PathBuf;

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::archive::{Archive, Selection, TenantEntry, Trailer, dimensions};
-use crate::commands::restore::precheck::affected::Affected;
+use crate::commands::restore::precheck::affected_objects::Affected;
 use crate::commands::restore::precheck::dimensions::Lengths;
 use crate::commands::restore::precheck::duplicates::{Repeated, Repeats};
 use crate::commands::restore::precheck::values::fits_text;

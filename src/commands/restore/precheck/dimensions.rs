@@ -11,7 +11,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use crate::archive::{Archive, Selection, dimensions};
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::restore::precheck::affected::Affected;
+use crate::commands::restore::precheck::affected_objects::Affected;
 use crate::error::Result;
 use crate::job::{Bounds, Lane};
 use crate::model::{Definition, Key, Tenant, Times};

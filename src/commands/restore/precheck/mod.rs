@@ -1,10 +1,10 @@
 //! Checks the archive and the target before anything is written, for dry runs and for jobs.
 
-mod affected;
+mod affected_objects;
 pub(super) mod contents;
 mod dimensions;
 mod duplicates;
-mod misfits;
+mod schema_mismatches;
 pub(super) mod selection;
 pub(super) mod tenants;
 mod values;

@@ -12,7 +12,7 @@ use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::dimensions::{self, Known, There};
 use crate::commands::restore::precheck::duplicates::Repeated;
-use crate::commands::restore::precheck::misfits::{check_fit, vector_words};
+use crate::commands::restore::precheck::schema_mismatches::{check_fit, vector_words};
 use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::retry::check_found;
 use crate::count::{counted, grouped};

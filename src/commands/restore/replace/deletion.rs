@@ -13,7 +13,7 @@ use crate::commands::live::tenants::presence::none_if_tenant_deleted;
 use crate::commands::receiver::{Target, write_page_with_retries};
 use crate::commands::restore::facts::Deleted;
 use crate::commands::restore::replace::surplus_path;
-use crate::commands::session::counter::ProgressCounter;
+use crate::commands::session::progress_counter::ProgressCounter;
 use crate::engine::Amount;
 use crate::error::Result;
 use crate::event::Event;

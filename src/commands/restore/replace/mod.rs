@@ -8,9 +8,9 @@
 
 pub(super) mod activation;
 pub(super) mod deletion;
-mod server;
 pub(super) mod start;
 pub(super) mod survey;
+mod whole_server;
 
 use std::path::PathBuf;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::commands::backup::safety::SafetyBackup;
+use crate::commands::backup::safety_backup::SafetyBackup;
 use crate::commands::driver::Driver;
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::{Marks, Same, identify_collection};

@@ -1,7 +1,7 @@
 //! One end of a comparison: a live collection or an archive, inspected before its objects are read.
 
 mod change;
-mod look;
+mod inspection;
 mod ranges;
 pub(super) mod scope;
 mod selection;
@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-pub(crate) use look::Inspected;
-use look::{look_archived, look_live};
+pub(crate) use inspection::Inspected;
+use inspection::{look_archived, look_live};
 use ranges::{Span, even_ranges, ranges_of, spans_in_order};
 
 use crate::archive::{Archive, Assurance};

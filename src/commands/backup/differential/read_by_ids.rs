@@ -1,0 +1,108 @@
+//! The objects pass of a differential: reads the objects of a list by their ids.
+
+use crate::archive::{Index, List};
+use crate::commands::backup::base_and_keys::workspace;
+use crate::commands::backup::job::Backup;
+use crate::commands::live::tenants::activation::{ActivatingSource, CollectionBackedSource};
+use crate::error::{Error, Kind, Result};
+use crate::job::{Bounds, Cursor, Intent, Lane};
+use crate::model::{Key, Tenant};
+use crate::pipe::{Budget, Page, Reject, Source};
+use crate::weaviate::CollectionSource;
+
+/// The objects of a list that still exist.
+pub(in crate::commands::backup) struct WantedObjects {
+    list: Index,
+    source: CollectionSource,
+}
+
+impl Backup<'_> {
+    /// Activates only the tenants that have a wanted object.
+    pub(in crate::commands::backup) fn wanted_objects(
+        &self,
+    ) -> Result<ActivatingSource<WantedObjects>> {
+        let list = workspace(&self.folder).list(List::Wanted)?;
+        let mut tenants: Vec<Tenant> = Vec::new();
+        for entry in list.after(None) {
+            let tenant = entry?.key.tenant;
+            tenants.extend((tenants.last() != Some(&tenant)).then_some(tenant));
+        }
+        let source = self.collection_source(Vec::new(), self.seen.fields);
+        let wanted = WantedObjects { list, source };
+        Ok(self.activating(wanted, &tenants).without_count_checks())
+    }
+}
+
+impl WantedObjects {
+    /// The next keys of the lane, and true if they are its last.
+    fn keys(&self, lane: &Lane, cursor: &Cursor, most: usize) -> Result<(Vec<Key>, bool)> {
+        let Bounds::Keys { after, until } = &lane.bounds else {
+            let message = "the journal describes an archive as the source, not a collection";
+            return Err(Error::new(Kind::JournalDamaged, message));
+        };
+        let after = match cursor {
+            Cursor::After(key) => Some(key),
+            _ => after.as_ref(),
+        };
+        let entries = self.list.after(after).take(most + 1);
+        let keys = entries.map(|entry| entry.map(|it| it.key));
+        let mut keys = keys.collect::<Result<Vec<Key>>>()?;
+        keys.retain(|key| until.as_ref().is_none_or(|until| key <= until));
+        let is_last = keys.len() <= most;
+        keys.truncate(most);
+        Ok((keys, is_last))
+    }
+}
+
+impl CollectionBackedSource for WantedObjects {}
+
+impl Source for WantedObjects {
+    const SIZE_UNKNOWN: bool = CollectionSource::SIZE_UNKNOWN;
+
+    fn lanes(&self) -> Vec<Bounds> {
+        vec![Bounds::ALL_KEYS]
+    }
+
+    async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
+        let (keys, is_last) = self.keys(lane, cursor, budget.objects.max(1) as usize)?;
+        let page = self.source.these(&keys).await?;
+        let end = keys.last().cloned().map_or(cursor.clone(), Cursor::After);
+        Ok(Page {
+            end,
+            is_last,
+            ..page
+        })
+    }
+
+    async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
+        self.source.again(lane, intent, keys).await
+    }
+
+    async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {
+        let (Bounds::Keys { until, .. }, Cursor::After(read)) = (&lane.bounds, &page.end) else {
+            return Ok(None);
+        };
+        let is_ahead = |end: &&Key| *end > read && until.as_ref().is_none_or(|it| *end <= it);
+        let ends: Vec<&Key> = self.list.ends().filter(is_ahead).collect();
+        Ok((ends.len() >= 2).then(|| Cursor::After(ends[(ends.len() - 1) / 2].clone())))
+    }
+
+    async fn skip_unreadable(
+        &self,
+        lane: &Lane,
+        cursor: &Cursor,
+        reason: &str,
+    ) -> Result<Option<Page>> {
+        let (keys, is_last) = self.keys(lane, cursor, 1)?;
+        let Some(key) = keys.into_iter().next() else {
+            return Ok(None);
+        };
+        let (end, reason) = (Cursor::After(key.clone()), reason.to_owned());
+        Ok(Some(Page {
+            unreadable: vec![Reject { key, reason }],
+            end,
+            is_last,
+            ..self.source.these(&[]).await?
+        }))
+    }
+}

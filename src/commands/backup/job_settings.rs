@@ -1,0 +1,200 @@
+//! What the state of a job says about its request: the identity, and the wishes that hold for all later runs.
+
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::archive::Options;
+use crate::commands::backup::blocked_writes::{limit_of, note_limit};
+use crate::commands::backup::sidecar_files::put_paper;
+use crate::commands::backup::{BackupOptions, BlockedUntil, KEEP_LAST};
+use crate::commands::compare::verify::stage;
+use crate::commands::live::lookup;
+use crate::commands::request::{EncryptTo, Labels};
+use crate::error::Result;
+use crate::job::{Identity, JobKind};
+use crate::journal::State;
+use crate::storage::{self, Storage, Writing};
+
+/// The setting of an archive that the group may read.
+const READERS: &str = "readers";
+
+/// The setting of a backup that only creates objects.
+const DESTINATION: &str = "destination";
+
+/// The setting of a backup that blocks writes.
+const WRITES: &str = "writes";
+
+/// The setting of a backup to a pipe.
+const OUTPUT: &str = "output";
+
+const DIFFERENTIAL: &str = "differential";
+const ENCRYPTION: &str = "encrypted for";
+
+const TAGS: &str = "tags";
+const NOTE: &str = "note";
+const CLUSTER: &str = "cluster label";
+
+/// Between tags, which contain no comma.
+const COMMA: &str = ",";
+
+pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity> {
+    request.check_append_only()?;
+    // Every option is named, so that a new one does not compile until it is decided here.
+    let BackupOptions {
+        collection,
+        destination,
+        format,
+        codec,
+        schema_only,
+        skip_vectors,
+        tenants,
+        inactive,
+        subset,
+        is_group_readable,
+        is_append_only,
+        labels,
+        block_writes,
+        delivery,
+        differential,
+        encrypt_to,
+        // A later attempt may change these.
+        verify: _,
+        keep_last: _,
+        keep_tags: _,
+        keep_periods: _,
+        // The first attempt records what these have led to, in the archive and in the list of its tenants.
+        group: _,
+        skips_offloaded: _,
+    } = request;
+    let destination = lookup::absolute_path(destination)?;
+    let append_only = (DESTINATION.to_owned(), "append-only".to_owned());
+    let group = (READERS.to_owned(), "group".to_owned());
+    let readers = is_group_readable.then_some(group);
+    let blocked = (WRITES.to_owned(), "blocked".to_owned());
+    let piped = (OUTPUT.to_owned(), "pipe".to_owned());
+    let identity = Identity {
+        tenants: tenants.clone(),
+        with_data: !*schema_only,
+        with_vectors: !*skip_vectors,
+        format: format.name().to_owned(),
+        compression: codec.name().to_owned(),
+        settings: inactive
+            .job_identity_setting()
+            .into_iter()
+            .chain(readers)
+            .chain(is_append_only.then_some(append_only))
+            .chain(delivery.as_ref().map(|_| piped))
+            .chain(block_writes.map(|_| blocked))
+            .chain(labels.settings())
+            .chain(differential.map(|_| (DIFFERENTIAL.to_owned(), "yes".to_owned())))
+            .chain(encrypt_to.iter().map(EncryptTo::setting))
+            .collect(),
+        ..Identity::of(JobKind::Backup, collection.as_str(), &destination)
+    };
+    Ok(subset.add_to_job_identity(identity))
+}
+
+/// The destination of a job, for work during which the user sees no progress.
+pub(super) fn storage_of(identity: &Identity) -> Result<Arc<dyn Storage>> {
+    let writing = Writing {
+        is_group_readable: identity.setting(READERS).is_some(),
+        is_append_only: is_append_only(identity),
+    };
+    storage::open_for_backup(Path::new(&identity.target), &storage::hurried(), writing)
+}
+
+/// Writes a hidden file beside the finished archive of a backup, as its report, and returns its path. `None` if the job
+/// has no such archive.
+pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Option<PathBuf>> {
+    let identity = &state.spec.identity;
+    if identity.kind != JobKind::Backup || !state.is_done {
+        return Ok(None);
+    }
+    let archive = state.archives.first().map(Path::new);
+    let Some(name) = archive.and_then(Path::file_name).and_then(OsStr::to_str) else {
+        return Ok(None);
+    };
+    let storage = storage_of(identity)?;
+    // An archive for standard output is deleted at the end.
+    if !storage.exists(name)? && !storage.is_folder(name)? {
+        return Ok(None);
+    }
+    put_paper(&*storage, state, (name, what), bytes).map(Some)
+}
+
+impl EncryptTo {
+    /// The setting in a job's identity.
+    fn setting(&self) -> (String, String) {
+        let who = match self.keys.is_empty() {
+            true => "a passphrase".to_owned(),
+            false => self.keys.join(COMMA),
+        };
+        let index = self
+            .index_key
+            .iter()
+            .map(|key| format!(", the index also for {key}"));
+        (ENCRYPTION.to_owned(), who + &index.collect::<String>())
+    }
+}
+
+/// Records what is to happen after the backup, whichever run finishes it.
+pub(super) fn note_wishes(request: &BackupOptions, state: &mut State) {
+    if request.verify {
+        stage::WANTED.set(state);
+    }
+    note_limit(request, state);
+    if let Some(last) = &request.keep_last {
+        KEEP_LAST.set(state, last);
+    }
+}
+
+/// Adds what any run of the job has asked for.
+pub(in crate::commands) fn with_noted_wishes(
+    request: &mut BackupOptions,
+    state: &State,
+) -> Result<()> {
+    request.verify |= stage::WANTED.is_in(state);
+    request.keep_last = KEEP_LAST.of(state)?;
+    if let Some(BlockedUntil::Read(limit)) = &mut request.block_writes {
+        *limit = limit_of(state)?;
+    }
+    Ok(())
+}
+
+pub(super) fn is_append_only(identity: &Identity) -> bool {
+    identity.setting(DESTINATION).is_some()
+}
+
+/// True if the job writes to a pipe.
+pub(in crate::commands) fn is_piped(state: &State) -> bool {
+    state.spec.identity.setting(OUTPUT).is_some()
+}
+
+impl Labels {
+    /// The settings in a job's identity.
+    fn settings(&self) -> impl Iterator<Item = (String, String)> {
+        let all = [
+            (TAGS, self.tags.join(COMMA)),
+            (NOTE, self.note.clone()),
+            (CLUSTER, self.cluster.clone()),
+        ];
+        let given = all.into_iter().filter(|(_, value)| !value.is_empty());
+        given.map(|(name, value)| (name.to_owned(), value))
+    }
+
+    /// Adds them to the header of an archive; `address` is that of the server.
+    pub(super) fn write(&self, options: &mut Options, address: &str) {
+        options.tags.clone_from(&self.tags);
+        options.note.clone_from(&self.note);
+        options.cluster = self.cluster_at(address).to_owned();
+    }
+
+    /// What identifies the cluster at this address.
+    pub(in crate::commands) fn cluster_at<'a>(&'a self, address: &'a str) -> &'a str {
+        match self.cluster.as_str() {
+            "" => address,
+            label => label,
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Decides which of several runs that start at the same time writes the archive.
+
+use super::acquire::{LeaseRequest, Verdict};
+use super::lease_file;
+use super::lease_file::{Note, now, read};
+use super::writer::{Claim, Writer};
+use crate::error::Result;
+use crate::storage::Swapped;
+
+/// After this part of the lease timeout, a store lists all leases that were written at the same time: 5 seconds of
+/// 5 minutes.
+const SETTLED: u32 = 60;
+
+/// How a run may write its archive.
+pub(super) enum Admission {
+    AsWriter(Writer),
+    Alone,
+    /// Beside a backup of another cluster, which may be choosing the name of its archive.
+    Beside,
+}
+
+impl LeaseRequest<'_> {
+    /// The same check after this run has written its own lease. If several runs start at the same time, a store with
+    /// conditional writes chooses one; elsewhere the one with the first name continues after the others have yielded.
+    pub(super) async fn contend(&self, own: &Note) -> Result<Admission> {
+        match self.become_writer(own)? {
+            Claim::Won(writer) => return Ok(Admission::AsWriter(writer)),
+            Claim::Shared => {}
+            // A folder shows a new file at once. Such a store may not.
+            Claim::Undecided if !self.storage.can_rename() => self.settle().await?,
+            Claim::Undecided => {}
+        }
+        if self.pass_all(Some(own)).await? {
+            return Ok(Admission::Beside);
+        }
+        Ok(Admission::Alone)
+    }
+
+    async fn settle(&self) -> Result<()> {
+        let stop = &self.session.stop;
+        tokio::select! {
+            () = tokio::time::sleep(self.session.silence / SETTLED) => Ok(()),
+            () = stop.asked() => stop.check(),
+        }
+    }
+
+    /// Makes the job of `own` the writer and replaces one that has ended; [`Kind::Locked`] if another one is running.
+    ///
+    /// [`Kind::Locked`]: crate::error::Kind::Locked
+    fn become_writer(&self, own: &Note) -> Result<Claim> {
+        let writer = Writer::new(self.storage, self.collection.as_str(), &own.job);
+        let mut known = None;
+        // If another run is faster, it is the running writer, which ends this loop.
+        loop {
+            match self
+                .storage
+                .swap(&writer.key, known.as_deref(), own.job.as_bytes())?
+            {
+                Swapped::Yes => return Ok(Claim::Won(writer)),
+                Swapped::Unsupported => return Ok(Claim::Undecided),
+                Swapped::No(Some(job)) if self.is_no_rival(&job)? => {
+                    return Ok(Claim::Shared);
+                }
+                Swapped::No(job) => known = job,
+            }
+        }
+    }
+
+    /// True if the writer `job` is running for another cluster or in this state directory, false if it has ended.
+    fn is_no_rival(&self, job: &[u8]) -> Result<bool> {
+        let key = lease_file::name(self.collection.as_str(), &String::from_utf8_lossy(job));
+        let Some(note) = read(&**self.storage, &key)?.and_then(|text| Note::parse(&text)) else {
+            return Ok(false);
+        };
+
+        match self.judge(&key, &note, None)? {
+            Verdict::Free => {
+                let is_known = self.job_of(&note).is_some();
+                Ok((is_known || note.is_foreign_to(self.label))
+                    && note.is_at_work
+                    && !note.is_dead(now()))
+            }
+            // What was there before this run has looked was judged by then: this one is new.
+            Verdict::AtWork | Verdict::Unsure => Err(self.held(&note)),
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Warns about unfinished archives without a lease and without an unfinished job in this state directory.
+//!
+//! A lease is created before its archive and removed after it. So such an archive comes from a run whose lease was
+//! lost, or from an old version. The run may still be active, so the archive is reported and never deleted.
+
+use std::collections::BTreeSet;
+
+use super::lease_file::Note;
+use crate::archive::short_name;
+use crate::catalog;
+use crate::commands::backup::lease::acquire::{LeaseRequest, is_owned};
+use crate::commands::inventory::listing::in_parallel;
+use crate::error::Result;
+use crate::storage::Staging;
+
+impl LeaseRequest<'_> {
+    /// The names of the collection's archives that may be unfinished, by their names alone.
+    pub(super) fn maybe_unfinished(&self) -> Result<Vec<String>> {
+        let storage = &**self.storage;
+        // There, archives that wait for a prune look the same.
+        if storage.is_append_only() {
+            return Ok(Vec::new());
+        }
+        let (dot, ending) = if storage.can_rename() {
+            (".", ".partial")
+        } else {
+            ("", "")
+        };
+        let collection = self.collection.as_str();
+        let entries = storage.list_starting(&format!("{dot}{}_", short_name(collection)))?;
+        let names = entries
+            .iter()
+            .filter_map(|it| it.0.strip_prefix(dot)?.strip_suffix(ending));
+        Ok(names
+            .filter(|it| is_archive_of(it, collection))
+            .map(str::to_owned)
+            .collect())
+    }
+
+    /// Those of them that are.
+    fn unfinished(&self, mut names: Vec<String>, hidden: &[String]) -> Result<Vec<String>> {
+        let storage = &**self.storage;
+        // An archive with a report, or in the catalogue, was finished once. Each would take a request.
+        let is_there = |report: &String| hidden.binary_search(report).is_ok();
+        names.retain(|name| !Staging::of(storage, name).reports().iter().any(is_there));
+        if !names.is_empty() {
+            let finished =
+                BTreeSet::from_iter(catalog::cached(storage)?.into_iter().map(|it| it.file));
+            names.retain(|name| !finished.contains(name));
+        }
+        let names: Vec<&String> = names.iter().collect();
+        let look = |name: &String| Staging::of(storage, name).is_unfinished();
+        let mut unfinished = Vec::new();
+        for (place, is_unfinished) in in_parallel(storage, &names, look) {
+            if is_unfinished? {
+                unfinished.push(names[place].clone());
+            }
+        }
+        Ok(unfinished)
+    }
+
+    /// Warns about those `archives`, listed before the `leases` were read, that are unfinished and belong to no known run.
+    pub(super) fn name_strays(
+        &self,
+        archives: Vec<String>,
+        hidden: &[String],
+        leases: &[(String, Note)],
+    ) -> Result<()> {
+        for name in &self.unfinished(archives, hidden)? {
+            let staging = Staging::of(&**self.storage, name);
+            let has_lease = leases
+                .iter()
+                .any(|(_, note)| note.archive.as_ref() == Some(name));
+            // Its run may have ended in the meantime, or its archive was deleted after the run died.
+            if has_lease
+                || is_owned(&self.session.state.unsettled_jobs()?, Some(name))
+                || !staging.is_unfinished()?
+            {
+                continue;
+            }
+            self.session.warn(&format!(
+                "`{}` is an unfinished archive of an unknown job; if no other process writes it, delete it by hand",
+                self.storage.path(&staging.key()).display()
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// True if the name is one that a backup of the collection gives to its archive.
+fn is_archive_of(name: &str, collection: &str) -> bool {
+    ending_after_time(name, collection)
+        .is_some_and(|ending| ending.is_empty() || ending.starts_with(".json"))
+}
+
+/// The part after the time and the number in the name of an archive of the collection.
+fn ending_after_time<'a>(name: &'a str, collection: &str) -> Option<&'a str> {
+    let rest = name.strip_prefix(short_name(collection).as_str())?;
+    let rest = rest
+        .strip_prefix("_full_")
+        .or_else(|| rest.strip_prefix("_diff_"))
+        .or_else(|| rest.strip_prefix("_schema_"))?;
+    let is_time = |(at, byte): (usize, &u8)| match at {
+        8 => *byte == b'_',
+        _ => byte.is_ascii_digit(),
+    };
+    let time = rest.as_bytes().get(..15)?;
+    let has_time = time.iter().enumerate().all(is_time);
+    let ending = rest.get(15..)?;
+    // Several archives of the same second are numbered.
+    let ending = match ending.strip_prefix('_') {
+        Some(number) => number.trim_start_matches(|letter: char| letter.is_ascii_digit()),
+        None => ending,
+    };
+    has_time.then_some(ending)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unfinished_archive_is_recognised_by_its_collection_and_time() {
+        for name in [
+            "A_full_20260201_103000.json.zst",
+            "A_schema_20260201_103000.json",
+            "A_full_20260201_103000",
+            "A_full_20260201_103000_2",
+            "A_full_20260201_103000_12.json.gz",
+        ] {
+            assert!(is_archive_of(name, "A"), "{name}");
+            assert!(!is_archive_of(name, "A_full"), "{name}");
+        }
+        for other in [
+            "A_full_full_20260201_103000.json",
+            "A_full_2026",
+            "A_full_20260201_103000x",
+            "AB_full_20260201_103000.json",
+            "A_full_20260201-103000.json",
+        ] {
+            assert!(!is_archive_of(other, "A"), "{other}");
+        }
+    }
+}

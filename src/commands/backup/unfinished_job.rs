@@ -1,0 +1,200 @@
+//! Decides whether an unfinished backup continues, before the collection is inspected.
+
+use crate::catalog::is_differential;
+use crate::commands::backup::base_and_keys::{Lineage, open_base};
+use crate::commands::backup::blocked_writes::{is_still_blocked, needs_block};
+use crate::commands::backup::discard::DISCARDED;
+use crate::commands::backup::tenants::Roster;
+use crate::commands::backup::{BackupOperation, lease, second_attempt};
+use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::live::identity::{
+    self, CollectionAge, IdentityDoubt, Marks, Resumption, Same, decide_resumption,
+    identify_activating_tenants, identify_collection, is_vouched_for,
+    is_vouched_for_at_job_address, record_move,
+};
+use crate::commands::live::obligations;
+use crate::commands::live::obligations::blocked_writes::mark_blocks_as_temporary;
+use crate::commands::live::source::Inactive;
+use crate::commands::session::is_archive_published;
+use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST, time_since};
+use crate::commands::session::shares::PLANNED;
+use crate::error::Result;
+use crate::journal::State;
+use crate::model::Definition;
+use crate::storage::{Staging, Storage};
+
+impl BackupOperation<'_> {
+    /// Sets the fate of the job, and undoes its temporary changes unless it still needs them.
+    pub(super) async fn decide_on(&self, earlier: &mut Earlier) -> Result<()> {
+        if earlier.continues()
+            && let Some(why) = self.why_outdated(earlier)?
+        {
+            earlier.fate = Fate::Replaced(Some(why));
+        }
+        earlier.check_settings(self.session, &self.identity)?;
+        let (session, request, client) = (self.session, self.request, &self.client);
+        let (name, policy) = (&request.collection, session.context().policy);
+        let (folder, state) = (&earlier.folder, &earlier.state);
+        let marks = Marks::read(folder, state, name)?;
+        let same = match request.inactive {
+            Inactive::Activate => {
+                identify_activating_tenants(&policy, client, name, &marks, folder).await?
+            }
+            _ => identify_collection(&policy, client, name, &marks).await?,
+        };
+        if let Same::Unknown(why) = &same
+            && earlier.continues()
+            && !is_archive_published(state)
+            && !session.is_moved
+            && self.follow.is_due(session, state)?
+        {
+            // A new backup would follow anyway.
+            earlier.fate = Fate::Replaced(Some(format!("{why}; the backup starts over")));
+        }
+        if earlier.continues() && !is_archive_published(state) {
+            let (job, replaced) = (&state.job, |why: String| Fate::Replaced(Some(why)));
+            let next = match &same {
+                // No active tenant had an object when the shares were planned.
+                Same::Unknown(IdentityDoubt::NoMarks(_)) if PLANNED.is_in(state) => {
+                    Resumption::AsItIs
+                }
+                Same::Unknown(_) if !PLANNED.is_in(state) && !earlier.has_committed()? => {
+                    Resumption::PlanAgain
+                }
+                same => decide_resumption(session, (state, client), same, true)?,
+            };
+            if next == Resumption::PlanAgain {
+                earlier.fate = replaced(format!(
+                    "job {job} has read nothing yet; the backup starts over"
+                ));
+            } else if needs_block(request, state) {
+                if is_still_blocked(session, request, client, folder).await? {
+                    return record_move(session, folder, state, client, name, &same).await;
+                }
+                earlier.fate = replaced(format!(
+                    "writes to `{name}` were accepted after job {job} was interrupted; the backup starts over"
+                ));
+            }
+        }
+        self.undo_changes(earlier, &same).await?;
+        let is_known =
+            same.is_yes() || is_vouched_for_at_job_address(session, &earlier.state, client, &same);
+        let starts_anew = !earlier.continues() || is_archive_published(&earlier.state);
+        if self.is_confirmed_step && starts_anew && !is_known {
+            let may_activate = request.inactive == Inactive::Activate;
+            let look = || {
+                Box::pin(identity::age_of_collection(
+                    client,
+                    name,
+                    &earlier.folder,
+                    may_activate,
+                ))
+            };
+            let has_no_marks = matches!(same, Same::Unknown(IdentityDoubt::NoMarks(_)));
+            if !has_no_marks
+                || policy.run("check the collection", look).await? != CollectionAge::OlderThanJob
+            {
+                return Err(earlier.needs_confirmation());
+            }
+        }
+        Ok(())
+    }
+
+    fn why_outdated(&self, earlier: &Earlier) -> Result<Option<String>> {
+        let state = &earlier.state;
+        if self.is_too_old(state)? {
+            return Ok(Some(format!(
+                "job {} is too old to be resumed (--resume-within); the backup starts over",
+                state.job
+            )));
+        }
+        if DISCARDED.is_in(state) && !is_archive_published(state) {
+            return Ok(Some(format!(
+                "job {} was interrupted while it was cancelled; the backup starts over",
+                state.job
+            )));
+        }
+        if JOURNAL_LOST.is_in(state) {
+            return Ok(Some(format!(
+                "the journal of job {} is from an earlier release; the backup starts over",
+                state.job
+            )));
+        }
+        if let Some(base) = Lineage::of(&earlier.folder)?
+            .base
+            .filter(|_| !is_archive_published(state))
+            && ARCHIVE
+                .of(state)?
+                .is_some_and(|name| is_differential(&name))
+            && let Err(why) = open_base(&self.storage, &base)?
+        {
+            return Ok(Some(format!("{why}; the backup starts over")));
+        }
+        if self.request.inactive == Inactive::Skip
+            && !is_archive_published(state)
+            && !PLANNED.is_in(state)
+            && Roster::of(&earlier.folder)?.is_none()
+            && let Some(text) = earlier.folder.definition()?
+            && Definition::parse(text)?.has_tenants()?
+        {
+            return Ok(Some(format!(
+                "job {} is from an earlier release and has not recorded its tenants; the backup starts over",
+                state.job
+            )));
+        }
+        Ok(second_attempt::reason(state)?.map(|why| format!("{why}; all objects are read again")))
+    }
+
+    fn is_too_old(&self, state: &State) -> Result<bool> {
+        Ok(time_since(state.started_at()?) > self.session.resume_within)
+    }
+
+    /// True if the job is replaced because its archive does not hold what it should.
+    pub(super) fn is_read_again(&self, earlier: &Earlier) -> Result<bool> {
+        let state = &earlier.state;
+        Ok(earlier.fate != Fate::Restarts
+            && second_attempt::reason(state)?.is_some()
+            && !self.is_too_old(state)?)
+    }
+
+    /// Allows writes again and deactivates tenants. If the collection cannot be identified, the job that runs next
+    /// deactivates them, because it is planned for the collection that is there now.
+    async fn undo_changes(&self, earlier: &Earlier, same: &Same) -> Result<()> {
+        let (session, client, name) = (self.session, &self.client, &self.request.collection);
+        let (folder, state) = earlier.job();
+        if !earlier.continues() {
+            mark_blocks_as_temporary(folder)?;
+        }
+        obligations::release_temporary_write_blocks(session, folder, client).await?;
+        let owes = !folder.obligations()?.is_empty();
+        let home = state.address.as_deref();
+        if owes && !same.is_yes() && home.is_some_and(|home| home != client.address()) {
+            // At another address, only proof shows that this is the collection in which tenants were activated.
+            let why = "the job belongs to another server";
+            return Err(obligations::cannot_undo_error(state, folder, why));
+        }
+        if is_vouched_for(session, state, client, same)
+            || obligations::may_undo_changes(session, (folder, state), (client, name), same).await?
+        {
+            obligations::undo_changes(session, folder, client, name).await?;
+            return record_move(session, folder, state, client, name, same).await;
+        }
+        match same {
+            Same::No(why) if owes && !(earlier.continues() && is_archive_published(state)) => {
+                Err(obligations::cannot_undo_error(state, folder, why))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// True if the unfinished archive was deleted together with its lease, by another run or with the whole folder.
+pub(super) fn was_swept(storage: &dyn Storage, state: &State) -> Result<bool> {
+    let Some(archive) = ARCHIVE.of(state)?.filter(|_| !is_archive_published(state)) else {
+        return Ok(false);
+    };
+    let lease = lease::key(&state.spec.identity.source, &state.job);
+    // An append-only archive stays until a prune deletes it.
+    let is_kept = !storage.is_append_only() && Staging::of(storage, &archive).is_unfinished()?;
+    Ok(!is_kept && !storage.exists(&lease)?)
+}

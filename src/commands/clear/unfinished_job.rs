@@ -1,0 +1,231 @@
+//! Compares the collection with that of an unfinished clear, and with the plan that the user has confirmed.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use crate::commands::clear::cancellation::{close, undo_deletion};
+use crate::commands::clear::collection_identity::ask_for;
+use crate::commands::clear::plan::{ClearPlan, chosen, plan_clear};
+use crate::commands::clear::recreate::{self, Undone};
+use crate::commands::clear::selected_count::total;
+use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, see_new_plan};
+use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::live::identity::{
+    IdentityDoubt, Marks, Resumption, Same, decide_resumption, identify_collection,
+    is_vouched_for_at_job_address, record_move,
+};
+use crate::commands::live::obligations;
+use crate::commands::live::obligations::definition::SavedSchema;
+use crate::commands::session::notes::JOURNAL_LOST;
+use crate::commands::session::{ClaimedJob, Session};
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::job::Phase;
+use crate::journal::{JobFolder, Obligation, State};
+use crate::model::{CollectionName, Tenant};
+use crate::weaviate::{Client, TenantStatus};
+
+/// Undoes the unfinished job. A collection that it has deleted is re-created, because only that job knows it. Tenants
+/// that it has activated are deactivated, if this is still the same collection.
+pub(super) async fn undo(
+    session: &Session,
+    request: &ClearOptions,
+    client: &Arc<Client>,
+    earlier: &Earlier,
+) -> Result<Undone> {
+    let (folder, state, name) = (&earlier.folder, &earlier.state, &request.collection);
+    let undone = undo_deletion(session, (folder, state), client).await?;
+    if !folder.obligations()?.is_empty() {
+        let marks = Marks::read(folder, state, name)?;
+        let same = identify_collection(&session.context().policy, client, name, &marks).await?;
+        obligations::undo_changes_if_identified(session, earlier.job(), (client, name), &same)
+            .await?;
+    }
+    if undone == Undone::Replaced {
+        close(session, folder)?;
+    }
+    Ok(undone)
+}
+
+/// Deactivates the tenants that an interrupted run has activated to count them, so that the plan sees them as the user has
+/// confirmed them. A clear by id goes on with its activated tenants.
+pub(super) async fn deactivate_counted(
+    session: &Session,
+    (client, name): (&Client, &CollectionName),
+    (folder, state): (&JobFolder, &State),
+) -> Result<()> {
+    let is_woken = |owed: &Obligation| matches!(owed, Obligation::WokenTenants { .. });
+    let is_by_id = state.spec.identity.setting("method") == Some(ClearMethod::ById.name());
+    if is_by_id
+        || !folder.obligations()?.iter().any(is_woken)
+        || recreate::may_have_deleted(folder)?
+    {
+        return Ok(());
+    }
+    let marks = Marks::read(folder, state, name)?;
+    let same = identify_collection(&session.context().policy, client, name, &marks).await?;
+    if obligations::may_undo_changes(session, (folder, state), (client, name), &same).await? {
+        obligations::undo_changes(session, folder, client, name).await?;
+    }
+    Ok(())
+}
+
+/// The plan after an unfinished job was undone. A collection that was just re-created needs no comparison; any other
+/// must be as the user has seen and confirmed it.
+pub(super) async fn plan_again(
+    session: &Session,
+    request: &ClearOptions,
+    shown: &ClearPlan,
+) -> Result<ClearPlan> {
+    let now = plan_clear(session, &shown.client, request, None).await?;
+    // The plan may have seen the new collection before it had its tenants and its references.
+    let is_completed = shown.undone == Some(Undone::Deletion) && now.objects() <= shown.objects();
+    if !shown.found.is_there || is_completed {
+        return Ok(now);
+    }
+    let name = &request.collection;
+    // The witnesses may all be in tenants that the unfinished job had activated.
+    let same =
+        identify_collection(&session.context().policy, &shown.client, name, &shown.marks).await?;
+    if (same.is_yes() || same.is_unknown_without_comparison()) && now.is_within(shown, request) {
+        return Ok(now);
+    }
+    let message = format!("collection `{name}` changed since the plan was shown");
+    Err(Error::new(Kind::Difference, message)
+        .with_kept("nothing was deleted")
+        .with_hint("run the command again to see and confirm the new plan"))
+}
+
+/// True if the plan has seen tenants as active that an interrupted backup had activated, and has deactivated since.
+pub(super) async fn has_deactivated_tenants(
+    session: &Session,
+    request: &ClearOptions,
+    plan: &ClearPlan,
+) -> Result<bool> {
+    if request.inactive != ClearInactive::Activate || plan.tenants.is_empty() {
+        return Ok(false);
+    }
+    let now = session
+        .server_handle(&plan.client)
+        .tenants(&request.collection)
+        .await?;
+    let mut pairs = plan.tenants.iter().zip(&now);
+    Ok(pairs.any(|(then, now)| then != now && now.status == TenantStatus::Cold))
+}
+
+/// Refuses a new job with a plan that was made for an unfinished one.
+pub(super) fn check_may_begin(request: &ClearOptions, plan: &ClearPlan) -> Result<()> {
+    let name = &request.collection;
+    if plan.is_resumed {
+        let message = format!("the unfinished clear of `{name}` has ended meanwhile");
+        return Err(Error::new(Kind::Mismatch, message)
+            .with_kept("nothing was deleted by this command")
+            .with_hint("run the command again to see and confirm its plan"));
+    }
+    if !plan.found.is_there {
+        return Err(Error::new(
+            Kind::NotFound,
+            format!("there is no collection `{name}`"),
+        ));
+    }
+    Ok(())
+}
+
+/// Decides whether the collection is the one of the job.
+pub(super) async fn recognise(
+    session: &Session,
+    request: &ClearOptions,
+    plan: &ClearPlan,
+    earlier: &Earlier,
+) -> Result<Fate> {
+    let (folder, state) = earlier.job();
+    let (client, name) = (&plan.client, &request.collection);
+    if !plan.found.is_there || recreate::may_have_deleted(folder)? {
+        // The collection may be the old or the new one; the re-creation checks that itself.
+        return Ok(Fate::Continues);
+    }
+    let same = ask_for(session, request, client, (folder, state)).await?;
+    let has_committed = match &same {
+        Same::Unknown(_) => {
+            let job = folder.open_store()?.job;
+            // In the last phase each object is identified before it is deleted.
+            if job.phase == Phase::Finishing
+                || job.tally.batches > 0 && job.open_lanes().next().is_none()
+            {
+                return Ok(Fate::Continues);
+            }
+            job.tally.batches > 0
+                || JOURNAL_LOST.is_in(state)
+                || is_vouched_for_at_job_address(session, state, client, &same)
+        }
+        _ => true,
+    };
+    match decide_resumption(session, (state, client), &same, has_committed)? {
+        Resumption::AsItIs => {
+            record_move(session, folder, state, client, name, &same).await?;
+            Ok(Fate::Continues)
+        }
+        // It has deleted nothing, and nothing identifies its collection. The user has confirmed a new plan.
+        Resumption::PlanAgain if folder.obligations()?.is_empty() => Ok(Fate::Replaced(None)),
+        Resumption::PlanAgain => Ok(Fate::Restarts),
+    }
+}
+
+/// The collection may have been replaced or filled after the plan was made.
+pub(super) async fn check_as_planned(
+    session: &Session,
+    request: &ClearOptions,
+    plan: &ClearPlan,
+) -> Result<()> {
+    let (client, name) = (&plan.client, &request.collection);
+    let policy = session.context().policy;
+    let changed = |why: &str| {
+        Error::new(
+            Kind::Difference,
+            format!("collection `{name}` changed since the plan was made: {why}"),
+        )
+        .with_kept("nothing was deleted")
+        .with_hint(see_new_plan(request.delete_schema))
+    };
+    match identify_collection(&policy, client, name, &plan.marks).await? {
+        Same::Yes(_) => {}
+        Same::No(why) => return Err(changed(&why)),
+        Same::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => {}
+        Same::Unknown(doubt) => return Err(changed(&doubt.to_string())),
+    }
+    // The comparison with the archive then takes the place of the counts.
+    let is_count_useless = request.backup_to.is_some() && client.counts_one_replica(name);
+    if plan.allows_new(request) || is_count_useless {
+        return Ok(());
+    }
+    let tenants: Vec<Tenant> = plan
+        .counts
+        .iter()
+        .map(|(tenant, _)| tenant.clone())
+        .collect();
+    let count = session
+        .server_handle(client)
+        .count_in(name, &tenants)
+        .await?;
+    if count > total(&plan.counts) {
+        return Err(changed(&format!(
+            "it now holds {}",
+            counted(count, "object")
+        )));
+    }
+    Ok(())
+}
+
+/// The tenants to clear. A pattern that now matches more tenants does not add them to a resumed job.
+pub(super) fn still_chosen(
+    request: &ClearOptions,
+    plan: &ClearPlan,
+    claimed: &ClaimedJob,
+) -> Result<Vec<Tenant>> {
+    let mut chosen = chosen(request, &plan.found, &plan.tenants)?;
+    if let Some(kept) = SavedSchema::read(&claimed.folder)?.filter(|_| claimed.is_resumed) {
+        let names: HashSet<&str> = kept.tenants.iter().map(|it| it.name.as_str()).collect();
+        chosen.retain(|tenant| tenant.name().is_none_or(|name| names.contains(name)));
+    }
+    Ok(chosen)
+}

@@ -1,0 +1,439 @@
+//! One collection of a copy: its source and its target.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::commands::copy::CopyOptions;
+use crate::commands::copy::changes::{Comparison, written_shape};
+use crate::commands::copy::facts::{Created, MemberFacts, Settled};
+use crate::commands::copy::first_sync_writes::Sent;
+use crate::commands::copy::job_settings::{is_reshaped, switches_aliases};
+use crate::commands::copy::source::{Matched, OnRead, PassSource, VersionRecorder};
+use crate::commands::listing::reconcile;
+use crate::commands::listing::versions::Versions;
+use crate::commands::live::handle::Fields;
+use crate::commands::live::identity::Guard;
+use crate::commands::live::source::{Inactive, SourceState};
+use crate::commands::live::tenants::activation::{
+    ActivatingSource, IfUnreadable, TENANTS_WITH_COUNT_MISMATCH,
+};
+use crate::commands::live::{lookup, obligations};
+use crate::commands::receiver::{
+    COPY_SWITCH_ALIAS, ConflictSink, ContentHasher, Expiry, MissingProperties, PreparedCollection,
+    SinkFactory, Target, TargetFacts, blob_hash_warning, inherit_vectorizer_settings,
+};
+use crate::commands::session::Session;
+use crate::commands::session::notes::CATCH_UP;
+use crate::count::counted;
+use crate::error::{Error, Result};
+use crate::event::Event;
+use crate::format::Conversion;
+use crate::job::{self, Job, Lane, Summary};
+use crate::model::{Definition, Key, Renames, Tenant};
+use crate::pipe::Selection;
+use crate::weaviate::{
+    Client, Requirements, SKEW, TenantState, TenantStatus, dropped_vectors, with_names,
+    with_properties,
+};
+
+/// The current definitions of both ends. Applications may add properties to the source during a copy.
+pub(super) struct Definitions {
+    pub source: Definition,
+    pub target: Definition,
+}
+
+impl Definitions {
+    /// The selected properties of the source that the target lacks, except those that the user has `removed`.
+    pub fn new_properties(
+        &self,
+        request: &CopyOptions,
+        renames: &Renames,
+        removed: &BTreeSet<String>,
+    ) -> Result<MissingProperties> {
+        let source = request
+            .subset
+            .keep_selected_properties(with_names(&self.source, renames)?)?;
+        let mut wanted = source.properties()?;
+        wanted.retain(|it| {
+            !(removed.contains(&it.name) || request.skip_references && it.is_reference())
+        });
+        let names = wanted.into_iter().map(|property| property.name).collect();
+        let new =
+            MissingProperties::between_schemas(&with_properties(&source, &names)?, &self.target)?;
+        if new.is_empty() || request.reshape.is_empty() {
+            return Ok(new);
+        }
+        // The target may have another vectorizer.
+        let whole = inherit_vectorizer_settings(
+            &request.reshape.schema_with_new_property_names(&source)?,
+            &new.added_to_schema(&self.target)?,
+        )?;
+        MissingProperties::between_schemas(&whole, &self.target)
+    }
+
+    /// True if the source has other vectors than before. Dropping one changes objects without a new update time.
+    pub fn has_other_vectors_than(&self, before: &Definition) -> Result<bool> {
+        let names = |it: &Definition| Ok::<_, Error>((it.vectors()?.named, dropped_vectors(it)?));
+        Ok(names(&self.source)? != names(before)?)
+    }
+}
+
+/// One collection of a running copy.
+pub(super) struct CollectionCopy<'a> {
+    /// Its number in the group.
+    pub number: job::Member,
+    pub session: &'a Session,
+    pub request: CopyOptions,
+    pub source: Arc<Client>,
+    /// The version of the source's server.
+    pub source_version: String,
+    /// At the start of this run.
+    pub source_definition: Definition,
+    pub source_guard: Arc<Guard>,
+    /// The source before the copy.
+    pub seen: SourceState,
+    pub selection: Selection,
+    /// What becomes of the selected objects, by the definitions at the start of this run.
+    pub conversion: Option<Arc<Conversion>>,
+
+    /// True if an earlier sync has created and filled the target.
+    pub is_standby: bool,
+    /// The start of the job by the source's clock, in Unix milliseconds.
+    pub began: i64,
+    pub target: Target<'a>,
+}
+
+impl CollectionCopy<'_> {
+    /// What the job records once it has `made` the target.
+    pub fn created(&self, made: PreparedCollection) -> Result<Created> {
+        let mut removed = BTreeSet::new();
+        if is_reshaped(&self.target.folder.state()?) {
+            let lacking =
+                MissingProperties::between_schemas(&self.source_definition, &made.definition)?;
+            removed.extend(lacking.names().into_iter().map(str::to_owned));
+        }
+        Ok(Created {
+            made,
+            tenants: self.chosen_tenants(),
+            known: self.seen.tenants.iter().map(|it| it.name.clone()).collect(),
+            removed,
+        })
+    }
+
+    /// Reads the definitions of both ends.
+    pub async fn definitions(&self) -> Result<Definitions> {
+        let (name, version) = (&self.request.collection, self.source_version.clone());
+        let source = lookup::require_collection(self.session, &self.source, name, version).await?;
+        let policy = self.session.context().policy;
+        let target = policy.run("find the collection", || self.target.fetch_current_schema());
+        Ok(Definitions {
+            source: source.definition,
+            target: target.await?,
+        })
+    }
+
+    /// The selected properties that the source has gained during the copy and the target lacks.
+    pub fn new_properties(
+        &self,
+        facts: &MemberFacts,
+        now: &Definitions,
+    ) -> Result<MissingProperties> {
+        now.new_properties(
+            &self.request,
+            &self.target.renames,
+            &facts.created()?.removed,
+        )
+    }
+
+    /// Adds properties to the target, and returns its new definition.
+    pub async fn add_properties(&self, new: &MissingProperties) -> Result<Definition> {
+        self.source_guard.check().await?;
+        let policy = self.session.context().policy;
+        let made = policy
+            .run("add properties", || {
+                self.target.add_properties_while_running(new)
+            })
+            .await?;
+        let (name, words) = (&self.target.name, new.describe());
+        let note = format!("new in the source and added to `{name}`: {words}");
+        self.session.reporter.event(&Event::Note(&note));
+        Ok(made)
+    }
+
+    /// The objects that could not be copied.
+    pub fn rejected(&self, facts: &MemberFacts) -> Result<BTreeSet<Key>> {
+        match facts.caught_up() {
+            Some(done) => Ok(done.rejects.iter().map(|it| it.key.clone()).collect()),
+            None => reconcile::read_rejected(&self.target.folder, self.number),
+        }
+    }
+
+    /// The objects that the first two passes have rejected, with the reasons.
+    pub fn reject_reasons(&self) -> Result<BTreeMap<Key, String>> {
+        let lines = self.target.folder.rejected()?.unwrap_or_default();
+        reconcile::reasons_in(&lines, self.number)
+    }
+
+    /// The alias that is to lead to the target, if any run of the job has named one.
+    pub fn alias(&self) -> Result<Option<String>> {
+        COPY_SWITCH_ALIAS
+            .of_member(self.number)
+            .of(&self.target.folder.state()?)
+    }
+
+    /// What was asked for and no copy can move, one sentence each.
+    pub fn lost_anyway(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
+        let mut left_out = Vec::new();
+        let offloaded = &self.seen.offloaded;
+        if !offloaded.is_empty() {
+            left_out.push(format!(
+                "not copied: {}, which cannot be read: {}",
+                counted(offloaded.len() as u64, "offloaded tenant"),
+                offloaded.join(", ")
+            ));
+        }
+        left_out.extend(
+            blob_hash_warning(&self.target.definition)?.filter(|_| self.expected() != Some(0)),
+        );
+        let tally = job.tally_of(self.number);
+        left_out.extend(
+            self.request
+                .subset
+                .missing_ids_sentence(tally, facts.distinct_ids),
+        );
+        Ok(left_out)
+    }
+
+    /// The number of activated tenants whose objects changed while they were read.
+    pub fn uncounted(&self) -> Result<u64> {
+        let noted = TENANTS_WITH_COUNT_MISMATCH
+            .of_member(self.number)
+            .of(&self.target.folder.state()?)?;
+        Ok(noted.unwrap_or(0))
+    }
+
+    /// The tenants to create, with their final states.
+    fn chosen_tenants(&self) -> Vec<TenantState> {
+        let is_chosen = |state: &&TenantState| {
+            let tenant = Tenant::named(&state.name);
+            self.seen.chosen.binary_search(&tenant).is_ok()
+        };
+        let chosen = self.seen.tenants.iter().filter(is_chosen);
+        let chosen = chosen.filter(|_| self.request.moved.is_none());
+        let added = self.request.tenant_for_all.clone().map(|name| TenantState {
+            name,
+            status: TenantStatus::Hot,
+        });
+        chosen.cloned().chain(added).collect()
+    }
+
+    /// True if the job has created the collection or the tenant that it writes, so that every object there is its own.
+    pub fn owns_target(&self, facts: &MemberFacts) -> Result<bool> {
+        let existing = &facts.creation_result()?.active | &facts.creation_result()?.inactive;
+        let tenant = self.request.added_tenant();
+        Ok(!self.request.merge || tenant.is_some_and(|tenant| !existing.contains(&tenant)))
+    }
+
+    /// The tenants that are copied and still exist.
+    pub fn copied(&self, facts: &MemberFacts) -> Result<Vec<Tenant>> {
+        if let Some(moved) = &self.request.moved {
+            return Ok(vec![moved.from.clone()]);
+        }
+        let (tenants, followed) = (&facts.created()?.tenants, facts.followed_tenants());
+        let created: BTreeSet<&str> = tenants.iter().map(|it| it.name.as_str()).collect();
+        let is_copied = |tenant: &&Tenant| {
+            let was_copied = created.contains(tenant.as_str());
+            **tenant == Tenant::NONE || followed.has(tenant.as_str(), was_copied)
+        };
+        let new = followed.created.iter().map(|name| Tenant::named(name));
+        let copied = self.seen.chosen.iter().filter(is_copied).cloned();
+        let copied: BTreeSet<Tenant> = copied.chain(new).collect();
+        Ok(copied.into_iter().collect())
+    }
+
+    pub fn source(&self, tenants: &[Tenant], fields: Fields) -> ActivatingSource {
+        let source = self
+            .seen
+            .live
+            .source(fields, tenants.to_vec())
+            .counted(self.seen.counts.iter().cloned())
+            .only(self.selection.clone())
+            .shown_in(self.request.moved.clone())
+            .converted(self.conversion.clone());
+        ActivatingSource::new(
+            source,
+            &self.seen.live,
+            &self.target.folder,
+            tenants,
+            &self.seen.to_activate,
+        )
+        .tracking_tenant_changes(&self.seen.presence)
+        .if_unreadable(match self.request.inactive {
+            Inactive::Skip => IfUnreadable::LeaveOut,
+            _ => IfUnreadable::Fail,
+        })
+        .with_identity_guard(Some(self.source_guard.clone()))
+    }
+
+    /// The sinks for objects with the definition `source`, in a target that has the definition `made`.
+    pub fn sinks<'s>(
+        &'s self,
+        source: &Definition,
+        made: &'s Definition,
+    ) -> Result<SinkFactory<'s>> {
+        let shape = written_shape(made, &self.target.renames)?;
+        Ok(SinkFactory {
+            known_equal: None,
+            target: &self.target,
+            made,
+            references: self
+                .request
+                .reshape
+                .patched_reference_property_names(source)?,
+            requirements: Requirements::of_live_source(made, !self.request.revectorize)?,
+            hasher: ContentHasher {
+                hidden_vectors: self.selection.left_out.clone(),
+                ..ContentHasher::ignoring_properties(shape, BTreeSet::new())
+            },
+            is_stored_as_read: !is_reshaped(&self.target.folder.state()?),
+            has_repeated_ids: false,
+            updated_until: None,
+        })
+    }
+
+    /// The number of objects in the source; `None` if it has inactive tenants.
+    pub fn expected(&self) -> Option<u64> {
+        Some(self.seen.count).filter(|_| self.seen.to_activate.is_empty())
+    }
+
+    /// The ends of the first pass.
+    pub async fn object_ends(
+        &self,
+        job: &Job,
+        facts: &MemberFacts,
+    ) -> Result<(PassSource, ConflictSink)> {
+        let target = &self.target;
+        target.confirm_grpc_reaches_same_server().await?;
+        let source = self.source(&self.copied(facts)?, self.seen.fields);
+        let is_own = |lane: &Lane| lane.member == self.number;
+        let mut receipts = job.receipts_in_order();
+        receipts.retain(|receipt| job.lane(receipt.lane).is_some_and(is_own));
+        let source = source.continuing_from_receipts(&receipts, &self.selection);
+        let versions = self.recorder()?;
+        let sink = self.first_pass(job, facts, versions.file.clone())?;
+        let now = Definitions {
+            source: self.source_definition.clone(),
+            target: facts.created()?.made.definition.clone(),
+        };
+        let sent = Sent::open(&target.folder, self.number, &self.comparison(&now, &[])?)?;
+        let source = PassSource {
+            on_read: OnRead::Record(versions, sent.map(Box::new)),
+            matched: self.matched()?,
+            source,
+        };
+        Ok((source, sink))
+    }
+
+    /// True if the target must equal the source at the end, because applications move to it.
+    pub fn is_move(&self) -> Result<bool> {
+        let state = self.target.folder.state()?;
+        Ok(CATCH_UP.is_in(&state) || switches_aliases(&state))
+    }
+
+    pub fn matched(&self) -> Result<Matched> {
+        let may_go = self.request.is_matched && !self.is_move()?;
+        Ok(Matched(may_go.then(|| self.seen.live.clone())))
+    }
+
+    /// Ends the work on a collection whose source was deleted. The target keeps what it has.
+    pub async fn leave_deleted(&self, facts: &mut MemberFacts) -> Result<()> {
+        let (target, name) = (&self.target, &self.request.collection);
+        for owed in obligations::obligations_in_collection(&target.folder, &self.source, name)? {
+            target.folder.discharge(&owed)?;
+        }
+        obligations::undo_changes(self.session, &target.folder, &target.client, &target.name)
+            .await?;
+        target.deactivate_and_list_inactive_tenants().await?;
+        target.inactive.clear_record()?;
+        (facts.shared.is_released, facts.is_source_deleted) = (true, true);
+        target.discharge_obligations()
+    }
+
+    /// The versions of the source's objects that the target has.
+    pub fn versions(&self) -> Result<Versions> {
+        Versions::open(&self.target.folder.versions_path(self.number)?)
+    }
+
+    pub fn recorder(&self) -> Result<VersionRecorder> {
+        Ok(VersionRecorder {
+            file: Arc::new(self.versions()?),
+            started: self.began - SKEW,
+        })
+    }
+
+    /// A comparison of both ends in these tenants, which must be active.
+    pub fn comparison(&self, now: &Definitions, tenants: &[Tenant]) -> Result<Comparison> {
+        let comparison = Comparison::new(
+            self.session,
+            &self.request,
+            self.seen.live.with_definition(&now.source),
+            (&self.target.client, &now.target),
+            (tenants, self.target.renames.clone()),
+        )?
+        .only(&self.selection);
+        Ok(Comparison {
+            source: comparison.source.among(self.seen.count),
+            began: self.began,
+            ..comparison
+        })
+    }
+
+    /// Creates the aliases, and counts what has expired.
+    pub async fn settle(&self, facts: &MemberFacts) -> Result<Settled> {
+        let (aliases, unlisted) = match self.request.name == self.request.collection {
+            true => {
+                self.source
+                    .visible_aliases(&self.request.collection)
+                    .await?
+            }
+            // The aliases belong to the collection with the old name.
+            false => (Vec::new(), None),
+        };
+        Ok(Settled {
+            expired: self.count_expired(facts).await?,
+            aliases: self.target.create_missing_aliases(&aliases).await?,
+            unlisted,
+        })
+    }
+
+    /// The number of selected objects in active tenants that were left out because they had expired.
+    async fn count_expired(&self, facts: &MemberFacts) -> Result<u64> {
+        let Some(expiry) = Expiry::evaluated_at(self.began, &self.source_definition)? else {
+            return Ok(0);
+        };
+        let selection = expiry.select_expired(
+            self.request
+                .subset
+                .to_checked_selection(&self.source_definition)?,
+        )?;
+        let tenants = self
+            .compare_tenants(facts, &facts.followed_tenants())
+            .await?
+            .active;
+        let source = self
+            .seen
+            .live
+            .source(Fields::Properties, tenants)
+            .only(selection);
+        let (count, _) = reconcile::count(&self.session.context().policy, &source, 0).await?;
+        Ok(count)
+    }
+
+    /// Deactivates tenants of the source and allows writes again, whether the job succeeded or not. What fails now stays
+    /// recorded for the next run or for `jobs cancel`.
+    pub async fn put_tenants_back(&self, outcome: &Result<Summary>) -> Result<()> {
+        let ends = (&*self.target.folder, &*self.source);
+        obligations::undo_changes_after_attempt(outcome, self.session, ends, &self.source_guard)
+            .await
+    }
+}

@@ -1,0 +1,98 @@
+//! Finds the copied objects that lack only references whose targets the source lacks, too.
+
+use std::collections::BTreeSet;
+
+use crate::commands::copy::changes::{Comparison, End};
+use crate::commands::copy::collection_copy::CollectionCopy;
+use crate::commands::copy::facts::MemberFacts;
+use crate::commands::live::tenants::presence::Obstacle;
+use crate::commands::live::tenants::temporary_activation::{activate, deactivate_own_activations};
+use crate::commands::receiver::{ContentHasher, DanglingReferenceFinder, Supplier};
+use crate::error::Result;
+use crate::model::{Key, Renames};
+
+impl CollectionCopy<'_> {
+    /// Those among its rejected objects. `group` has all collections of the job.
+    pub(super) async fn find_dangling(
+        &self,
+        facts: &MemberFacts,
+        group: &[CollectionCopy<'_>],
+    ) -> Result<BTreeSet<Key>> {
+        let (mut found, target) = (BTreeSet::new(), &self.target);
+        if !self.has_references() || !target.definition.has_tenants()? || self.is_move()? {
+            return Ok(found);
+        }
+        let mut rejected = Vec::from_iter(self.rejected(facts)?);
+        if rejected.is_empty() || self.request.moved_tenant().is_some() {
+            return Ok(found);
+        }
+        self.seen.presence.refresh_states().await?;
+        let deleted = &facts.shared.deleted_tenants;
+        rejected.retain(|key| {
+            !self.seen.presence.is_deleted_or_unreadable(&key.tenant)
+                && !deleted.contains(&key.tenant)
+        });
+        let comparison = self.comparison(&self.definitions().await?, &[])?;
+        let runs = Vec::from_iter(rejected.chunk_by(|one, two| one.tenant == two.tenant));
+        for keys in runs {
+            self.session.stop.check()?;
+            let (tenant, mut inactive) = ([keys[0].tenant.clone()], Vec::new());
+            let names = [tenant[0].to_string()];
+            for other in group {
+                let is_needed = other.number == self.number || target.refers_to(&other.target.name);
+                if is_needed && other.seen.presence.obstacle(&tenant[0]) == Some(Obstacle::Inactive)
+                {
+                    activate(
+                        &target.folder,
+                        &self.source,
+                        &other.request.collection,
+                        &names,
+                    )
+                    .await?;
+                    inactive.push(&other.request.collection);
+                }
+            }
+            // On one server, the source refers to the same collections outside of the job as the target.
+            let _in_use = target
+                .activate_tenants_in(&target.referred, &tenant)
+                .await?;
+            found.extend(
+                target
+                    .with_tenants_active(&tenant, self.dangling_among(&comparison, keys))
+                    .await?,
+            );
+            for name in inactive {
+                deactivate_own_activations(&target.folder, &self.source, name, &names).await?;
+            }
+        }
+        Ok(found)
+    }
+
+    /// The tenant of these objects must be active at both ends.
+    async fn dangling_among(&self, comparison: &Comparison, keys: &[Key]) -> Result<Vec<Key>> {
+        let hasher = |end: &End| ContentHasher {
+            references: comparison.references.clone(),
+            computed: comparison.computed.clone(),
+            ..ContentHasher::ignoring_properties(end.shape.clone(), BTreeSet::new())
+        };
+        let (source, target) = (&comparison.source, &comparison.target);
+        let mut dangling = DanglingReferenceFinder::new(
+            &self.source,
+            &comparison.policy,
+            Renames::default(),
+            &|_, _| true,
+        );
+        let mut found = Vec::new();
+        for keys in keys.chunks(comparison.group()) {
+            let (ours, theirs) = (source.readable(keys).await?, target.readable(keys).await?);
+            let ours = hasher(source).hash_objects(&*ours.objects)?;
+            let theirs = hasher(target).hash_objects(&*theirs.objects)?;
+            found.extend(
+                dangling
+                    .objects_lacking_only_dangling_references(&ours, &theirs)
+                    .await?,
+            );
+        }
+        Ok(found)
+    }
+}

@@ -1,0 +1,133 @@
+//! Notices that applications have started to use the target while a move was interrupted.
+//!
+//! Catching up would undo their writes, and on another server no alias shows that they have moved. So a running job keeps
+//! recording the time, and a later run looks for objects that are clearly younger. Only the target's clock is compared.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::commands::copy::collection_copy::CollectionCopy;
+use crate::commands::copy::collection_plan::CollectionPlan;
+use crate::commands::copy::job_settings::first;
+use crate::commands::listing::key_merge::KeyStream;
+use crate::commands::listing::keys::Keys;
+use crate::commands::live::handle::Fields;
+use crate::commands::receiver::Target;
+use crate::commands::session::Session;
+use crate::commands::session::notes::CATCH_UP;
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::journal::{Note, State};
+use crate::weaviate::{Client, Collection};
+
+/// When the job was last running, by the target's clock, in Unix milliseconds.
+const RUNNING_AT: Note<i64> = Note::named("running at");
+const INTERVAL: Duration = Duration::from_secs(30);
+/// How much later a write of the job itself may be stored, in milliseconds: one interval, 90 s for a batch in flight, and
+/// 60 s between the clocks of two nodes.
+const MARGIN: i64 = 180_000;
+
+/// Runs the job. If it will catch up in a collection or tenant of its own, records the time while it runs.
+pub(in crate::commands::copy) async fn with_heartbeat<T>(
+    member: &CollectionCopy<'_>,
+    run: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let Target {
+        session,
+        client,
+        folder,
+        ..
+    } = &member.target;
+    let request = &member.request;
+    let follows = request.sync.is_some() || CATCH_UP.is_in(&folder.state()?);
+    if !follows || request.merge && request.tenant_for_all.is_none() {
+        return run.await;
+    }
+    let Some(time) = server_time(session, client).await? else {
+        return run.await;
+    };
+    let offset = time - Timestamp::now().as_millisecond();
+    let record = || {
+        let now = Timestamp::now().as_millisecond() + offset;
+        folder
+            .update_state(|state| RUNNING_AT.set(state, &now))
+            .map(drop)
+    };
+    record()?;
+    tokio::select! {
+        outcome = run => outcome,
+        never = repeat(session, record) => match never {},
+    }
+}
+
+/// A failure must not end the job here: writes may be blocked.
+async fn repeat(session: &Session, record: impl Fn() -> Result<()>) -> Infallible {
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        if let Err(error) = record() {
+            session.warn(&format!("cannot record that the job is running: {error}"));
+        }
+    }
+}
+
+async fn server_time(session: &Session, client: &Client) -> Result<Option<i64>> {
+    session.server_handle(client).server_time().await
+}
+
+/// Refuses to continue a move if others have written to a target since its last run, unless the user passes `--moved`.
+pub(in crate::commands::copy) async fn check_targets_unused(
+    session: &Session,
+    group: &[CollectionPlan],
+    state: &State,
+) -> Result<()> {
+    // After the switch of an alias, the job expects such writes and keeps them.
+    let is_switched = group.iter().any(|it| it.target.is_alias_already_switched());
+    let Some(last) = RUNNING_AT
+        .of(state)?
+        .filter(|_| !is_switched && !session.is_moved)
+    else {
+        return Ok(());
+    };
+    // The record of a standby tells exactly what others have written.
+    let watched = || group.iter().filter(|it| !it.is_standby);
+    let since = last.saturating_add(MARGIN);
+    let now = server_time(session, &first(group)?.ends.target).await?;
+    if now.is_some_and(|now| now < since) {
+        return Ok(());
+    }
+    for planned in watched() {
+        let count = count_written(session, planned, since).await?;
+        if count > 0 {
+            let what = format!("others have written {}", counted(count, "object"));
+            return Err(in_use(planned, state, &what));
+        }
+    }
+    Ok(())
+}
+
+/// The number of objects in active tenants of the target that were created or changed after this time.
+async fn count_written(session: &Session, planned: &CollectionPlan, since: i64) -> Result<u64> {
+    let Collection::Found(found) = &planned.target.current_collection else {
+        return Ok(0);
+    };
+    let policy = session.context().policy;
+    let tenants = planned.active_in_target(session, found).await?;
+    let live = planned.target.collection_handle(session, found);
+    let source = live.source(Fields::Keys, tenants);
+    let (mut keys, mut count) = (Keys::of(&policy, &source), 0);
+    while let Some((_, times)) = keys.next().await? {
+        count += u64::from(times.updated > since);
+    }
+    Ok(count)
+}
+
+fn in_use(planned: &CollectionPlan, state: &State, what: &str) -> Error {
+    let (name, job) = (&planned.request.name, &state.job);
+    let message =
+        format!("{what} to `{name}` since job {job} was interrupted, and the job may undo that");
+    Error::new(Kind::Mismatch, message)
+        .with_kept(format!("`{name}` was not changed"))
+        .with_hint(format!("run `elysiactl jobs cancel {job}` to keep their changes, or pass --moved to continue anyway"))
+}

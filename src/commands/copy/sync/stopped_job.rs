@@ -1,0 +1,70 @@
+//! Keeps the job of a stopped sync from blocking others. A copy in the other direction has the same names,
+//! so it would meet that job.
+
+use crate::commands::copy::cancel::cancel;
+use crate::commands::copy::collection_plan::Ends;
+use crate::commands::copy::job_settings::CHANGES_STANDBYS;
+use crate::commands::live::identity::as_source;
+use crate::commands::receiver::CreatedCollection;
+use crate::commands::session::Session;
+use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT, is_sync_job};
+use crate::commands::session::server::Server;
+use crate::error::{Error, Kind, Result};
+use crate::job::Identity;
+use crate::journal::JobFolder;
+
+/// Ends a job that was refused before its first write. Any other may have left something for the next sync to check.
+pub(in crate::commands::copy) fn close_refused(folder: &JobFolder, error: &Error) -> Result<()> {
+    let state = folder.state()?;
+    let is_refused = matches!(
+        error.kind(),
+        Kind::Mismatch | Kind::Declined | Kind::Incompatible
+    );
+    let has_written = CHANGES_STANDBYS.is_in(&state)
+        || REPLACES_A_JOB.is_in(&state)
+        || RESUME_COUNT.is_in(&state);
+    if !is_refused || has_written || !folder.obligations()?.is_empty() {
+        return Ok(());
+    }
+    folder.update_state(|state| {
+        state.is_done = true;
+        state.exit_code = Some(error.kind().exit_code());
+    })?;
+    folder.delete_journal()
+}
+
+/// Cancels the unfinished sync that writes from the target of this copy to its source, unless it creates a standby.
+pub(in crate::commands::copy) async fn cancel_opposite(
+    session: &Session,
+    identity: &Identity,
+    [source, target]: [&Server; 2],
+    ends: &Ends,
+) -> Result<()> {
+    let (from, to) = (Some(ends.source.address()), Some(ends.target.address()));
+    if session.is_dry_run || from == to {
+        return Ok(());
+    }
+    for state in session
+        .state
+        .unsettled_jobs()?
+        .into_iter()
+        .filter_map(|it| it.state.ok())
+    {
+        if !state.is_done
+            && is_sync_job(&state)
+            && state.spec.identity.is_about_the_same(identity)
+            && state.address.as_deref() == from
+            && as_source(&state)?.address.as_deref() == to
+        {
+            let folder = session.state.open_job(&state.job)?;
+            if CreatedCollection::all_of_job(&folder, &state)?.is_empty() {
+                session.warn(&format!(
+                    "job {}, an unfinished sync in the other direction, is cancelled",
+                    state.job
+                ));
+                cancel(session, target, source, folder, false).await?;
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,186 @@
+//! Decides whether both ends are still the collections of an unfinished copy.
+
+use crate::commands::copy::collection_plan::{CollectionPlan, Ends, RecordedEnds};
+use crate::commands::copy::migration::{left_blocked, target_in_use};
+use crate::commands::copy::{CopyOperation, CopyOptions};
+use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::live::identity::{
+    Marks, Resumption, Same, as_source, cannot_continue_error, decide_resumption,
+    holds_only_unfinished_batches, identify_activating_tenants, identify_collection,
+    is_vouched_for, record_source_move,
+};
+use crate::commands::live::obligations::{self, blocked_writes};
+use crate::commands::live::source::Inactive;
+use crate::commands::receiver::CreatedCollection;
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Restart, Result};
+use crate::job::{Identity, Member};
+use crate::model::{CollectionName, Definition};
+use crate::weaviate::Client;
+
+/// What the job knows about each collection.
+pub(super) fn known(earlier: &Earlier, requests: &[CopyOptions]) -> Result<Vec<RecordedEnds>> {
+    let mut definitions = match earlier.folder.definition()?.filter(|_| earlier.continues()) {
+        Some(text) => decode_definitions(text, &earlier.state.spec.identity)?.into_iter(),
+        None => Vec::new().into_iter(),
+    };
+    let owed = earlier.folder.obligations()?;
+    let known = |request: &CopyOptions| {
+        Ok(RecordedEnds {
+            is_claimed: CreatedCollection::creation_obligation(&owed, &request.name).is_some(),
+            activated: earlier.activated(&request.collection)?,
+            definition: definitions.next().map(Definition::parse).transpose()?,
+        })
+    };
+    requests.iter().map(known).collect()
+}
+
+impl CopyOperation<'_> {
+    /// Refuses another collection with the name of the source. Deactivates the tenants that the job has left active.
+    pub(super) async fn recognise_one_source(
+        &self,
+        member: Member,
+        request: &CopyOptions,
+        ends: &Ends,
+        earlier: &Earlier,
+    ) -> Result<()> {
+        let (session, is_continued) = (self.session, earlier.continues());
+        let (folder, state) = earlier.job();
+        let (client, name) = (&ends.source, &request.collection);
+        if !is_continued {
+            blocked_writes::mark_blocks_as_temporary(folder)?;
+        }
+        left_blocked::release(session, folder, client).await?;
+        let policy = session.context().policy;
+        let marks = Marks::read_for_copy_source(folder, name)?;
+        let same = match request.inactive {
+            Inactive::Activate => {
+                identify_activating_tenants(&policy, client, name, &marks, folder).await?
+            }
+            _ => identify_collection(&policy, client, name, &marks).await?,
+        };
+        let at_source = as_source(state)?;
+        if is_continued {
+            let has_committed = match &same {
+                Same::Unknown(_) => folder.open_store()?.job.tally_of(member).batches > 0,
+                _ => true,
+            };
+            match decide_resumption(session, (&at_source, client), &same, has_committed)? {
+                Resumption::AsItIs => {
+                    let end = (&**client, self.source.reached.as_ref());
+                    record_source_move(session, folder, end, name, &same).await?;
+                }
+                // Nothing was copied, so everything is read from the collection that is there now.
+                Resumption::PlanAgain => {}
+            }
+        }
+        if is_vouched_for(session, &at_source, client, &same)
+            || obligations::may_undo_changes(session, (folder, &at_source), (client, name), &same)
+                .await?
+        {
+            return obligations::undo_changes(session, folder, client, name).await;
+        }
+        match (
+            &same,
+            obligations::obligations_in_collection(folder, client, name)?.is_empty(),
+        ) {
+            (_, true) => Ok(()),
+            (Same::Unknown(_), _) if is_continued => Ok(()),
+            (Same::Unknown(doubt), _) => Err(obligations::cannot_undo_error(
+                state,
+                folder,
+                &doubt.to_string(),
+            )),
+            (Same::No(why), _) => Err(obligations::cannot_undo_error(state, folder, why)),
+            (Same::Yes(_), _) => Ok(()),
+        }
+    }
+}
+
+/// For a dry run: refuses, like the real run, an unfinished job whose collections were replaced or are in use.
+pub(super) async fn check_in_dry_run(
+    session: &Session,
+    group: &[CollectionPlan],
+    earlier: &Earlier,
+) -> Result<()> {
+    let (policy, is_continued) = (session.context().policy, earlier.continues());
+    let (folder, state) = earlier.job();
+    let check =
+        async |client: &Client, name: &CollectionName, marks: Marks| match identify_collection(
+            &policy, client, name, &marks,
+        )
+        .await?
+        {
+            Same::No(why) if marks.has_any_evidence() => Err(cannot_continue_error(state, &why)),
+            _ => Ok(()),
+        };
+    for planned in group.iter().filter(|it| !it.is_standby) {
+        let (request, ends) = (&planned.request, &planned.ends);
+        let (source, target) = (&request.collection, &request.name);
+        if is_continued {
+            check(
+                &ends.source,
+                source,
+                Marks::read_for_copy_source(folder, source)?,
+            )
+            .await?;
+        }
+        // A restart deletes the target that the job has created.
+        if is_continued || !state.spec.identity.merge && planned.target.collection_exists() {
+            check(&ends.target, target, Marks::read(folder, state, target)?).await?;
+        }
+    }
+    if is_continued {
+        target_in_use::check_targets_unused(session, group, state).await?;
+    }
+    Ok(())
+}
+
+/// Refuses another collection with the name of a target.
+pub(super) async fn recognise_targets(
+    session: &Session,
+    group: &[CollectionPlan],
+    earlier: &Earlier,
+) -> Result<Fate> {
+    let mut fate = Fate::Continues;
+    // The record of a standby identifies it.
+    for planned in group.iter().filter(|it| !it.is_standby) {
+        let holds_nothing_of_others = async |found: &Definition| {
+            let live = planned.target.collection_handle(session, found);
+            holds_only_unfinished_batches(&live, &earlier.folder, planned.target.member).await
+        };
+
+        if let replaced @ Fate::Replaced(_) = planned
+            .target
+            .decide_whether_earlier_job_continues(session, earlier, holds_nothing_of_others)
+            .await?
+        {
+            fate = replaced;
+        }
+    }
+    Ok(fate)
+}
+
+/// The definitions as a job records them: a single one as it is, several as a JSON array of texts.
+pub(super) fn encode_definitions<'a>(all: impl Iterator<Item = &'a Definition>) -> String {
+    let texts: Vec<&str> = all.map(Definition::text).collect();
+    match texts[..] {
+        [text] => text.to_owned(),
+        _ => serde_json::Value::from(texts).to_string(),
+    }
+}
+
+/// The texts of the definitions that a job has recorded.
+pub(in crate::commands) fn decode_definitions(text: String, job: &Identity) -> Result<Vec<String>> {
+    if !job.is_group() {
+        return Ok(vec![text]);
+    }
+    serde_json::from_str(&text).map_err(|cause| {
+        Error::new(
+            Kind::JournalDamaged,
+            "the job's record of its schemas is damaged",
+        )
+        .with_cause(cause)
+        .with_restart_hint(Restart::pass_to("start over"))
+    })
+}

@@ -1,0 +1,253 @@
+//! `backups check`: does every collection have a good archive that is new enough, and has the last run saved it?
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::catalog::{self, Absence, Choice, CollectionChoice, is_in_future, runs_not_superseded};
+use crate::commands::inventory::archived::Archived;
+use crate::commands::inventory::listing::none_at;
+use crate::commands::inventory::loss::Shrinkage;
+use crate::commands::inventory::source_history::GroupHistory;
+use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::{Scope, accept_command, describe};
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::job::JobId;
+use crate::model::Selector;
+
+/// The last good archive of a collection.
+#[derive(Clone, Debug)]
+pub struct Freshness {
+    /// The collection.
+    pub collection: String,
+    /// The label or the address of its cluster; empty if no archive names it.
+    pub cluster: String,
+    /// The last archive that holds the whole collection; `None` if there is none.
+    pub last: Option<Archived>,
+    /// True if it is new enough.
+    pub is_fresh: bool,
+}
+
+/// A collection as `backups check` judges it.
+pub(crate) struct CheckedCollection {
+    pub freshness: Freshness,
+    /// The collections in its archives, which differ from its name if that is an alias.
+    pub archived: BTreeSet<String>,
+    /// The id of the last run that has meant it, if there is no good archive from that run or from a later time.
+    pub missed_by: Option<String>,
+    /// The damage in the roles and users of that run.
+    pub damage: Option<String>,
+}
+
+/// What `backups check` judges.
+#[derive(Default)]
+pub(crate) struct CheckedScope {
+    pub scope: Scope,
+    /// The server that is meant if `scope` names none and this one has archives.
+    pub own_server: Option<String>,
+    pub exclude: Vec<String>,
+}
+
+/// The last good archive of each collection and cluster, and whether it is at most `max_age` old at the time `now`.
+pub fn check_fresh(
+    session: &Session,
+    from: &Path,
+    scope: &Scope,
+    max_age: Duration,
+    now: Timestamp,
+) -> Result<Vec<Freshness>> {
+    let scope = CheckedScope {
+        scope: scope.clone(),
+        ..CheckedScope::default()
+    };
+    let checked = check_collections(session, from, &scope, max_age, now)?;
+    Ok(checked.into_iter().map(|it| it.freshness).collect())
+}
+
+/// Like [`check_fresh`], with more to select by and more results.
+pub(crate) fn check_collections(
+    session: &Session,
+    from: &Path,
+    CheckedScope {
+        scope,
+        own_server,
+        exclude,
+    }: &CheckedScope,
+    max_age: Duration,
+    now: Timestamp,
+) -> Result<Vec<CheckedCollection>> {
+    let stock = Stock::read(session, from)?;
+    let holdings = &stock.holdings;
+    stock.listing.warn(session);
+    if holdings.archives.is_empty() && holdings.runs.is_empty() && scope.collections.is_empty() {
+        return Err(none_at(&*stock.storage));
+    }
+    let selector = Selector {
+        names: scope.collections.clone(),
+        all: scope.collections.is_empty(),
+        exclude: exclude.clone(),
+        with_references: false,
+    };
+    let mut servers = BTreeSet::from_iter(holdings.servers());
+    servers.extend(holdings.runs.iter().map(|run| run.cluster.as_str()));
+    let own = own_server.as_deref().filter(|it| servers.contains(it));
+    if let Some(server) = scope.cluster.as_deref().or(own) {
+        servers = BTreeSet::from([server]);
+    }
+    let choices = Vec::from_iter(servers.iter().map(|it| catalog::choose(holdings, it)));
+    // A collection that was never backed up has no fresh archive.
+    let as_stale = |error: Error| match error.kind() {
+        Kind::NotFound => error.with_kind(Kind::Difference),
+        _ => error,
+    };
+    stock
+        .listing
+        .check_cluster(scope.cluster.as_deref())
+        .map_err(as_stale)?;
+    stock
+        .check_names(&choices, &scope.collections)
+        .map_err(as_stale)?;
+    let (mut all, mut files) = (BTreeMap::new(), BTreeSet::new());
+    for choice in &choices {
+        let mut selected = choice.selected_collections(&selector);
+        selected.retain(|it| !(selector.all && choice.has_name_moved_to_other_collection(it.1)));
+        for (name, chosen) in &selected {
+            stock.check_readable(holdings, chosen)?;
+            let archives = choice.archives_by_name_or_alias(name).into_iter();
+            files.extend(archives.map(|at| &holdings.entry(at).file));
+            if let Some(Absence::Deleted { run, .. }) = chosen.absence {
+                let run = describe(&holdings.runs[run]);
+                session.warn(&format!("`{name}` was not on the server during {run}"));
+            }
+        }
+        for it in judge_collections(session, &stock, choice, &selected, max_age, now)? {
+            let Freshness {
+                collection,
+                cluster,
+                ..
+            } = &it.freshness;
+            all.insert((collection.clone(), cluster.clone()), it);
+        }
+    }
+    // Archives of earlier versions do not name their cluster: any newer one is about the same collection.
+    let named = all.keys().filter(|it| !it.1.is_empty());
+    let named = BTreeSet::from_iter(named.map(|it| it.0.clone()));
+    all.retain(|(collection, cluster), _| !cluster.is_empty() || !named.contains(collection));
+    for group in GroupHistory::all(&stock.listing, &*stock.storage, now) {
+        if group.has_any(|it| files.contains(&it.file)) {
+            group.warn_of_sources(session);
+        }
+    }
+    let mut losses = Vec::from_iter(holdings.losses.losses_that_keep_archives());
+    losses.dedup_by_key(|it| it.before);
+    for shrinkage in losses.into_iter().map(|it| Shrinkage::of(holdings, it)) {
+        if files.contains(&shrinkage.later.file) {
+            let accept = accept_command(&*stock.storage, [&shrinkage.earlier]);
+            session.warn(&format!(
+                "{shrinkage}; that archive is kept until you run `{accept}`"
+            ));
+        }
+    }
+    if all.is_empty() {
+        return Err(
+            Error::new(Kind::Difference, "no collection is left to check")
+                .with_hint("run `elysiactl backups ls` for a list of archives"),
+        );
+    }
+    Ok(all.into_values().collect())
+}
+
+pub(in crate::commands) fn is_recent(start: Timestamp, max_age: Duration, now: Timestamp) -> bool {
+    let age = now.duration_since(start);
+    !is_in_future(start, now) && (age.is_negative() || age.unsigned_abs() <= max_age)
+}
+
+/// Judges the archives that are chosen for these collections.
+pub(super) fn judge_collections(
+    session: &Session,
+    stock: &Stock,
+    choice: &Choice<'_>,
+    selected: &[(&str, &CollectionChoice<'_>)],
+    max_age: Duration,
+    now: Timestamp,
+) -> Result<Vec<CheckedCollection>> {
+    let (holdings, runs) = (&stock.holdings, &stock.holdings.runs);
+    let is_recent = |start| is_recent(start, max_age, now);
+    let over = runs_that_are_over(session, choice, is_recent);
+    let mut damage = BTreeMap::new();
+    for run in runs_not_superseded(over.iter().rev().map(|at| &runs[*at]), |_| true) {
+        match run.check_attachments(&*stock.storage) {
+            Err(error) if error.kind() == Kind::Difference => {
+                drop(damage.insert(&run.id, error.to_string()))
+            }
+            checked => checked?,
+        }
+    }
+    // The archives of an old run may have been retired.
+    let is_expected = |(name, chosen): &&(&str, &CollectionChoice<'_>)| {
+        chosen.expected_by.map(|at| &runs[at]).is_none_or(|run| {
+            is_recent(run.started)
+                || run
+                    .find_collection(name)
+                    .is_some_and(|it| it.archive.is_none())
+        })
+    };
+    let judge = |(name, chosen): &(&str, &CollectionChoice<'_>)| {
+        let archives = choice.archives_by_name_or_alias(name);
+        let entries = || {
+            archives
+                .iter()
+                .chain(&chosen.archives)
+                .map(|at| holdings.entry(*at))
+        };
+        let meant = chosen.meant_by.iter().rfind(|it| over.contains(it));
+        let missed = meant.filter(|run| {
+            chosen
+                .newest
+                .is_none_or(|at| holdings.timeline.is_archive_older_than_run(at, **run))
+        });
+        let last = chosen.newest.map(|at| stock.listing.archives[at].clone());
+        let names_server =
+            !chosen.meant_by.is_empty() || entries().any(|it| !it.cluster.is_empty());
+        CheckedCollection {
+            archived: entries().map(|it| it.collection.clone()).collect(),
+            missed_by: missed.map(|at| runs[*at].id.clone()),
+            damage: meant.and_then(|at| damage.get(&runs[*at].id).cloned()),
+            freshness: Freshness {
+                collection: (*name).to_owned(),
+                cluster: if names_server { choice.server } else { "" }.to_owned(),
+                is_fresh: missed.is_none()
+                    && last
+                        .as_ref()
+                        .is_some_and(|it| is_recent(it.entry.timestamp)),
+                last,
+            },
+        }
+    };
+    Ok(selected.iter().filter(is_expected).map(judge).collect())
+}
+
+/// The runs that will save nothing more unless they are resumed. A run without an end may still work on another
+/// machine, until the next one starts or it is too old.
+fn runs_that_are_over(
+    session: &Session,
+    choice: &Choice<'_>,
+    is_recent: impl Fn(Timestamp) -> bool,
+) -> BTreeSet<usize> {
+    let was_killed_here = |id: &str| {
+        let own = JobId::parse(id).ok();
+        let own = own.filter(|id| session.state.run_folder(id).exists());
+        own.is_some_and(|id| matches!(session.state.is_run_locked(&id), Ok(false)))
+    };
+    let (mut over, mut later) = (BTreeSet::new(), BTreeSet::new());
+    for (rank, run) in choice.full_backup_runs().rev() {
+        let is_last = later.insert(&run.selector);
+        if run.end.is_some() || !is_last || !is_recent(run.started) || was_killed_here(&run.id) {
+            over.insert(rank);
+        }
+    }
+    over
+}

@@ -1,0 +1,11 @@
+//! Makes sure that searches find what a job has written.
+//!
+//! A server can store an object and leave it out of its indexes. These modules wait for the indexes, search for the
+//! written objects, have the missed ones indexed again, and train the vector compression.
+
+mod findability;
+mod search_progress;
+pub(super) mod searchable;
+pub(super) mod state;
+pub(super) mod training;
+mod vanished_objects;

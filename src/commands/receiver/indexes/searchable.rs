@@ -1,0 +1,626 @@
+//! The stage `MakeSearchable` of a restore or a copy, which makes sure that applications find every written object.
+//!
+//! The stage waits for the server's indexing queues, searches for the written objects if some may be missing from the
+//! indexes, and has the missed ones indexed or written again. The indexes are flushed first, so that a later crash of
+//! the server takes nothing away from what the check has seen. The stage can run several times in a job; after its
+//! first run in an attempt, it checks only what was written since. The searches themselves are in `live::indexes`, and
+//! the verdict in `findability`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::archive::Training;
+use crate::commands::listing::key_merge::{KeyStream, Next};
+use crate::commands::listing::versions::{Version, VersionReader, Versions};
+use crate::commands::live::indexes::{
+    FillProgress, Findings, IndexCheck, MAX_MENDS, Miss, RepairRounds, UNREACHED_BY_SEARCH,
+    UNSTABLE_INDEX_MESSAGE, keys_of_misses,
+};
+use crate::commands::live::tenants::paused;
+use crate::commands::receiver::Target;
+use crate::commands::receiver::indexes::findability::Findability;
+use crate::commands::receiver::indexes::search_progress::SearchProgress;
+use crate::commands::receiver::indexes::state::RecentWrites;
+use crate::commands::session::Running;
+use crate::commands::session::notes::SKIPS_INDEX_WAIT;
+use crate::error::{Error, Reaction, Result};
+use crate::event::Event;
+use crate::model::{Key, ObjectId, Tenant};
+use crate::weaviate::{Index, Recognise};
+
+/// The number of objects that are indexed again between two checks that the target is still the job's collection.
+const OBJECTS_PER_REINDEX_GROUP: usize = 4_000;
+
+/// What the stage `MakeSearchable` needs from the restore or the copy that has written the objects: their keys, and a
+/// way to write them again.
+pub(in crate::commands) trait IndexStageJob: Sync {
+    /// The keys of all objects that the job has written to the target. The stage asks for them only if it checks or
+    /// reindexes the objects.
+    fn written_keys(&self) -> Running<'_, &Versions>;
+
+    /// True while only the job uses the target. False once applications may use the collection, even if no alias leads
+    /// to it.
+    fn is_only_writer(&self) -> bool {
+        true
+    }
+
+    /// How far the quantizers (vector compression) of the source are trained; `None` if the stage must not train those
+    /// of the target.
+    fn source_training_state(&self) -> Result<Option<Training>> {
+        Ok(None)
+    }
+
+    /// True if the job itself later copies the objects that the target lacks, so that the stage ignores missing
+    /// objects. The job's written keys then include deleted and refused objects.
+    fn copies_missing_objects_itself(&self) -> bool {
+        false
+    }
+
+    /// Tells the job that these objects are about to be indexed again, which gives them new update times. The keys are
+    /// sorted.
+    fn before_reindexing<'s>(&'s self, _: &'s [Key]) -> Running<'s, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Writes the objects with these sorted keys to the target again, from the job's source.
+    fn write_again_from_source<'s>(&'s self, _: &'s [Key]) -> Running<'s, ()> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+impl Target<'_> {
+    /// Makes sure that searches find the written objects, in all tenants of the target or `only` in some, and records
+    /// the result in the job's state. A later call in the same attempt checks only the objects that were written since.
+    pub fn make_searchable<'s>(
+        &'s self,
+        writer: &'s dyn IndexStageJob,
+        only: Option<BTreeSet<Tenant>>,
+    ) -> Running<'s, ()> {
+        Box::pin(async move {
+            let recent = self.indexing.recent.lock().clone();
+            let (only, keys) = match recent {
+                None => (only, None),
+                Some(RecentWrites { keys: None, .. }) => return Ok(()),
+                Some(RecentWrites { tenants, keys }) => (Some(tenants), keys),
+            };
+            let mut stage = self.open_index_stage(writer, keys.as_deref()).await?;
+            if keys.is_none() {
+                stage.result = Findability::default();
+                let end_pause = || {
+                    Box::pin(paused::activate_paused_tenants(
+                        &self.folder,
+                        &self.client,
+                        &self.name,
+                    ))
+                };
+                stage
+                    .check
+                    .live
+                    .policy
+                    .run("activate tenants", end_pause)
+                    .await?;
+                Box::pin(stage.load_total_and_progress()).await?;
+            }
+            for mut window in self.tenant_windows().await? {
+                window.retain(|it| {
+                    *it == Tenant::NONE || only.as_ref().is_none_or(|only| only.contains(it))
+                });
+                if !window.is_empty() {
+                    let tenants = window.iter().cloned().collect();
+                    self.with_tenants_active(
+                        &window,
+                        Box::pin(stage.check_and_repair_tenants(&tenants)),
+                    )
+                    .await?;
+                }
+            }
+            stage.searched.save()?;
+            stage.record_result()?;
+            self.indexing.mender.forget_outages()?;
+            *self.indexing.recent.lock() = Some(RecentWrites::default());
+            Ok(())
+        })
+    }
+
+    /// Makes sure that searches find the written objects in these tenants, which the caller keeps active. Adds the
+    /// findings to those that the job has recorded.
+    pub fn make_searchable_in_active_tenants<'s>(
+        &'s self,
+        writer: &'s dyn IndexStageJob,
+        tenants: &'s BTreeSet<Tenant>,
+    ) -> Running<'s, ()> {
+        Box::pin(async move {
+            let mut stage = self.open_index_stage(writer, None).await?;
+            stage.check_and_repair_tenants(tenants).await?;
+            stage.record_result()
+        })
+    }
+
+    /// Checks that the target is still the job's collection, and prepares a run of the stage `MakeSearchable` with its
+    /// current schema. If `recent` is given, that run checks only these keys.
+    async fn open_index_stage<'s>(
+        &'s self,
+        writer: &'s dyn IndexStageJob,
+        recent: Option<&'s Versions>,
+    ) -> Result<IndexStage<'s>> {
+        let policy = self.session.context().policy;
+        let look = async || {
+            let (same, definition) = tokio::join!(self.guard.check(), self.fetch_current_schema());
+            same.and(definition)
+        };
+        let definition = policy.run("check the collection", look).await?;
+        self.indexing.mender.follow(&definition)?;
+        let check = IndexCheck::new(self.session, self.client.clone(), definition)?;
+        if recent.is_some() {
+            // The writes of applications may be blocked by now, so the check ignores the rate limit.
+            check.live.rate.lift();
+        }
+        Ok(IndexStage {
+            check,
+            result: self.read_findability()?,
+            searched: SearchProgress::never_saved(self),
+            done: 0,
+            total: None,
+            refilled: 0,
+            target: self,
+            writer,
+            recent,
+        })
+    }
+}
+
+/// One run of the stage `MakeSearchable` for one target: it searches for the written objects, repairs the indexes and
+/// collects the findings.
+struct IndexStage<'a> {
+    target: &'a Target<'a>,
+    writer: &'a dyn IndexStageJob,
+    /// If set, the keys that were written since the stage last ran. Only these are checked, and not all written
+    /// objects.
+    recent: Option<&'a Versions>,
+    check: IndexCheck<'a>,
+    result: Findability,
+    searched: SearchProgress<'a>,
+    /// The number of written objects in the tenants that are already checked.
+    done: u64,
+    /// The number of objects to check in all tenants, if they were counted.
+    total: Option<u64>,
+    /// The number of objects that were missing from an index and have been repaired.
+    refilled: u64,
+}
+
+impl<'a> IndexStage<'a> {
+    /// If the job must search for its objects, counts them and loads how far an earlier attempt has come with the
+    /// search.
+    async fn load_total_and_progress(&mut self) -> Result<()> {
+        if self.target.needs_search_check()? {
+            let total = self.keys_to_check().await?.count().await?;
+            self.searched = SearchProgress::open(self.target, total).await?;
+            self.total = Some(total);
+        }
+        Ok(())
+    }
+
+    /// Makes the written objects of these active tenants searchable. Resolves the doubts and waits for the indexing
+    /// queues; then searches and repairs in rounds, until a round repairs nothing or the rounds stop converging.
+    async fn check_and_repair_tenants(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        let target = self.target;
+        let mender = &self.target.indexing.mender;
+        let mut doubted = mender.doubted();
+        doubted.retain(|key| tenants.contains(&key.tenant));
+        if !doubted.is_empty() {
+            self.searched.reset_for_tenants(tenants)?;
+            self.prepare_for_reindexing(&doubted).await?;
+            Box::pin(self.check.repair_interrupted_writes(mender, &doubted)).await?;
+        }
+        if SKIPS_INDEX_WAIT.of(&target.folder.state()?)? == Some(true) {
+            self.check.flush_indexes(tenants).await?;
+            if let Some(queued) = self.check.queued_vector_count(tenants).await? {
+                *self.result.queued.get_or_insert(0) += queued;
+                return Ok(());
+            }
+        }
+        Box::pin(self.drain_index_queues_of_all_replicas(tenants)).await?;
+        if mender.outages() > Some(0) {
+            self.searched.reset_for_tenants(tenants)?;
+        }
+        if self.recent.is_none() {
+            // In a later run of the stage, writes may be blocked, and the job only repeats those of applications.
+            self.check.note_unsettled_writes();
+        }
+        let before = self.result.clone();
+        let progress = &target.session.policy.progress;
+        let mut may_repeat = true;
+        let mut rounds = RepairRounds::default();
+        let done = self.done;
+        // A repair can make other objects unreachable in a graph index, so only a round without repairs counts.
+        for round in 0.. {
+            let retries = progress.retries();
+            let mended = self.result.mended;
+            let refilled = self.refilled;
+            self.result.unfindable.clone_from(&before.unfindable);
+            (self.result.cut_off, self.done) = (before.cut_off, done);
+            self.result.absent.clone_from(&before.absent);
+            self.check.forget_reachable_ids();
+            let mut is_changed = Box::pin(self.reindex_unreachable_objects(tenants)).await?;
+            if target.needs_search_check()? {
+                is_changed |= Box::pin(self.search_for_all_and_repair(tenants, round == 0)).await?;
+            }
+            let is_stable = self.result.mended == mended;
+            let is_last =
+                is_stable || !rounds.is_another_round_worthwhile(self.result.mended - mended);
+            if is_last {
+                is_changed |= Box::pin(self.train_quantizers(tenants)).await?;
+            }
+            if is_changed {
+                self.check.flush_indexes(tenants).await?;
+            }
+            if is_last && !is_stable && self.refilled > refilled {
+                self.result
+                    .gaps
+                    .failures
+                    .insert(UNSTABLE_INDEX_MESSAGE.to_owned());
+            } else if is_last && !is_stable {
+                let note = format!("after each repair, other objects are {UNREACHED_BY_SEARCH}");
+                self.check.note_gap(note);
+            }
+            // A crash of the server between a change and its flush may undo the change.
+            let may_be_undone = is_stable && is_changed && progress.retries() > retries;
+            if is_last && !(may_be_undone && std::mem::take(&mut may_repeat)) {
+                break;
+            }
+            self.searched.reset_for_tenants(tenants)?;
+        }
+        Ok(())
+    }
+
+    /// Has the server train the target's quantizers (vector compression) in these tenants, if the job has created the
+    /// collection and the stage runs for the first time. Returns true if that has updated the schema.
+    async fn train_quantizers(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        let target = self.target;
+        let trainer = target.quantizer_trainer(&self.check.live.definition)?;
+        let Some(trainer) = trainer.filter(|_| self.recent.is_none()) else {
+            return Ok(false);
+        };
+        let source = self.writer.source_training_state()?;
+        let is_created = target.is_created_and_unreleased()?;
+        let Some(source) = source.filter(|_| is_created) else {
+            return Ok(false);
+        };
+        let outcome = trainer
+            .train(&source, Some(tenants), FillProgress::Wholly)
+            .await?;
+        outcome
+            .notes
+            .into_iter()
+            .for_each(|it| self.check.note_gap(it));
+        if outcome.is_changed {
+            self.check.announce_again();
+        }
+        Ok(outcome.is_changed)
+    }
+
+    /// Waits until the indexing queues of all replicas are empty. A node that is down reports no queue, so the wait is
+    /// repeated until it passes without an outage. If an outage may have left gaps in a replica that cannot be
+    /// searched, all written objects are indexed again.
+    async fn drain_index_queues_of_all_replicas(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        let check = &self.check;
+        let mender = &self.target.indexing.mender;
+        let Some(tenant) = tenants.first() else {
+            return Ok(());
+        };
+        let look = || {
+            check
+                .live
+                .policy
+                .run("check the nodes", || mender.look_at_nodes(tenant))
+        };
+        let mut outages = look().await?;
+        let mut mended = 0;
+        loop {
+            let is_flushed = check.drain_queue_and_flush(tenants).await?;
+            let now = look().await?;
+            if std::mem::replace(&mut outages, now) != now {
+                continue;
+            }
+            let is_unseen = outages > mended && check.has_unchecked_replicas();
+            if !is_unseen || is_flushed && !check.can_crash_lose_queued_vectors(tenants).await? {
+                return Ok(());
+            }
+            self.reindex_all_written_objects(tenants).await?;
+            mended = outages;
+        }
+    }
+
+    /// Has every object that the job has written to these tenants indexed again. This is the remedy if any of them may
+    /// be missing from the indexes of a replica that cannot be searched.
+    async fn reindex_all_written_objects(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        let target = self.target;
+        let policy = &self.check.live.policy;
+        target.session.reporter.event(&Event::Note(&format!(
+            "a node may have restarted before its indexes of `{}` were flushed, so every written \
+             object is indexed again; with the address of each node (--node-url; --target-node-url \
+             for a copy), only the missing ones would be",
+            target.name
+        )));
+        let mut keys = KeysInTenants::new(self.keys_to_check().await?, tenants);
+        loop {
+            let mut some = Vec::new();
+            while some.len() < OBJECTS_PER_REINDEX_GROUP
+                && let Some((key, ())) = keys.next().await?
+            {
+                some.push(key);
+            }
+            if some.is_empty() {
+                return Ok(());
+            }
+            policy
+                .run("check the collection", || target.guard.check())
+                .await?;
+            if target.rules.merge || !target.is_created_and_unreleased()? {
+                // Objects that the job has found equal stay untouched.
+                some = Box::pin(
+                    self.check
+                        .keys_updated_since(&some, target.indexing.mender.watches_since()),
+                )
+                .await?;
+            }
+            self.prepare_for_reindexing(&some).await?;
+            self.check
+                .index_again(&target.indexing.mender, &some)
+                .await?;
+        }
+    }
+
+    /// The keys that this run of the stage checks: those written since its last run, or all that the job has written.
+    async fn keys_to_check(&self) -> Result<&'a Versions> {
+        match self.recent {
+            Some(recent) => Ok(recent),
+            None => self.writer.written_keys().await,
+        }
+    }
+
+    /// Prepares for indexing these objects again, which rewrites them with their references: records the writes,
+    /// activates their tenants in the referenced collections, and tells the job. Those tenants stay active until others
+    /// must be activated in their place.
+    async fn prepare_for_reindexing(&self, keys: &[Key]) -> Result<()> {
+        self.target.inactive.record_intended_writes(keys)?;
+        let tenants = Vec::from_iter(keys.iter().map(|it| it.tenant.clone()));
+        self.target
+            .activate_tenants_in(&self.target.referred, &tenants)
+            .await?;
+        self.writer.before_reindexing(keys).await
+    }
+
+    /// True if the job has created the target collection, and nothing shows that applications use it.
+    async fn is_unused_by_applications(&self) -> Result<bool> {
+        let target = self.target;
+        let server = self.check.live.server();
+        Ok(self.writer.is_only_writer()
+            && target.is_created_and_unreleased()?
+            && !server.is_behind_alias(&target.name).await?)
+    }
+
+    /// Searches once for every written object of these tenants that has not been found yet, and repairs those that are
+    /// missed. `is_first` is true in the first round. Returns true if any object needed a repair.
+    async fn search_for_all_and_repair(
+        &mut self,
+        tenants: &BTreeSet<Tenant>,
+        is_first: bool,
+    ) -> Result<bool> {
+        let target = self.target;
+        let written = self.keys_to_check().await?;
+        if !target.client.has_grpc() {
+            let policy = target.session.context().policy;
+            policy
+                .run("check gRPC", || target.confirm_grpc_reaches_same_server())
+                .await?;
+        }
+        let mut keys = KeysInTenants::new(written, tenants);
+        let mut is_changed = false;
+        keys.found = self.searched.last_found_keys(tenants);
+        self.check.set_progress(
+            self.done + keys.count_found_earlier(written).await?,
+            self.total,
+        );
+        loop {
+            let check = &self.check;
+            let searched = &mut self.searched;
+            let mut on_found = |keys: &[Key]| {
+                let gaps = check.gaps();
+                if is_changed || !gaps.failures.is_empty() || !gaps.refusals.is_empty() {
+                    return Ok(());
+                }
+                searched.add_found_keys(keys, gaps.notes)
+            };
+            let Some(found) = Box::pin(check.next_findings(&mut keys, &mut on_found)).await? else {
+                break;
+            };
+            self.searched.reset_for_tenants(tenants)?;
+            Box::pin(self.repair_missed_objects(found, is_first)).await?;
+            is_changed = true;
+        }
+        self.done += keys.seen;
+        Ok(is_changed)
+    }
+
+    /// Checks the objects that were indexed again, because that can leave an object unreachable in a graph index, and
+    /// has the unreachable ones indexed once more. Returns true if there were any.
+    async fn reindex_unreachable_objects(&mut self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        let check = &self.check;
+        let mender = &self.target.indexing.mender;
+        let mut is_changed = false;
+        let mut keys = mender.indexed_again(tenants);
+        for attempt in 0..MAX_MENDS {
+            let mut misses = check.find_unreachable_objects(&keys).await?;
+            misses.retain(|it| attempt == 0 || it.is_worth_rewriting_again());
+            keys = keys_of_misses(&misses);
+            if keys.is_empty() {
+                break;
+            }
+            self.searched.reset_for_tenants(tenants)?;
+            self.prepare_for_reindexing(&keys).await?;
+            check.index_again(mender, &keys).await?;
+            check.wait_for_indexing_queue(tenants).await?;
+            is_changed = true;
+        }
+        mender.forget_indexed_again(tenants);
+        Ok(is_changed)
+    }
+
+    /// Repairs the objects that one search has missed or found absent, and adds the outcome to the result. Missed
+    /// objects are indexed again. If the job has created the target and no application uses it, objects that stay
+    /// missed, or that a restart of the server may have lost, are written again from the source.
+    async fn repair_missed_objects(&mut self, found: Findings, is_first: bool) -> Result<()> {
+        let target = self.target;
+        let check = &self.check;
+        let mender = &self.target.indexing.mender;
+        let policy = target.session.context().policy;
+        let mut misses = check.confirm_misses(found.misses, Duration::ZERO).await?;
+        let holes = |misses: &[Miss]| misses.iter().filter(|it| !it.is_cut_off).count();
+        let holes_before = holes(&misses);
+        let missed = keys_of_misses(&misses);
+        let mut lost = found.absent;
+        lost.retain(|_| !self.writer.copies_missing_objects_itself());
+        policy
+            .run("check the collection", || target.guard.check())
+            .await?;
+        if !missed.is_empty() {
+            let mut around = found.around;
+            around.retain(|key| missed.binary_search(key).is_err());
+            around.sort();
+            // Another replica has other gaps in the same batches. Any update can make an object unreachable, above all
+            // in a geo index.
+            let has_holes = misses
+                .iter()
+                .any(|it| !it.is_cut_off && !matches!(it.index, Index::Geo(_)));
+            if !(has_holes && check.has_unchecked_replicas()) {
+                let mut cut_off = check.find_unreachable_objects(&around).await?;
+                cut_off.retain(|it| is_first || it.is_worth_rewriting_again());
+                around = keys_of_misses(&cut_off);
+            }
+            self.prepare_for_reindexing(&missed).await?;
+            self.prepare_for_reindexing(&around).await?;
+            check.index_again(mender, &around).await?;
+            misses = check.reindex_until_found(mender, misses, is_first).await?;
+        }
+        let mut cut_off: Vec<Miss> = misses.extract_if(.., |it| it.is_cut_off).collect();
+        let is_open = !(misses.is_empty() && lost.is_empty());
+        let may_write = is_open && !target.rules.merge && self.is_unused_by_applications().await?;
+        if !(may_write && target.server_may_have_restarted().await?) {
+            // Another program may have deleted the missing objects.
+            target.open_absent_keys()?.set(&lost, Version::Uncertain)?;
+            self.result.absent.add(&std::mem::take(&mut lost));
+        }
+        if may_write && !(misses.is_empty() && lost.is_empty()) {
+            self.result.lost += lost.len() as u64;
+            lost.extend(keys_of_misses(&misses));
+            lost.sort();
+            misses = self.delete_and_write_again(&lost, &misses).await?;
+        }
+        cut_off.extend(misses.extract_if(.., |it| it.is_cut_off));
+        let duplicates = cut_off.iter().map(|it| it.duplicates);
+        self.result.duplicates = duplicates.fold(self.result.duplicates, usize::max);
+        self.refilled += holes_before.saturating_sub(holes(&misses)) as u64;
+        let cut_off = keys_of_misses(&cut_off).len();
+        self.result.cut_off += cut_off as u64;
+        self.result.mended += missed
+            .len()
+            .saturating_sub(keys_of_misses(&misses).len() + cut_off)
+            as u64;
+        self.result.unfindable.add(&misses);
+        Ok(())
+    }
+
+    /// Deletes the `stuck` objects, which searches still miss after a repair, and writes all of `keys` again from the
+    /// source. Returns what searches miss afterwards.
+    async fn delete_and_write_again(&self, keys: &[Key], stuck: &[Miss]) -> Result<Vec<Miss>> {
+        let target = self.target;
+        let stuck = keys_of_misses(stuck);
+        if target.guard.knows_any(&mut stuck.iter()) {
+            let is_kept = |key: &Key| stuck.binary_search(key).is_err();
+            target
+                .guard
+                .update_marks(|marks| marks.witnesses.retain(|it| is_kept(&it.key)))?;
+        }
+        for key in &stuck {
+            let server = self.check.live.server();
+            match server.delete_everywhere(&target.name, key).await {
+                Err(error) if error.reaction() == Reaction::Forbidden => break,
+                deleted => deleted?,
+            }
+        }
+        self.writer.write_again_from_source(keys).await?;
+        self.check.note_unsettled_writes();
+        self.check.search_again(keys).await
+    }
+
+    /// Saves the findings of this run of the stage in the job's state, with the notes on what could not be checked.
+    fn record_result(mut self) -> Result<()> {
+        self.result.gaps.add(self.check.gaps());
+        self.result.gaps.notes.append(&mut self.searched.notes);
+        self.result.unmended = self.target.indexing.mender.unmended();
+        self.target.record_findability(&self.result)
+    }
+}
+
+/// A stream of the written keys that belong to some tenants, without those that searches have already found.
+struct KeysInTenants<'a> {
+    keys: VersionReader<'a>,
+    tenants: &'a BTreeSet<Tenant>,
+    /// For each tenant, the last key that searches have already found. The stream skips the keys up to and including
+    /// that one.
+    found: BTreeMap<Tenant, Key>,
+    /// The number of the tenants' keys that the stream has read so far, including the skipped ones.
+    seen: u64,
+}
+
+impl<'a> KeysInTenants<'a> {
+    fn new(all: &'a Versions, tenants: &'a BTreeSet<Tenant>) -> Self {
+        let end_of = |tenant: &Tenant| Key::of(ObjectId::MAX).in_tenant(tenant);
+        // The first tenant's name without its last letter sorts shortly before that name.
+        let before = tenants.first().and_then(Tenant::name).map(|name| {
+            let mut letters = name.chars();
+            letters.next_back();
+            end_of(&Tenant::named(letters.as_str()))
+        });
+        let keys = all.between(before, tenants.last().map(end_of));
+        KeysInTenants {
+            found: BTreeMap::new(),
+            seen: 0,
+            keys,
+            tenants,
+        }
+    }
+
+    fn was_found_earlier(&self, key: &Key) -> bool {
+        self.found.get(&key.tenant).is_some_and(|last| key <= last)
+    }
+
+    /// Counts the keys of the tenants that the stream skips, because searches have already found their objects.
+    async fn count_found_earlier(&self, all: &Versions) -> Result<u64> {
+        let mut keys = KeysInTenants::new(all, self.tenants);
+        let mut count = 0;
+        if self.tenants.iter().any(|it| self.found.contains_key(it)) {
+            while let Some((key, ())) = keys.next().await? {
+                count += u64::from(self.was_found_earlier(&key));
+            }
+        }
+        Ok(count)
+    }
+}
+
+impl KeyStream for KeysInTenants<'_> {
+    type Value = ();
+    type Error = Error;
+
+    async fn next(&mut self) -> Next<(), Error> {
+        while let Some((key, _)) = self.keys.next().await? {
+            let is_wanted = self.tenants.contains(&key.tenant);
+            self.seen += u64::from(is_wanted);
+            if is_wanted && !self.was_found_earlier(&key) {
+                return Ok(Some((key, ())));
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,170 @@
+//! Tracks what a job must know to check the indexes of its target: which objects it has written since the last check,
+//! and whether the server may have restarted.
+//!
+//! A crash of the server can leave objects stored but missing from the indexes. This module decides whether that may
+//! have happened, and so whether the job must search for its objects. The searches and repairs are in `searchable`.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
+
+use crate::commands::compare::verify::stage;
+use crate::commands::listing::versions::{Version, Versions};
+use crate::commands::live::indexes::open_mender;
+use crate::commands::receiver::{CreatedCollection, Target};
+use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT};
+use crate::error::Result;
+use crate::journal::JobFolder;
+use crate::model::{Definition, Key, Tenant};
+use crate::sync::Mutex;
+use crate::weaviate::{Client, Mender, Uptime};
+
+/// What one attempt of a job knows about the indexes of one target collection, and about its own writes since it last
+/// checked them.
+pub(in crate::commands) struct IndexingState {
+    /// Records the writes whose outcome is unknown, and has their objects indexed again.
+    pub mender: Arc<Mender>,
+    /// The server's uptime before the first write, by which a later restart is detected. Read only under a rate limit.
+    uptime: OnceLock<Option<Uptime>>,
+    /// What the job has written since the stage `MakeSearchable` last ran; `None` until that stage has run in this
+    /// attempt.
+    pub(super) recent: Mutex<Option<RecentWrites>>,
+    /// False once the job's folder is known to hold no saved progress of the search check, so that a write need not
+    /// discard any.
+    pub(super) may_have_searched: Mutex<bool>,
+}
+
+/// The tenants and keys of the objects that a job has written since the stage `MakeSearchable` last ran. The next run
+/// of that stage checks only these.
+#[derive(Clone, Default)]
+pub(super) struct RecentWrites {
+    pub tenants: BTreeSet<Tenant>,
+    /// The file with the keys of the written objects; `None` if nothing was written.
+    pub keys: Option<Arc<Versions>>,
+}
+
+impl IndexingState {
+    pub fn open(
+        client: &Arc<Client>,
+        folder: &Arc<JobFolder>,
+        definition: &Definition,
+    ) -> Result<Self> {
+        Ok(IndexingState {
+            mender: open_mender(client, folder, definition)?,
+            uptime: OnceLock::new(),
+            recent: Mutex::default(),
+            may_have_searched: Mutex::new(true),
+        })
+    }
+}
+
+impl Target<'_> {
+    /// True if the job has created the target collection and has not yet handed it over to the user.
+    pub(in crate::commands::receiver) fn is_created_and_unreleased(&self) -> Result<bool> {
+        Ok(
+            CreatedCollection::creation_obligation(&self.folder.obligations()?, &self.name)
+                .is_some(),
+        )
+    }
+
+    /// Opens a file in the job's folder that holds a set of this target's object keys; `name` is the file's extension.
+    /// After a power failure, or on another machine, the file may lack some keys.
+    pub fn keys(&self, name: &str) -> Result<Versions> {
+        Versions::open(&self.folder.versions_path(self.member)?.with_extension(name))
+    }
+
+    /// Opens the job's file of object keys with the extension `name` for this target, and empties it.
+    pub fn open_emptied_key_file(&self, name: &str) -> Result<Versions> {
+        let keys = self.keys(name)?;
+        keys.clear().map(|()| keys)
+    }
+
+    /// Opens the job's file with the keys of the objects that the search check has found missing from the target, and
+    /// that were not written again.
+    pub fn open_absent_keys(&self) -> Result<Versions> {
+        self.keys("absent")
+    }
+
+    /// Records that these objects are about to be written outside the passes, and discards the saved progress of the
+    /// search check. If the stage `MakeSearchable` has already run, its next run checks these objects.
+    pub fn record_upcoming_writes(&self, keys: &[Key]) -> Result<()> {
+        self.discard_saved_search_progress()?;
+        self.inactive.record_intended_writes(keys)?;
+        let mut recent = self.indexing.recent.lock();
+        let Some(recent) = recent.as_mut() else {
+            return Ok(());
+        };
+        recent
+            .tenants
+            .extend(keys.iter().map(|key| key.tenant.clone()));
+        let file = match &recent.keys {
+            Some(file) => file,
+            None => recent
+                .keys
+                .insert(Arc::new(self.open_emptied_key_file("recent")?)),
+        };
+        file.set(keys, Version::Uncertain)
+    }
+
+    /// True once the stage `MakeSearchable` has run for this target in this attempt of the job.
+    pub fn has_run_index_stage(&self) -> bool {
+        self.indexing.recent.lock().is_some()
+    }
+
+    /// True if this attempt has yet to check that searches find the objects which were written before it. That is
+    /// necessary after a resume, after the job has replaced an unfinished one, and with `--verify`.
+    pub fn must_check_earlier_writes(&self) -> Result<bool> {
+        let state = self.folder.state()?;
+        let is_later = RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state);
+        Ok((is_later || stage::WANTED.is_in(&state)) && !self.has_run_index_stage())
+    }
+
+    /// True if the job has a rate limit. It may then pause for so long that the server can restart without a request
+    /// failing.
+    fn is_rate_limited(&self) -> bool {
+        let tuning = &self.session.tuning;
+        tuning.objects_per_second.is_some() || tuning.bytes_per_second.is_some()
+    }
+
+    /// Remembers the server's uptime once, if the job has a rate limit, so that a restart during a pause can be
+    /// detected later.
+    pub(in crate::commands::receiver) async fn remember_server_uptime(&self) -> Result<()> {
+        if self.is_rate_limited() && self.indexing.uptime.get().is_none() {
+            let uptime = self.client.uptime().await?;
+            self.indexing.uptime.get_or_init(|| uptime);
+        }
+        Ok(())
+    }
+
+    /// True if the job has been out of touch with the server: between two attempts, unless the indexes were checked
+    /// since, or through a retried request or a node's outage in this attempt.
+    fn was_interrupted(&self) -> Result<bool> {
+        let state = self.folder.state()?;
+        Ok((RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state))
+            && !self.has_run_index_stage()
+            || self.session.policy.progress.retries() > 0
+            || self.indexing.mender.outages() > Some(0))
+    }
+
+    /// True if the server may have restarted during the job, and so may have lost writes. False if it is known to have
+    /// run all the time.
+    pub(super) async fn server_may_have_restarted(&self) -> Result<bool> {
+        Ok(self.was_interrupted()?
+            || match self.indexing.uptime.get() {
+                Some(then @ Some(_)) => {
+                    self.session.server_handle(&self.client).uptime().await? != *then
+                }
+                _ => self.is_rate_limited(),
+            })
+    }
+
+    /// True if the job must search for its written objects, because some may be missing from the indexes or `--verify`
+    /// asks for it. Besides interruptions and rate limits, the causes are a merge, which may meet gaps that others have
+    /// left, and further replicas, which may restart unnoticed.
+    pub(super) fn needs_search_check(&self) -> Result<bool> {
+        Ok(self.was_interrupted()?
+            || self.is_rate_limited()
+            || stage::WANTED.is_in(&self.folder.state()?)
+            || self.rules.merge
+            || self.client.searchers(&self.name).len() > 1)
+    }
+}

@@ -1,0 +1,103 @@
+//! Finds out which objects are missing when the final count of a target collection is too low.
+//!
+//! The keys that the job has written are compared with a listing of the collection, and the missing ones are recorded
+//! for the report. They are not written again, because another program must have deleted them: either the server has
+//! not restarted unnoticed, or the search check has run since the restart.
+
+use std::collections::BTreeSet;
+
+use crate::commands::listing::key_merge::KeyStream;
+use crate::commands::listing::keys::Keys;
+use crate::commands::listing::versions::{Version, Versions};
+use crate::commands::live::handle::Fields;
+use crate::commands::receiver::Target;
+use crate::commands::receiver::indexes::findability::AbsentObjects;
+use crate::error::Result;
+use crate::model::{Definition, Key, ObjectId, Tenant};
+
+/// The most keys of missing objects that are held in memory before they are written to the job's list on disk.
+const MAX_KEYS_IN_MEMORY: usize = 2_000;
+
+impl Target<'_> {
+    /// Lists the target collection, and records for the job's report which of the `written` objects it lacks. `made` is
+    /// the schema of the collection.
+    pub async fn record_missing_objects(
+        &self,
+        made: &Definition,
+        written: &Versions,
+    ) -> Result<()> {
+        let absent = self.open_absent_keys()?;
+        if self.absent_objects()?.count == 0 {
+            absent.clear()?;
+        }
+        for window in self.tenant_windows().await? {
+            let list = async {
+                for tenant in &window {
+                    self.record_missing_objects_of_tenant(made, tenant, written, &absent)
+                        .await?;
+                }
+                Ok(())
+            };
+            self.with_tenants_active(&window, Box::pin(list)).await?;
+        }
+        let mut result = self.read_findability()?;
+        let mut found = AbsentObjects::default();
+        let mut keys = absent.between(None, None);
+        while let Some((key, _)) = keys.next().await? {
+            found.add(&[key]);
+        }
+        if found.count > result.absent.count {
+            result.absent = found;
+        }
+        self.record_findability(&result)
+    }
+
+    /// Adds the keys of the objects that were recorded as missing from the target to `keys`. A comparison with the
+    /// source leaves these objects out, because the job reports them already.
+    pub async fn add_missing_object_keys_to(&self, keys: &mut BTreeSet<Key>) -> Result<()> {
+        let absent = self.open_absent_keys()?;
+        let mut recorded = absent.between(None, None);
+        while let Some((key, _)) = recorded.next().await? {
+            keys.insert(key);
+        }
+        Ok(())
+    }
+
+    /// Lists the objects of one tenant of the target, and adds each of its `written` keys that the listing lacks to
+    /// `absent`.
+    async fn record_missing_objects_of_tenant(
+        &self,
+        made: &Definition,
+        tenant: &Tenant,
+        written: &Versions,
+        absent: &Versions,
+    ) -> Result<()> {
+        let ends = [ObjectId::NIL, ObjectId::MAX].map(|id| Key::of(id).in_tenant(tenant));
+        let live = self.collection_handle(made);
+        let source = live.source(Fields::Keys, [tenant.clone()]);
+        let mut wanted = written.around(&ends);
+        let mut listed = Keys::of(&live.policy.apart(), &source);
+        // The key that was last read from the listing: `None` before the first one, and `Some(None)` after the end.
+        let mut last = None::<Option<Key>>;
+        let mut missing = Vec::new();
+        while let Some((key, _)) = wanted.next().await? {
+            if key.tenant != *tenant {
+                continue;
+            }
+            while last
+                .as_ref()
+                .is_none_or(|it| it.as_ref().is_some_and(|it| *it < key))
+            {
+                self.session.stop.check()?;
+                last = Some(listed.next().await?.map(|it| it.0));
+            }
+            if last.as_ref().and_then(Option::as_ref) != Some(&key) {
+                missing.push(key);
+            }
+            if missing.len() == MAX_KEYS_IN_MEMORY {
+                absent.set(&std::mem::take(&mut missing), Version::Uncertain)?;
+            }
+        }
+        absent.set(&missing, Version::Uncertain)
+    }
+}

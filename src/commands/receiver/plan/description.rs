@@ -1,0 +1,121 @@
+//! Writes the lines about the target collection in the plan that a restore or a copy shows to the user.
+//!
+//! The lines name the server, say whether the collection exists, list the changes to its schema, and say what happens
+//! to existing objects in a merge. They are made from what is known already: this module sends no requests.
+
+use crate::commands::live::lookup;
+use crate::commands::receiver::TargetPlan;
+use crate::commands::receiver::conflicts::{
+    OTHER_WRITERS_PLAN_LINE, conflict_error, describe_conflict_policy,
+    policy_suffix_for_conflict_count,
+};
+use crate::commands::receiver::plan::server_compatibility::describe_unsupported_settings;
+use crate::commands::receiver::schema::merge_compatibility::{
+    MissingProperties, describe_tolerated_differences,
+};
+use crate::count::{counted, grouped};
+use crate::error::Result;
+use crate::event::Plan;
+use crate::job::ConflictPolicy;
+use crate::weaviate::Collection;
+
+/// The plan's answer to "does the collection exist?" if the target's name belongs to an alias.
+const NAME_IS_ALIAS_TEXT: &str = "no, but an alias has this name";
+
+impl TargetPlan {
+    /// Adds lines to the displayed plan that name the target's server and say whether the collection exists there.
+    pub fn describe_server_and_existence(&self, plan: &mut Plan) {
+        plan.server(self.client.address(), &self.version);
+        match self.current_collection {
+            Collection::Alias(_) => plan.typed("exists", NAME_IS_ALIAS_TEXT, false),
+            _ => plan.flag("exists", self.collection_exists()),
+        };
+    }
+
+    /// Adds lines about the target's schema to the displayed plan: a summary, the user's changes, the settings that the
+    /// server does not support, and how the collection to merge into differs.
+    pub fn describe_schema(&self, plan: &mut Plan) {
+        let wanted = &self.wanted;
+        let fitted = &self.fitted;
+        let rules = self.rules;
+        lookup::describe_definition(plan, &wanted.definition);
+        if !wanted.changes.is_empty() {
+            let changes = wanted.changes.join("; ");
+            plan.words("schema changed", &changes)
+                .member("definition_changed", changes);
+        }
+        if !fitted.lacks.is_empty() {
+            plan.field(
+                "unknown to this server",
+                describe_unsupported_settings(fitted),
+            );
+        }
+        if let Some(found) = self.schema_to_merge_into()
+            && let Ok(missing) = MissingProperties::between_schemas(&fitted.definition, found)
+            && !missing.is_empty()
+        {
+            let field = if rules.force_schema {
+                "properties added"
+            } else {
+                "missing properties"
+            };
+            plan.field(field, missing.describe());
+        }
+        if let Some(found) = self.schema_to_merge_into()
+            && let Ok(Some(settings)) = describe_tolerated_differences(&fitted.definition, found)
+        {
+            plan.field("settings kept", settings);
+        }
+        if self.schema_to_merge_into().is_some() && rules.on_conflict != ConflictPolicy::Overwrite {
+            plan.words(OTHER_WRITERS_PLAN_LINE.0, OTHER_WRITERS_PLAN_LINE.1);
+        }
+    }
+
+    /// The plan's text about conflicts with an existing collection or its objects, as far as they are known without
+    /// comparing any objects.
+    pub fn describe_possible_conflicts(&self) -> &'static str {
+        match self.current_collection {
+            Collection::Alias(_) => NAME_IS_ALIAS_TEXT,
+            Collection::Found(_) if !self.rules.merge => {
+                "the collection exists; pass --merge, or choose another name"
+            }
+            Collection::Found(_) if self.rules.retried_since.is_some() => {
+                "objects that were changed since are kept"
+            }
+            Collection::Found(_) => describe_conflict_policy(self.rules.on_conflict),
+            Collection::Missing => "none: the collection is new",
+        }
+    }
+}
+
+/// How many of the objects that a merge would write are different from, equal to, or missing in the existing
+/// collection.
+pub(in crate::commands) struct ConflictCounts {
+    pub different: u64,
+    pub equal: u64,
+    pub new: u64,
+}
+
+impl ConflictCounts {
+    /// Fails with the same error as the real job if existing objects differ and the job has `--on-conflict fail`.
+    pub fn refuse_if_conflicts_must_fail(&self, target: &TargetPlan) -> Result<()> {
+        let name = &target.name;
+        let rules = target.rules;
+        if self.different > 0 && rules.on_conflict == ConflictPolicy::Fail {
+            return Err(conflict_error(name, rules.words, self.different, None));
+        }
+        Ok(())
+    }
+
+    /// The numbers of different, equal and new objects as a line of the plan, which also says what the conflict
+    /// `policy` does with the different ones.
+    pub fn describe(&self, policy: ConflictPolicy) -> String {
+        format!(
+            "different: {}{}; equal: {}; new: {}",
+            counted(self.different, "existing object"),
+            policy_suffix_for_conflict_count(policy),
+            grouped(self.equal),
+            grouped(self.new)
+        )
+    }
+}

@@ -1,0 +1,353 @@
+//! Decides what a restore or a copy may do when a collection with the target's name exists already.
+//!
+//! A new job writes to such a collection only as a merge, and not while another unfinished job has created it and still
+//! fills it. A resumed job must first make sure that it is the collection that it has been writing to, and not a new
+//! one with the same name. The evidence for that comes from `commands::live::identity`.
+
+use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::live::handle::Handle;
+use crate::commands::live::identity::{
+    CollectionAge, IdentityDoubt, Marks, Proof, Resumption, Same, age_of_collection,
+    cannot_continue_error, decide_resumption, holds_only_unfinished_batches,
+    identify_activating_tenants, identify_collection, is_at_job_address,
+    is_vouched_for_at_job_address, record_move, unfinished_writers,
+};
+use crate::commands::live::obligations;
+use crate::commands::receiver::schema::merge_compatibility::check_schemas_can_merge;
+use crate::commands::receiver::target::created_collection::{
+    has_only_active_tenants, hint_for_replaced_collection, identify_target,
+};
+use crate::commands::receiver::{CreatedCollection, TargetPlan};
+use crate::commands::session::Session;
+use crate::commands::session::notes::LOCAL_START_TIME;
+use crate::commands::session::shares::PLANNED;
+use crate::count::counted;
+use crate::error::{Error, Kind, Remedy, Result};
+use crate::job::{JobId, JobKind};
+use crate::journal::{JobFolder, State};
+use crate::model::{Definition, Tenant};
+use crate::weaviate::Collection;
+
+impl TargetPlan {
+    /// A handle for reading the existing target collection on its server. `found` is the schema that it has there.
+    pub fn collection_handle(&self, session: &Session, found: &Definition) -> Handle {
+        Handle::new(session, &self.client, &self.name, found)
+    }
+
+    /// Refuses the merge if the schema `found` of the existing collection is not compatible with the schema that the
+    /// job wants.
+    pub fn check_schema_allows_merge(&self, session: &Session, found: &Definition) -> Result<()> {
+        let definitions = (&self.fitted.definition, found);
+        check_schemas_can_merge(session, self.rules, &self.name, definitions).map(drop)
+    }
+
+    /// Refuses the job before anything is written if the target's name belongs to an alias, to an existing collection
+    /// without a merge, or to a collection that cannot be merged into. `own` is the unfinished job that this command
+    /// continues or starts over, which does not count as another writer.
+    pub async fn check_writable(&self, session: &Session, own: Option<&JobId>) -> Result<()> {
+        let name = &self.name;
+        let words = self.rules.words;
+        match &self.current_collection {
+            Collection::Alias(real) => Err(Error::new(
+                Kind::TargetRefused,
+                format!("`{name}` is an alias of collection `{real}`"),
+            )
+            .with_hint(words.new_target_hint)),
+            Collection::Found(definition) if !self.rules.merge => {
+                let holds = match session
+                    .server_handle(&self.client)
+                    .count(name, &Tenant::NONE)
+                    .await
+                {
+                    Ok(count) => format!(" and holds {}", counted(count, "object")),
+                    Err(_) if definition.has_tenants()? => String::new(),
+                    Err(error) => return Err(error),
+                };
+                let error = Error::new(
+                    Kind::TargetRefused,
+                    format!("collection `{name}` already exists{holds}"),
+                );
+                Err(
+                    match self
+                        .unfinished_job_that_created_collection(session, own)
+                        .await?
+                    {
+                        Some(job) => error.with_remedy(
+                            Remedy::FinishOtherJob,
+                            format!(
+                                "job {} created it from `{}` and is unfinished; \
+                         run `elysiactl jobs resume {}`, \
+                         or `elysiactl jobs cancel {} --remove-target`",
+                                job.job, job.spec.identity.source, job.job, job.job
+                            ),
+                        ),
+                        None => error.with_hint(words.hint_for_existing_target()),
+                    },
+                )
+            }
+            Collection::Found(found) => {
+                self.check_no_other_job_fills_collection(session, own)
+                    .await?;
+                if self.compares_schema {
+                    self.check_schema_allows_merge(session, found)?;
+                }
+                Ok(())
+            }
+            Collection::Missing => Ok(()),
+        }
+    }
+
+    /// Refuses to merge into a collection that another unfinished job has created and still fills. That job would take
+    /// the merged objects for its own, and end with success. Another job that only merges expects other writers, and
+    /// causes just a warning.
+    async fn check_no_other_job_fills_collection(
+        &self,
+        session: &Session,
+        own: Option<&JobId>,
+    ) -> Result<()> {
+        let name = &self.name;
+        for state in unfinished_writers(session, &self.client, name, own).await? {
+            let job = &state.job;
+            let source = &state.spec.identity.source;
+            if !self.was_created_by_job(session, job)? {
+                let warning = format!(
+                    "job {job} is unfinished and merges `{source}` into `{name}`, too; \
+                     objects that both jobs write may end up in either version"
+                );
+                session.warn(&warning);
+                continue;
+            }
+            return Err(Error::new(
+                Kind::Mismatch,
+                format!("job {job} is unfinished and fills `{name}` from `{source}`"),
+            )
+            .with_nothing_written()
+            .with_remedy(
+                Remedy::FinishOtherJob,
+                format!(
+                    "finish it with `elysiactl jobs resume {job}`, \
+                 or end it with `elysiactl jobs cancel {job}`, which keeps the collection"
+                ),
+            ));
+        }
+        Ok(())
+    }
+
+    /// The state of an unfinished job other than `own` that created the target collection, for example from an archive
+    /// that has been moved since; `None` if there is no such job.
+    async fn unfinished_job_that_created_collection(
+        &self,
+        session: &Session,
+        own: Option<&JobId>,
+    ) -> Result<Option<State>> {
+        for state in unfinished_writers(session, &self.client, &self.name, own).await? {
+            if self.was_created_by_job(session, &state.job)? {
+                return Ok(Some(state));
+            }
+        }
+        Ok(None)
+    }
+
+    /// True if the obligations of `job` record that it created the target collection.
+    fn was_created_by_job(&self, session: &Session, job: &JobId) -> Result<bool> {
+        let owed = session.state.obligations_of(job)?;
+        Ok(CreatedCollection::creation_obligation(&owed, &self.name).is_some())
+    }
+
+    /// True if the target collection exists and may hold objects that a merge could overwrite. A collection with
+    /// tenants is assumed to hold some, without a count.
+    pub async fn may_hold_objects(&self, session: &Session) -> Result<bool> {
+        let Collection::Found(definition) = &self.current_collection else {
+            return Ok(false);
+        };
+        let count = session
+            .server_handle(&self.client)
+            .count(&self.name, &Tenant::NONE);
+        Ok(definition.has_tenants()? || count.await? > 0)
+    }
+
+    /// True if the user need not confirm the merge again, because the command continues an `earlier` job for which it
+    /// was confirmed. False if that job has written nothing and it is uncertain whether the collection is still the
+    /// same.
+    pub async fn is_merge_already_confirmed(
+        &self,
+        session: &Session,
+        earlier: Option<&Earlier>,
+    ) -> Result<bool> {
+        let Some(earlier) = earlier.filter(|it| it.continues()) else {
+            return Ok(false);
+        };
+        let marks = Marks::read(&earlier.folder, &earlier.state, &self.name)?;
+        match self
+            .compare_with_recorded_identity(session, &earlier.folder, &marks)
+            .await?
+        {
+            same if is_vouched_for_at_job_address(session, &earlier.state, &self.client, &same) => {
+                Ok(true)
+            }
+            Same::Unknown(_) => Ok(PLANNED.is_in(&earlier.state) || earlier.has_committed()?),
+            // A different collection is refused later.
+            Same::Yes(_) | Same::No(_) => Ok(true),
+        }
+    }
+
+    /// Decides whether the target collection is still the one that an unfinished job has recorded in its `marks`. If
+    /// these are not conclusive for a merge, the age of the objects decides, and outdated witnesses are removed from
+    /// the job's `folder`.
+    async fn compare_with_recorded_identity(
+        &self,
+        session: &Session,
+        folder: &JobFolder,
+        marks: &Marks,
+    ) -> Result<Same> {
+        let policy = session.context().policy;
+        let client = &self.client;
+        let name = &self.name;
+        if !self.rules.merge || session.is_dry_run {
+            return identify_collection(&policy, client, name, marks).await;
+        }
+        let same = identify_activating_tenants(&policy, client, name, marks, folder).await?;
+        let (Same::Unknown(doubt), Collection::Found(found)) = (&same, &self.current_collection)
+        else {
+            return Ok(same);
+        };
+        // The merge was interrupted before it could record an object, or while it overwrote those that it had recorded.
+        // Earlier releases have not recorded their start exactly enough to compare it with the age of an object.
+        if !LOCAL_START_TIME.is_in(&folder.state()?) {
+            return Ok(same);
+        }
+        let was_empty = matches!(doubt, IdentityDoubt::NoMarks(_))
+            && is_at_job_address(&folder.state()?, client);
+        let live = self.collection_handle(session, found);
+        let read_age = || Box::pin(age_of_collection(client, name, folder, true));
+        let is_same = match policy.run("check the collection", read_age).await? {
+            CollectionAge::OlderThanJob => true,
+            CollectionAge::Empty => was_empty,
+            CollectionAge::Unknown => {
+                was_empty
+                    && marks.has_any_evidence()
+                    && holds_only_unfinished_batches(&live, folder, self.member).await?
+            }
+        };
+        if is_same && !was_empty {
+            let mut marks = marks.clone();
+            marks.witnesses.clear();
+            marks.save(folder)?;
+        }
+        Ok(if is_same { Same::Yes(Proof::Age) } else { same })
+    }
+
+    /// Decides whether the `earlier`, unfinished job can continue with the collection that now has the target's name,
+    /// or is replaced by a new job. Fails if the job must not write to that collection.
+    ///
+    /// `holds_nothing_of_others` is called for a collection that cannot be identified. It returns true if the job would
+    /// write every object that the collection holds, so that writing them again changes nothing. That is the case if an
+    /// attempt was killed during its first batches.
+    pub async fn decide_whether_earlier_job_continues(
+        &self,
+        session: &Session,
+        earlier: &Earlier,
+        holds_nothing_of_others: impl AsyncFnOnce(&Definition) -> Result<bool>,
+    ) -> Result<Fate> {
+        let client = &*self.client;
+        let name = &self.name;
+        let (folder, state) = earlier.job();
+        let mut marks = Marks::read(folder, state, name)?;
+        let found = match &self.current_collection {
+            Collection::Found(found) => found,
+            // The job has not created the collection yet.
+            Collection::Missing if !marks.has_any_evidence() => return Ok(Fate::Continues),
+            Collection::Missing => {
+                let why = format!(
+                    "collection `{name}` no longer exists at {}",
+                    client.address()
+                );
+                decide_resumption(session, (state, client), &Same::No(why), true)?;
+                return Ok(Fate::Continues);
+            }
+            Collection::Alias(_) => {
+                self.check_writable(session, Some(&state.job)).await?;
+                return Ok(Fate::Continues);
+            }
+        };
+        let policy = session.context().policy;
+        let is_claimed =
+            CreatedCollection::creation_obligation(&folder.obligations()?, name).is_some();
+
+        let is_own = is_claimed || state.spec.identity.kind == JobKind::Copy;
+        let same = if is_own && marks.left.is_some() {
+            identify_target(session, client, name, &marks, folder).await?
+        } else {
+            self.compare_with_recorded_identity(session, folder, &marks)
+                .await?
+        };
+
+        let has_committed = match &same {
+            // A share (one task of a partitioned job) begins without witnesses.
+            Same::Unknown(IdentityDoubt::NoMarks(_)) if PLANNED.is_in(state) => false,
+
+            // The job whose rejects are sent again has written to the collection.
+            Same::Unknown(_) if self.rules.retried_since.is_some() => true,
+            // A merge is planned again as a whole.
+            Same::Unknown(_) if self.rules.merge => earlier.has_committed()?,
+            Same::Unknown(_) => folder.open_store()?.job.tally_of(self.member).batches > 0,
+            _ => true,
+        };
+        let of_others = || {
+            let why = format!("collection `{name}` holds objects that do not belong to the job");
+            let verb = self.rules.words.verb;
+            cannot_continue_error(state, &why).with_hint(format!(
+                "{verb} under another name, or delete the collection yourself"
+            ))
+        };
+        if !has_committed && PLANNED.is_in(state) {
+            if !self.rules.merge && !session.is_moved && !holds_nothing_of_others(found).await? {
+                return Err(of_others());
+            }
+            // A share that was killed while it repeated its first batch has left witnesses that are out of date.
+            marks.witnesses.clear();
+            return marks.save(folder).map(|()| Fate::Continues);
+        }
+        // A restart would have to delete the collection, which is not the job's.
+        if let (Same::No(why), true) = (&same, is_claimed) {
+            return Err(
+                cannot_continue_error(state, why).with_hint(hint_for_replaced_collection(state))
+            );
+        }
+        match decide_resumption(session, (state, client), &same, has_committed)? {
+            Resumption::AsItIs => {
+                record_move(session, folder, state, client, name, &same).await?;
+                Ok(Fate::Continues)
+            }
+            Resumption::PlanAgain if self.rules.merge => {
+                match obligations::obligations_at_server(folder, client)?.is_empty() {
+                    true => Ok(Fate::Replaced(None)),
+                    false => Err(obligations::cannot_undo_error(
+                        state,
+                        folder,
+                        &same.reason_unproven(),
+                    )),
+                }
+            }
+            // The job has finished this collection, and does not write to it any more.
+            Resumption::PlanAgain if !is_claimed && marks.left.is_some() => Ok(Fate::Continues),
+            Resumption::PlanAgain if !is_claimed => {
+                self.check_writable(session, Some(&state.job)).await?;
+                Ok(Fate::Continues)
+            }
+            Resumption::PlanAgain => {
+                let is_readable = || has_only_active_tenants(client, name, found);
+                if !policy.run("list tenants", is_readable).await?
+                    || !holds_nothing_of_others(found).await?
+                {
+                    return Err(of_others());
+                }
+                // An attempt that was killed while it repeated its first batch has left witnesses that are out of date.
+                marks.witnesses.clear();
+                marks.save(folder)?;
+                record_move(session, folder, state, client, name, &same).await?;
+                Ok(Fate::Continues)
+            }
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Checks that the target server has the Weaviate modules that a schema uses, such as vectorizers and rerankers.
+//!
+//! The server refuses to create a collection whose modules are not enabled. This check finds them beforehand, and
+//! builds the schema patch that removes them, which the hint of the error offers to the user.
+
+use serde_json::{Value, json};
+
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::model::Definition;
+use crate::weaviate::Client;
+
+/// The Weaviate modules that a schema uses and that are not enabled on the target server.
+pub(in crate::commands) struct MissingModules {
+    /// The error message, which names the server, the collection and the missing modules.
+    pub message: String,
+    /// True if one of the missing modules is a vectorizer, which computes vectors.
+    pub has_vectorizer: bool,
+    /// A JSON merge patch that removes the missing modules from the schema.
+    pub patch: Value,
+}
+
+/// Finds the modules that the schema uses and the server does not have; `None` if no missing module would make the
+/// server refuse the schema.
+pub(in crate::commands) async fn find_missing_modules(
+    session: &Session,
+    client: &Client,
+    definition: &Definition,
+) -> Result<Option<MissingModules>> {
+    let named = definition.vectorizers()?;
+    let mut others = non_vectorizer_modules(definition)?;
+    // If a schema has neither a named vector nor a vectorizer, Weaviate 1.39 checks none of its modules.
+    if named.is_empty() && (others.is_empty() || definition.vectors()?.named.is_empty()) {
+        return Ok(None);
+    }
+    let meta = session.server_handle(client).meta().await?;
+    let lacks = |(_, module): &&(String, String)| meta.lacks_module(module);
+    let lacking: Vec<(String, String)> = named.iter().filter(lacks).cloned().collect();
+    others.retain(|module| meta.lacks_module(module));
+    if lacking.is_empty() && others.is_empty() {
+        return Ok(None);
+    }
+    let mut patch = patch_removing_vectorizers(&lacking);
+    for module in &others {
+        patch["moduleConfig"][module] = Value::Null;
+    }
+    let has_vectorizer = !lacking.is_empty();
+    let (what, mut names) = match has_vectorizer {
+        true => (
+            "the vectorizer module",
+            lacking.into_iter().map(|it| it.1).collect(),
+        ),
+        false => ("a module", others),
+    };
+    names.dedup();
+    let address = client.address();
+    let name = definition.name()?;
+    let names = names.join("`, `");
+    Ok(Some(MissingModules {
+        message: format!("{address} does not have {what} of `{name}`: `{names}`"),
+        has_vectorizer,
+        patch,
+    }))
+}
+
+/// The names of the modules that have settings in the schema but are not its vectorizers, such as generative modules
+/// and rerankers.
+pub(in crate::commands) fn non_vectorizer_modules(definition: &Definition) -> Result<Vec<String>> {
+    let class = definition.value()?;
+    let vectorizers = definition.vectors()?.vectorizers;
+    let names = class["moduleConfig"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .map(|it| it.0);
+    Ok(names
+        .filter(|name| *name != "none" && !vectorizers.contains(name))
+        .cloned()
+        .collect())
+}
+
+/// A JSON merge patch that removes the settings of these modules from the `moduleConfig` of a schema.
+pub(in crate::commands) fn patch_removing_module_settings(modules: &[String]) -> Value {
+    let removals = Value::from_iter(modules.iter().map(|name| (name.clone(), Value::Null)));
+    json!({"moduleConfig": removals})
+}
+
+/// A JSON merge patch that replaces vectorizers in a schema with `none`. Each entry of `lacking` is the name of a
+/// vector (empty for the unnamed one) and its module.
+pub(in crate::commands::receiver) fn patch_removing_vectorizers(
+    lacking: &[(String, String)],
+) -> Value {
+    let mut patch = json!({});
+    for (vector, module) in lacking {
+        match vector.as_str() {
+            "" => {
+                patch["vectorizer"] = "none".into();
+                patch["moduleConfig"][module] = Value::Null;
+            }
+            vector => {
+                patch["vectorConfig"][vector]["vectorizer"] = json!({module: null, "none": {}})
+            }
+        }
+    }
+    patch
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_patch_removes_each_module() {
+        let of = |vector: &str| (vector.to_owned(), "text2vec-x".to_owned());
+        let own = of("");
+        let named = of("a");
+        assert_eq!(
+            patch_removing_vectorizers(&[own]),
+            json!({"vectorizer": "none", "moduleConfig": {"text2vec-x": null}})
+        );
+        assert_eq!(
+            patch_removing_vectorizers(&[named]),
+            json!({"vectorConfig": {"a": {"vectorizer": {"text2vec-x": null, "none": {}}}}})
+        );
+    }
+}

@@ -1,0 +1,14 @@
+//! The checks of a target before anything is written, and the plan that the user sees.
+//!
+//! They ask whether the server supports the schema, whether an existing collection may be written to, and what a merge
+//! would lose. A dry run makes the same checks. None of them changes the server.
+
+pub(super) mod checks;
+pub(super) mod curl_command;
+pub(super) mod description;
+mod existing_collection;
+mod merge_data_loss;
+pub(super) mod missing_modules;
+pub(super) mod server_compatibility;
+pub(super) mod time_to_live;
+mod timestamps;

@@ -1,0 +1,459 @@
+//! Derives the schema of the target collection from the schema of the source and the user's changes.
+//!
+//! The user can replace the schema, patch it, remove its vectorizers, and set the numbers of replicas and shards.
+//! `Reshape::derive_target_schema` makes exactly these changes. `Reshape::apply_implied_changes` then makes those that
+//! follow from them, and validates the result. Nothing here talks to a server.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use crate::commands::receiver::Caution;
+use crate::commands::receiver::plan::missing_modules::patch_removing_vectorizers;
+use crate::commands::receiver::schema::index_type_change::{
+    enables_compression, settings_kept_for_new_index_type,
+};
+use crate::commands::receiver::schema::patch;
+use crate::commands::receiver::schema::patch::{
+    PropertyPatches, apply_merge_patch, invalid_schema_error,
+};
+use crate::commands::receiver::schema::{unnamed_vector, validation, vectorizer};
+use crate::commands::session::subset::Subset;
+use crate::error::{Error, Kind, Result};
+use crate::model::{CollectionName, Definition, PropertyType, Renames, set_member};
+use crate::weaviate::{definitions_match, with_name, with_names, with_properties};
+
+/// The changes that the user asks for in the schema of the collection that a restore or a copy writes.
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+pub struct Reshape {
+    /// A schema that is used instead of the source's schema. The other changes are applied on top of it.
+    pub schema: Option<Definition>,
+    /// True to create the collection without vectorizer modules.
+    pub without_vectorizers: bool,
+    /// A JSON merge patch (RFC 7396) for the schema. Its `properties` may also be an object that maps the names of
+    /// properties to their changes.
+    pub patch: Option<Value>,
+    /// The number of replicas that the target collection gets; `None` keeps the number in the schema.
+    pub replication_factor: Option<u32>,
+    /// The number of shards that the target collection gets; `None` keeps the number in the schema.
+    pub shards: Option<u32>,
+}
+
+/// The schema that the target collection should have after the user's changes, with a description of these changes for
+/// the plan.
+#[derive(Clone)]
+pub(in crate::commands) struct WantedSchema {
+    /// The schema with the user's changes and with the name of the target collection.
+    pub definition: Definition,
+    /// One phrase for each setting that differs from the source's schema; empty if the user asked for no change.
+    pub changes: Vec<String>,
+    /// Warnings about side effects of the schema changes, such as a vector index that loses its compression.
+    pub cautions: Vec<Caution>,
+}
+
+impl Reshape {
+    /// True if the user has asked for no change to the schema.
+    pub fn is_empty(&self) -> bool {
+        self.schema.is_none()
+            && !self.without_vectorizers
+            && self.patch.is_none()
+            && self.replication_factor.is_none()
+            && self.shards.is_none()
+    }
+
+    /// The part of the schema patch that drops, renames, changes or adds properties by their names.
+    pub(in crate::commands) fn property_patches(&self) -> PropertyPatches<'_> {
+        PropertyPatches::from_schema_patch(self.patch.as_ref())
+    }
+
+    /// True if the schema patch turns multi-tenancy off.
+    pub(in crate::commands) fn disables_multi_tenancy(&self) -> bool {
+        let settings = self
+            .patch
+            .as_ref()
+            .and_then(|it| it.get("multiTenancyConfig"));
+        settings.is_some_and(|it| it.is_null() || it.get("enabled").is_some_and(|it| *it != true))
+    }
+
+    /// The `source` schema with the properties renamed as the patch says, and with no other change.
+    pub(in crate::commands) fn schema_with_new_property_names(
+        &self,
+        source: &Definition,
+    ) -> Result<Definition> {
+        let mut value = source.value()?;
+        self.property_patches()
+            .rename_properties_in_schema(&mut value);
+        Definition::parse(value.to_string())
+    }
+
+    /// The `target` schema with the patch's renames undone, so that its properties have their names from `source`.
+    /// Filters need these names, because they are applied before the objects are converted.
+    pub(in crate::commands) fn schema_with_old_property_names(
+        &self,
+        source: &Definition,
+        target: &Definition,
+    ) -> Result<Definition> {
+        let back = |old: PropertyType| {
+            Some((
+                self.property_patches().name_after_patch(&old.name)?,
+                json!({"name": old.name}),
+            ))
+        };
+        let names = Value::from_iter(source.properties()?.into_iter().filter_map(back));
+        let mut value = target.value()?;
+        PropertyPatches::from_schema_patch(Some(&json!({"properties": names})))
+            .rename_properties_in_schema(&mut value);
+        Definition::parse(value.to_string())
+    }
+
+    /// The names that the reference properties of `source` have after the schema patch, without those that it drops.
+    pub(in crate::commands) fn patched_reference_property_names(
+        &self,
+        source: &Definition,
+    ) -> Result<BTreeSet<String>> {
+        let names = source.reference_names()?.into_iter();
+        Ok(names
+            .filter_map(|name| self.property_patches().name_after_patch(&name))
+            .collect())
+    }
+
+    /// Reduces the `changed` schema to the properties that `--property` selects and those that the patch adds by name.
+    /// Without such a selection, the schema is returned as it is.
+    pub(in crate::commands) fn keep_selected_properties(
+        &self,
+        subset: &Subset,
+        source: &Definition,
+        changed: Definition,
+    ) -> Result<Definition> {
+        if subset.properties.is_empty() {
+            return Ok(changed);
+        }
+        let by_name = self.property_patches();
+        let known = self.schema.as_ref().unwrap_or(source).properties()?;
+        let added = by_name
+            .property_names()
+            .filter(|name| known.iter().all(|it| it.name != **name));
+        let names = subset.properties.iter().chain(added);
+        with_properties(
+            &changed,
+            &names
+                .filter_map(|name| by_name.name_after_patch(name))
+                .collect(),
+        )
+    }
+
+    /// Derives the target's schema: applies the user's changes to the `source` schema and gives it the collection name
+    /// `name`. `renames` has the new names of all collections of the job. Refuses a patch that renames the collection.
+    pub(in crate::commands) fn derive_target_schema(
+        &self,
+        source: &Definition,
+        name: &CollectionName,
+        renames: &Renames,
+    ) -> Result<WantedSchema> {
+        let source = with_name(source, name)?;
+        if self.is_empty() {
+            return Ok(WantedSchema {
+                definition: source,
+                changes: Vec::new(),
+                cautions: Vec::new(),
+            });
+        }
+        let base = match &self.schema {
+            Some(schema) => with_name(schema, name)?,
+            None => source.clone(),
+        };
+        let mut reshape = self.clone();
+        // A saved schema of the source, used as a patch, must change nothing, so it gets the new collection names.
+        if let Some(patch) = &self.patch
+            && let Ok(saved) = Definition::parse(patch.to_string())
+            && renames.name(saved.name()?.as_str()) == name.as_str()
+            && saved.name()? != *name
+        {
+            reshape.patch = Some(with_names(&saved, renames)?.value()?);
+        }
+        let definition = reshape.apply_requested_changes(base)?;
+        if definition.name()? != *name {
+            return Err(invalid_schema_error(
+                "the patch changes the name of the collection",
+                "remove `class` from the patch, and name the new collection in the command",
+            ));
+        }
+        let changes = describe_schema_differences(&source, &definition)?;
+        Ok(WantedSchema {
+            definition,
+            changes,
+            cautions: Vec::new(),
+        })
+    }
+
+    /// Makes the schema changes that follow from the user's own, such as adapting the settings of an index whose type
+    /// has changed, and refuses a result that the server would refuse.
+    ///
+    /// This is a step of its own, because the identity of a restore job holds the schema as it was before this step.
+    pub(in crate::commands) fn apply_implied_changes(
+        &self,
+        source: &Definition,
+        wanted: &mut WantedSchema,
+    ) -> Result<()> {
+        if self.patch.is_none() && self.schema.is_none() {
+            return Ok(());
+        }
+        self.adapt_settings_to_new_index_types(source, wanted)?;
+        let mut value = wanted.definition.value()?;
+        let base = self.schema_with_new_property_names(self.schema.as_ref().unwrap_or(source))?;
+        let mut old = base.value()?;
+        if self.without_vectorizers {
+            remove_vectorizers(&base, &mut old)?;
+        }
+        unnamed_vector::move_settings_to_named_vector(&old, &mut value)?;
+        let mut completed = wanted.definition.clone();
+        if value != completed.value()? {
+            completed = Definition::parse(value.to_string())?;
+        }
+        let completed = vectorizer::inherit_vectorizer_settings(
+            &self.schema_with_new_property_names(source)?,
+            &completed,
+        )?;
+        if let Some(patch) = &self.patch {
+            validation::check_patched_schema(&old, patch, &completed)?;
+        }
+        wanted
+            .changes
+            .extend(describe_schema_differences(&wanted.definition, &completed)?);
+        wanted.definition = completed;
+        Ok(())
+    }
+
+    /// For each vector index whose type the patch changes, removes the settings that only the old type has from the
+    /// `wanted` schema. Adds a caution if the index thereby loses its compression.
+    fn adapt_settings_to_new_index_types(
+        &self,
+        source: &Definition,
+        wanted: &mut WantedSchema,
+    ) -> Result<()> {
+        let Some(patch) = &self.patch else {
+            return Ok(());
+        };
+        let old = self.schema.as_ref().unwrap_or(source).value()?;
+        let named = patch["vectorConfig"].as_object().into_iter().flatten();
+        let named = named.map(|(name, _)| vec!["vectorConfig", name.as_str()]);
+        for mut path in named.chain([Vec::new()]) {
+            let [old, patch] = [&old, patch].map(|it| path.iter().fold(it, |it, name| &it[*name]));
+            let Some(mut settings) = settings_kept_for_new_index_type(old, patch) else {
+                continue;
+            };
+            if let Some(asked) = patch.get("vectorIndexConfig") {
+                apply_merge_patch(&mut settings, asked);
+            }
+            path.push("vectorIndexConfig");
+            let place = path.join(".");
+            // HFresh always compresses.
+            let stays_compressed =
+                enables_compression(&settings) || patch["vectorIndexType"] == "hfresh";
+            if enables_compression(&old["vectorIndexConfig"]) && !stays_compressed {
+                let text = format!(
+                    "the new type of index does not get the compression of the old one; \
+                     to choose one, set it in `{place}` of the patch"
+                );
+                let topic = "compression";
+                wanted.cautions.push(Caution { topic, text });
+            }
+            wanted.changes.push(format!("{place} to {settings}"));
+            let mut value = wanted.definition.value()?;
+            set_member(&mut value, &path, settings)?;
+            wanted.definition = Definition::parse(value.to_string())?;
+        }
+        Ok(())
+    }
+
+    /// Applies the user's changes to the schema `base`, in this order: the removal of vectorizers, the patch, the
+    /// replication factor and the number of shards.
+    pub(in crate::commands) fn apply_requested_changes(
+        &self,
+        base: Definition,
+    ) -> Result<Definition> {
+        let changes_nothing = Reshape {
+            schema: None,
+            ..self.clone()
+        };
+        if changes_nothing.is_empty() {
+            return Ok(base);
+        }
+        let mut value = base.value()?;
+        if self.without_vectorizers {
+            remove_vectorizers(&base, &mut value)?;
+        }
+        if let Some(patch) = &self.patch {
+            patch::apply_schema_patch(&mut value, patch)?;
+        }
+        if self.disables_multi_tenancy() && base.has_tenants()? {
+            remove_multi_tenancy_settings(&mut value);
+        }
+        if let Some(factor) = self.replication_factor {
+            set_member(&mut value, &["replicationConfig", "factor"], factor.into())?;
+        }
+        if let Some(shards) = self.shards {
+            set_shard_count(&mut value, shards)?;
+        }
+        Definition::parse(value.to_string())
+    }
+}
+
+/// One phrase of the form "PATH from OLD to NEW" for each setting in which the two schemas differ.
+fn describe_schema_differences(old: &Definition, new: &Definition) -> Result<Vec<String>> {
+    let all = definitions_match(old, new)?.into_iter();
+    Ok(all
+        .map(|it| format!("{} from {} to {}", it.path, it.one, it.two))
+        .collect())
+}
+
+/// Removes what is left of multi-tenancy from a schema in which the patch has turned it off. A collection with tenants
+/// has zeros and empty texts as its sharding settings, and the server refuses automatic tenant creation and activation
+/// in a collection without tenants.
+fn remove_multi_tenancy_settings(class: &mut Value) {
+    if let Some(sharding) = class
+        .get_mut("shardingConfig")
+        .and_then(Value::as_object_mut)
+    {
+        sharding.retain(|_, value| *value != 0 && *value != "");
+    }
+    for flag in ["autoTenantCreation", "autoTenantActivation"] {
+        if class["multiTenancyConfig"][flag] == true {
+            apply_merge_patch(class, &json!({"multiTenancyConfig": {flag: false}}));
+        }
+    }
+}
+
+/// Removes the vectorizer modules of `definition` from its JSON `value`, and all module settings of its properties.
+fn remove_vectorizers(definition: &Definition, value: &mut Value) -> Result<()> {
+    apply_merge_patch(
+        value,
+        &patch_removing_vectorizers(&definition.vectorizers()?),
+    );
+    let properties = value.get_mut("properties").and_then(Value::as_array_mut);
+    for property in properties.into_iter().flatten() {
+        if let Some(members) = property.as_object_mut() {
+            members.remove("moduleConfig");
+        }
+    }
+    Ok(())
+}
+
+/// Sets the number of shards in a schema, and removes the other sharding numbers, which the server derives from it.
+/// Refuses a collection with tenants.
+fn set_shard_count(class: &mut Value, shards: u32) -> Result<()> {
+    if class["multiTenancyConfig"]["enabled"] == Value::Bool(true) {
+        return Err(Error::new(
+            Kind::Usage,
+            "--shards does not apply to a collection with tenants: each tenant has one shard",
+        ));
+    }
+    if let Some(sharding) = class
+        .get_mut("shardingConfig")
+        .and_then(Value::as_object_mut)
+    {
+        for derived in ["actualCount", "desiredVirtualCount", "actualVirtualCount"] {
+            sharding.remove(derived);
+        }
+    }
+    set_member(class, &["shardingConfig", "desiredCount"], shards.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_merge_patch_follows_its_rfc() {
+        // The examples of RFC 7396, appendix A.
+        for (target, patch, result) in [
+            (json!({"a":"b"}), json!({"a":"c"}), json!({"a":"c"})),
+            (json!({"a":"b"}), json!({"b":"c"}), json!({"a":"b","b":"c"})),
+            (
+                json!({"a":"b","b":"c"}),
+                json!({"a":null}),
+                json!({"b":"c"}),
+            ),
+            (json!({"a":["b"]}), json!({"a":"c"}), json!({"a":"c"})),
+            (json!({"a":"c"}), json!({"a":["b"]}), json!({"a":["b"]})),
+            (
+                json!({"a":{"b":"c"}}),
+                json!({"a":{"b":"d","c":null}}),
+                json!({"a":{"b":"d"}}),
+            ),
+            (json!({"a":[{"b":"c"}]}), json!({"a":[1]}), json!({"a":[1]})),
+            (json!(["a", "b"]), json!(["c", "d"]), json!(["c", "d"])),
+            (json!({"a":"foo"}), json!(null), json!(null)),
+            (json!({"e":null}), json!({"a":1}), json!({"e":null,"a":1})),
+            (json!([1, 2]), json!({"a":"b","c":null}), json!({"a":"b"})),
+            (
+                json!({}),
+                json!({"a":{"bb":{"ccc":null}}}),
+                json!({"a":{"bb":{}}}),
+            ),
+        ] {
+            let mut changed = target.clone();
+            apply_merge_patch(&mut changed, &patch);
+            assert_eq!(changed, result, "{target} with {patch}");
+        }
+    }
+
+    #[test]
+    fn the_number_of_shards_replaces_derived_settings_and_is_refused_with_tenants() {
+        let reshape = Reshape {
+            shards: Some(3),
+            ..Reshape::default()
+        };
+        let base = |text: &str| Definition::parse(text.to_owned()).unwrap();
+        let made = reshape.apply_requested_changes(base(
+            r#"{"class":"A","shardingConfig":{"actualCount":1,"desiredCount":1,"key":"_id"}}"#,
+        ));
+        let sharding = &made.unwrap().value().unwrap()["shardingConfig"];
+        assert_eq!(*sharding, json!({"desiredCount": 3, "key": "_id"}));
+        let tenants = base(r#"{"class":"A","multiTenancyConfig":{"enabled":true}}"#);
+        assert_eq!(
+            reshape.apply_requested_changes(tenants).unwrap_err().kind(),
+            Kind::Usage
+        );
+    }
+
+    #[test]
+    fn setting_a_member_of_a_value_that_is_not_an_object_is_an_error() {
+        for (text, factor, shards, name) in [
+            (
+                r#"{"class":"A","replicationConfig":"x"}"#,
+                Some(2),
+                None,
+                "replicationConfig",
+            ),
+            (
+                r#"{"class":"A","replicationConfig":[1]}"#,
+                Some(2),
+                None,
+                "replicationConfig",
+            ),
+            (
+                r#"{"class":"A","shardingConfig":7}"#,
+                None,
+                Some(3),
+                "shardingConfig",
+            ),
+            (
+                r#"{"class":"A","multiTenancyConfig":"x","shardingConfig":"x"}"#,
+                None,
+                Some(3),
+                "shardingConfig",
+            ),
+        ] {
+            let reshape = Reshape {
+                replication_factor: factor,
+                shards,
+                ..Reshape::default()
+            };
+            let base = Definition::parse(text.to_owned()).unwrap();
+            let error = reshape.apply_requested_changes(base).unwrap_err();
+            assert_eq!(error.kind(), Kind::Incompatible, "{text}");
+            assert!(error.message().contains(name), "{error}");
+        }
+    }
+}

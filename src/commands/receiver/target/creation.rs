@@ -1,0 +1,425 @@
+//! The stage `Create` of a restore or a copy: makes sure that the target collection exists with the wanted schema.
+//!
+//! The stage creates the collection, recognises one that an earlier attempt created, or checks the one to merge into.
+//! The name is recorded before the collection is created, so the stage is safe to repeat after a crash or a lost reply.
+//! If the job is refused before it has committed a batch, the empty collection is deleted again. Tenants are created in
+//! a later stage.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::identity::{
+    Same, first_witnesses, identify_existing_collection, replicas, witnesses_across_tenants,
+};
+use crate::commands::live::tenants::{TENANTS_PER_WINDOW, undo};
+use crate::commands::live::{lookup, obligations};
+use crate::commands::receiver::schema::merge_compatibility::refuse_schema_differences_unless_forced;
+use crate::commands::receiver::target::created_collection::has_only_active_tenants;
+use crate::commands::receiver::{MissingProperties, Target};
+use crate::commands::session;
+use crate::commands::session::notes::{JOURNAL_LOST, MAY_HAVE_STORED_OBJECTS, RESUME_COUNT};
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::job::ConflictPolicy;
+use crate::journal::Obligation;
+use crate::model::{Definition, Tenant};
+use crate::sync::erased;
+use crate::weaviate::{
+    Collection, Incarnation, SettingDifference, creatable_as_it_is, declining_quantization,
+    definition_holds, is_name_taken, split_references,
+};
+
+/// The result of the stage `Create`, which the journal keeps: the schema of the target collection, and what the
+/// collection held before the job created tenants or wrote objects.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::commands) struct PreparedCollection {
+    /// The schema of the target collection, as the server returns it.
+    pub definition: Definition,
+    /// The number of objects that the target collection held before the job wrote any.
+    pub before: u64,
+    /// The tenants that were active before the job created any. Applications may be using them.
+    #[serde(default)]
+    pub active: BTreeSet<Tenant>,
+    /// The tenants that were inactive before the job. Their objects are not included in `before`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub inactive: BTreeSet<Tenant>,
+}
+
+impl Target<'_> {
+    /// Creates the target collection ahead of the others if it is missing and has reference properties, leaving out the
+    /// references to collections that do not exist yet, which the server would refuse. `create_or_adopt_collection`
+    /// adds those when all collections of the job exist.
+    pub async fn create_without_unresolved_references(&self) -> Result<()> {
+        let references = self.definition.references()?;
+        if references.is_empty() || self.rules.retried_since.is_some() {
+            return Ok(());
+        }
+        if !matches!(
+            self.client.collection(&self.name).await?,
+            Collection::Missing
+        ) {
+            return Ok(());
+        }
+        let mut existing = BTreeSet::new();
+        for target in references.iter().flat_map(|property| property.targets()) {
+            if matches!(self.client.collection(target).await?, Collection::Found(_)) {
+                existing.insert(target.clone());
+            }
+        }
+        let mut create = creatable_as_it_is(&self.definition)?.create;
+        split_references(&mut create, &existing);
+        self.record_name_and_create_collection(&create).await
+    }
+
+    /// Creates the target collection, or accepts an existing one that is the job's own or the one to merge into, and
+    /// records what identifies it. `filled` are the tenants that the job writes objects to. Safe to repeat.
+    pub(in crate::commands::receiver) async fn create_or_adopt_collection(
+        &self,
+        filled: BTreeSet<Tenant>,
+    ) -> Result<PreparedCollection> {
+        let verb = if self.rules.merge { "check" } else { "create" };
+        self.session.reporter.event(&Event::Stage {
+            doing: &format!("{verb} collection `{}`", self.name),
+        });
+        let made = match self.client.collection(&self.name).await? {
+            Collection::Found(definition) => self.adopt_existing_collection(definition).await?,
+            _ if self.rules.retried_since.is_some() => {
+                let what = format!("collection `{}` no longer exists", self.name);
+                return Err(Error::new(Kind::TargetRefused, what));
+            }
+            Collection::Alias(_) | Collection::Missing => self.create_collection().await?,
+        };
+        let mut inactive = BTreeSet::new();
+        if self.rules.merge && made.has_tenants()? {
+            inactive = self.inactive.find_existing_inactive(filled.clone()).await?;
+        }
+        self.record_collection_identity(&made, &inactive & &filled)
+            .await?;
+        replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
+        if !self.rules.merge {
+            self.folder
+                .save_obligation(&Obligation::CreatedCollection {
+                    url: self.client.address().to_owned(),
+                    name: self.name.to_string(),
+                    shards: self.guard.marks().shards,
+                })?;
+        }
+        // Only a merge counts existing objects: those in the job's own collection come from an earlier attempt.
+        let mut counts = Vec::new();
+        if self.rules.merge {
+            counts = self.object_counts_by_tenant(&made).await?;
+            // Temporarily activated tenants are not counted. An earlier job may have left them active.
+            counts.retain(|it| !self.inactive.manages_tenant(&it.0));
+            lookup::warn_of_slow_counts(self.session, &self.client);
+        }
+        Ok(PreparedCollection {
+            definition: made,
+            before: counts.iter().map(|(_, count)| count).sum(),
+            active: counts.into_iter().map(|(tenant, _)| tenant).collect(),
+            inactive,
+        })
+    }
+
+    /// Takes an existing collection as the target and returns its completed schema. It must be the collection to merge
+    /// into, or one that this job created before a crash or a lost reply; any other is refused.
+    async fn adopt_existing_collection(&self, found: Definition) -> Result<Definition> {
+        let is_claimed = self.is_created_and_unreleased()?;
+        let is_ours =
+            (is_claimed || !self.rules.merge) && self.was_created_by_this_job(&found).await?;
+        if self.rules.merge && !is_ours {
+            return self.add_missing_properties(found).await;
+        }
+        let differences = definition_holds(&self.definition, &found)?;
+        if !is_ours {
+            return Err(Error::new(
+                Kind::TargetRefused,
+                format!("collection `{}` already exists", self.name),
+            )
+            .with_hint(self.rules.words.hint_for_existing_target()));
+        }
+        if differences.is_empty() {
+            return Ok(found);
+        }
+        match self.count_objects_in_active_tenants(&found).await? {
+            0 => self.complete_schema_or_recreate_unquantized().await,
+            _ => self.complete_schema(&self.definition).await,
+        }
+    }
+
+    /// A handle for reading the target collection on its server. `made` is the schema that the collection has there.
+    pub fn collection_handle(&self, made: &Definition) -> Handle {
+        Handle::new(self.session, &self.client, &self.name, made)
+    }
+
+    /// Records what identifies the target collection while this job writes to it: its shard names, its schema and, for
+    /// a merge, some existing objects as witnesses. If there are no witnesses from active tenants, it activates the
+    /// first of the `borrowed` inactive tenants for a while and takes them from there.
+    async fn record_collection_identity(
+        &self,
+        made: &Definition,
+        borrowed: BTreeSet<Tenant>,
+    ) -> Result<()> {
+        let live = self.collection_handle(made);
+        let rules = self.rules;
+        let mut marks = self.guard.marks();
+        marks.shards = Incarnation::of(&self.client, &self.name, made)
+            .await?
+            .shards;
+        marks.definition = Some(made.clone());
+        // Only a plain overwrite would erase the values of a new property without the user's consent.
+        let is_replace = self
+            .folder
+            .state()?
+            .spec
+            .identity
+            .setting("replace")
+            .is_some();
+        let erases = rules.on_conflict == ConflictPolicy::Overwrite && !is_replace;
+        marks.may_gain_properties = rules.merge && (!erases || rules.force_schema);
+        if rules.merge && marks.need_witnesses() && marks.witnesses.is_empty() {
+            let source = live.source(Fields::Keys, live.active_tenants().await?);
+            marks.add_witnesses(first_witnesses(&live.policy.apart(), &source).await?);
+        }
+        if marks.witnesses.is_empty() && !borrowed.is_empty() {
+            let first = Vec::from_iter(borrowed.into_iter().take(TENANTS_PER_WINDOW));
+            marks.add_witnesses(
+                self.with_tenants_active(&first, Box::pin(witnesses_across_tenants(&live, &first)))
+                    .await?,
+            );
+        }
+        self.guard.update_marks(|known| *known = marks)?;
+        self.guard.mark_as_just_checked()
+    }
+
+    /// True if this job created the existing collection with the schema `found`. Either the recorded identity proves
+    /// that, or the job recorded the name, crashed before it could record an identity, and the collection is empty. The
+    /// journal's progress is no evidence, because an older copy of the journal may have been restored.
+    pub(super) async fn was_created_by_this_job(&self, found: &Definition) -> Result<bool> {
+        match identify_existing_collection(&self.client, &self.name, found, &self.guard.marks())
+            .await?
+        {
+            Same::Yes(_) => Ok(true),
+            Same::No(_) => Ok(false),
+            Same::Unknown(_) => Ok(self.is_created_and_unreleased()?
+                && has_only_active_tenants(&self.client, &self.name, found).await?
+                // A job that has lost its journal has compared the objects with its source before it continued.
+                && (!self.rules.merge && JOURNAL_LOST.is_in(&self.folder.state()?)
+                    || self.count_objects_in_active_tenants(found).await? == 0)),
+        }
+    }
+
+    /// Creates the target collection with its complete schema, and returns the schema that the server shows. If that is
+    /// refused after the creation, the collection is deleted again.
+    async fn create_collection(&self) -> Result<Definition> {
+        let creatable = creatable_as_it_is(&self.definition)?;
+        for left_out in &creatable.left_out {
+            self.session.warn(left_out);
+        }
+        self.record_name_and_create_collection(&creatable.create)
+            .await?;
+        match erased(self.complete_schema_or_recreate_unquantized()).await {
+            Err(error) if session::is_permanent_refusal(&error) => {
+                // This attempt has just created the collection, so it may delete it.
+                self.client.delete(&self.name).await?;
+                Err(error)
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// Records that the job creates a collection with the target's name, and then sends the request. In this order, an
+    /// empty collection counts as the job's own even if the server's reply is lost.
+    async fn record_name_and_create_collection(
+        &self,
+        definition: &serde_json::Value,
+    ) -> Result<()> {
+        let is_first_attempt = !self.is_created_and_unreleased()?;
+        self.folder
+            .save_obligation(&Obligation::CreatedCollection {
+                url: self.client.address().to_owned(),
+                name: self.name.to_string(),
+                shards: Vec::new(),
+            })?;
+        match self.client.create(definition).await {
+            Err(error) if is_first_attempt && is_name_taken(&error) => {
+                // Another client has created the collection first. A later attempt must not take it for the job's own.
+                self.discharge_obligations()?;
+                Err(error.with_hint(self.rules.words.new_target_hint))
+            }
+            created => created.map(|_| {
+                self.is_created_by_this_attempt
+                    .store(true, Ordering::Relaxed)
+            }),
+        }
+    }
+
+    /// Deletes the collection that this job created if it is still empty and the job was `refused` before its first
+    /// committed batch. An empty collection with tenants cannot be identified, so only the process that created it
+    /// deletes it.
+    async fn delete_own_empty_collection(&self, refused: &Error) -> Result<()> {
+        let is_claimed = self.is_created_and_unreleased()?;
+        if !is_claimed || self.folder.state()?.tally.batches > 0 {
+            return Ok(());
+        }
+        let is_maker = self.is_created_by_this_attempt.load(Ordering::Relaxed);
+        let of_archive = refused.kind() == Kind::Incompatible;
+        let is_own_and_empty = async || {
+            let Collection::Found(found) = self.client.collection(&self.name).await? else {
+                return Ok(false);
+            };
+            let is_ours = match identify_existing_collection(
+                &self.client,
+                &self.name,
+                &found,
+                &self.guard.marks(),
+            )
+            .await?
+            {
+                Same::Yes(_) => true,
+                Same::No(_) => false,
+                Same::Unknown(_) => {
+                    is_maker
+                        && of_archive
+                        && has_only_active_tenants(&self.client, &self.name, &found).await?
+                }
+            };
+            Ok(is_ours && self.count_objects_in_active_tenants(&found).await? == 0)
+        };
+        let policy = self.session.context().policy;
+        if !policy.run("check the collection", is_own_and_empty).await? {
+            return Ok(());
+        }
+        self.session
+            .server_handle(&self.client)
+            .delete(&self.name)
+            .await?;
+        self.session.reporter.event(&Event::Note(&format!(
+            "the empty collection `{}`, which the job created, is deleted",
+            self.name
+        )));
+        Ok(())
+    }
+
+    /// Cleans up the target after the job has stopped with the error `refused`: deletes the empty collection that the
+    /// job created, or undoes its temporary changes to a collection that it has merged into.
+    pub(in crate::commands::receiver) async fn clean_up_after_refusal(
+        &self,
+        refused: &Error,
+    ) -> Result<()> {
+        let folder = &self.folder;
+        let client = &self.client;
+        let state = self.folder.state()?;
+        if self.rules.merge && (self.indexing.mender.has_stored() || RESUME_COUNT.is_in(&state)) {
+            folder.update_state(|state| MAY_HAVE_STORED_OBJECTS.set(state))?;
+        }
+        self.delete_own_empty_collection(refused).await?;
+        if self.rules.merge {
+            obligations::undo_changes_if_same(self.session, folder, client, &self.guard).await?;
+            undo::restore_tenant_states(self.session, client, folder, &state).await?;
+        }
+        let there = self
+            .session
+            .server_handle(&self.client)
+            .collection(&self.name);
+        if !matches!(there.await?, Collection::Missing) {
+            return Ok(());
+        }
+        self.discharge_obligations()
+    }
+
+    /// Removes all of the job's obligations for the target collection from its records, so that a restart or a
+    /// cancellation no longer deletes or changes the collection. Only obligations at the target's server are removed,
+    /// because the source of a copy may have the same name.
+    pub fn discharge_obligations(&self) -> Result<()> {
+        let is_of_it = |owed: &Obligation| {
+            owed.place()
+                .is_some_and(|(_, name)| name == self.name.as_str())
+        };
+        let owed = obligations::obligations_at_server(&self.folder, &self.client)?;
+        for owed in owed.iter().filter(|owed| is_of_it(owed)) {
+            self.folder.discharge(owed)?;
+        }
+        Ok(())
+    }
+
+    /// Completes the schema of the job's own empty collection, like `complete_schema`. If the server has added a
+    /// default vector quantization that the source does not have, the collection is deleted and created again without
+    /// it. With `--force-schema` the quantization is kept.
+    async fn complete_schema_or_recreate_unquantized(&self) -> Result<Definition> {
+        let made = match self.complete_schema(&self.definition).await {
+            Err(error) if error.kind() == Kind::Incompatible => error,
+            outcome => return outcome,
+        };
+        let Collection::Found(quantized) = self.client.collection(&self.name).await? else {
+            return Err(made);
+        };
+        let Some(declining) = declining_quantization(&self.definition, &quantized)? else {
+            return Err(made);
+        };
+        self.client.delete(&self.name).await?;
+        let unquantized = creatable_as_it_is(&declining)?.create;
+        let origin = self.rules.words.origin;
+        let hint = format!(
+            "the server quantizes vectors by default, and {origin} does not; \
+             pass --force-schema to accept this"
+        );
+        self.client.create(&unquantized).await.map_err(
+            |error| match session::is_permanent_refusal(&error) {
+                true => error.with_hint(hint),
+                false => error,
+            },
+        )?;
+        let made = self.complete_schema(&declining).await?;
+        self.session.warn(&format!(
+            "{} quantizes vectors by default; `{}` is created without quantization, like {}",
+            self.client.address(),
+            self.name,
+            self.rules.words.origin
+        ));
+        Ok(made)
+    }
+
+    /// Adds the reference properties and named vectors that a new collection could not be created with, checks that its
+    /// schema is now the wanted one, and returns that schema. Safe to repeat.
+    async fn complete_schema(&self, asked: &Definition) -> Result<Definition> {
+        if !asked.references()?.is_empty()
+            && let Collection::Found(found) = self.client.collection(&self.name).await?
+        {
+            // Named vectors beside an unnamed one are added by the update below, together with the properties' settings
+            // for their modules. So the properties are taken from the schema before that update.
+            let first = Definition::parse(creatable_as_it_is(asked)?.create.to_string())?;
+            for property in MissingProperties::between_schemas(&first, &found)?.request_bodies() {
+                self.client.add_property(&self.name, property).await?;
+            }
+        }
+        if let Some(update) = creatable_as_it_is(asked)?.then_update {
+            self.client.update(&self.name, &update).await?;
+        }
+        let Collection::Found(made) = self.client.collection(&self.name).await? else {
+            return Err(Error::new(
+                Kind::TargetRefused,
+                format!(
+                    "the server does not show collection `{}`, which it just created",
+                    self.name
+                ),
+            ));
+        };
+        self.check_created_schema(&definition_holds(&self.definition, &made)?)?;
+        if let Some(lost) = self.client.repair_difference(&self.definition, &made)? {
+            self.session.warn(&format!(
+                "collection `{}` differs from {} in the repair of its replicas: {lost}",
+                self.name, self.rules.words.origin
+            ));
+        }
+        Ok(made)
+    }
+
+    /// Refuses the new collection if its schema has `differences` from the wanted one; with `--force-schema` only
+    /// warns.
+    fn check_created_schema(&self, differences: &[SettingDifference]) -> Result<()> {
+        refuse_schema_differences_unless_forced(self.session, self.rules, &self.name, differences)
+    }
+}

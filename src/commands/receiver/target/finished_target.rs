@@ -1,0 +1,251 @@
+//! Decides whether a repeated restore or copy can skip its work, because an earlier job has finished it and the target
+//! is unchanged.
+//!
+//! When a job ends, it records the schema, the tenants and the object counts of each target. A repeated command
+//! compares that record with the server. If the targets no longer exist, a new job runs; if they have changed or cannot
+//! be identified, the command is refused.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::commands::live::identity::{
+    FinishedContents, Marks, Same, identify_collection, is_at_job_address,
+};
+use crate::commands::live::obligations::definition::active_tenants_among;
+use crate::commands::receiver::aliases::switch::AliasSwitch;
+use crate::commands::receiver::{Target, TargetPlan};
+use crate::commands::session::{Outcome, Session};
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::job::Verdict;
+use crate::journal::State;
+use crate::model::Tenant;
+use crate::weaviate::Collection;
+
+impl Target<'_> {
+    /// Counts the objects in each active tenant of the target after all were written. Returns the counts, and records
+    /// them so that a repeated command can tell whether the target has changed.
+    pub async fn record_final_counts(&self) -> Result<Vec<(Tenant, u64)>> {
+        let counts = self.object_counts_by_tenant(&self.definition).await?;
+        self.guard.update_marks(|marks| {
+            let tenants = Vec::new();
+            let counts = counts.clone();
+            marks.left = Some(FinishedContents { tenants, counts });
+        })?;
+        Ok(counts)
+    }
+
+    /// Records the target's schema and tenants as they are at the end of the job, so that the same command, if it is
+    /// run again, can recognise the collection.
+    pub async fn record_final_schema_and_tenants(&self) -> Result<()> {
+        // After the final count, a job changes only tenants and their settings.
+        if let Marks {
+            definition: Some(known),
+            left: Some(_),
+            ..
+        } = self.guard.marks()
+            && !known.has_tenants()?
+        {
+            return Ok(());
+        }
+        let Collection::Found(definition) = self.client.collection(&self.name).await? else {
+            return Ok(());
+        };
+        let tenants = match definition.has_tenants()? {
+            true => self.client.tenants(&self.name).await?,
+            false => Vec::new(),
+        };
+        self.guard.update_marks(|marks| {
+            marks.definition = Some(definition);
+            let counts = marks.left.take().map(|left| left.counts);
+            let counts = counts.unwrap_or_default();
+            marks.left = Some(FinishedContents { tenants, counts });
+        })
+    }
+}
+
+impl TargetPlan {
+    /// Compares the target with what a finished job has recorded about it. Returns `None` if it is proven to be the
+    /// same collection, with the same schema, tenants, tenant states and counts; otherwise the reason why not. With
+    /// `may_grow`, applications may have added to the collection and changed the states of tenants.
+    pub async fn changes_since_finished_job(
+        &self,
+        session: &Session,
+        state: &State,
+        may_grow: bool,
+    ) -> Result<Option<String>> {
+        let client = &self.client;
+        let name = &self.name;
+        let key = Marks::storage_key(&state.spec.identity, name);
+        let Some(text) = session.state.identity_of(&state.job, key.as_deref())? else {
+            let why = "the job was run by an earlier release and cannot identify it";
+            return Ok(Some(why.to_owned()));
+        };
+        let mut marks = Marks::parse(&text)?;
+        marks.may_gain_properties |= may_grow;
+        match identify_collection(&session.context().policy, client, name, &marks).await? {
+            Same::Yes(_) => {}
+            Same::No(why) => return Ok(Some(why)),
+            Same::Unknown(doubt) if session.is_moved => {
+                session.warn(&format!("{doubt}; continuing because of --moved"));
+            }
+            Same::Unknown(doubt) => return Ok(Some(doubt.to_string())),
+        }
+        let Some(left) = marks.left else {
+            return Ok(Some("the job has no record of the counts".to_owned()));
+        };
+        let mut tenants = Vec::new();
+        let mut readable = vec![Tenant::NONE];
+        if self.wanted.definition.has_tenants()? {
+            tenants = session.server_handle(client).tenants(name).await?;
+            readable = active_tenants_among(&tenants);
+        }
+        let counts = session
+            .server_handle(client)
+            .counts_of(name, &readable)
+            .await?;
+        let counts = readable.into_iter().zip(counts).collect();
+        Ok(describe_tenant_or_count_change(
+            &left,
+            &FinishedContents { tenants, counts },
+            may_grow,
+        ))
+    }
+
+    /// Builds the error that refuses to repeat a finished job, because its target or its server is no longer the same.
+    /// `why` says what has changed.
+    pub fn changed_since_job_error(&self, state: &State, why: &str) -> Error {
+        let job = &state.job;
+        let name = &self.name;
+        let words = self.rules.words;
+        let message = format!(
+            "job {job} already wrote {} to `{name}`, but {why}",
+            words.origin
+        );
+        let hint = if self.rules.merge {
+            "to merge again, run the command without --resume".to_owned()
+        } else {
+            words.hint_for_existing_target()
+        };
+        Error::new(Kind::Mismatch, message)
+            .with_kept("nothing was changed")
+            .with_hint(hint)
+    }
+}
+
+/// Describes how the tenants or object counts of a collection differ `now` from those recorded `then`; `None` if they
+/// do not. With `may_grow`, only lost tenants and lower counts are differences.
+fn describe_tenant_or_count_change(
+    then: &FinishedContents,
+    now: &FinishedContents,
+    may_grow: bool,
+) -> Option<String> {
+    let names = BTreeSet::from_iter(now.tenants.iter().map(|it| &it.name));
+    let has_all = then.tenants.iter().all(|it| names.contains(&it.name));
+    if now.tenants != then.tenants && !(may_grow && has_all) {
+        return Some("its tenants or their states have changed".to_owned());
+    }
+    let counts = BTreeMap::from_iter(then.counts.iter().cloned());
+    let (tenant, count) = now.counts.iter().find(|(tenant, count)| {
+        let then = counts.get(tenant).unwrap_or(count);
+        count < then || count > then && !may_grow
+    })?;
+    let mut why = format!("it holds {}", counted(*count, "object"));
+    why.extend(tenant.name().map(|name| format!(" in tenant `{name}`")));
+    Some(why)
+}
+
+/// True if the targets are still as the finished job with this `state` has written them, so that a repeated command has
+/// nothing to do. False if none of the targets exists any more, so that a new job must run. Any other case is an error.
+pub(in crate::commands) async fn is_finished_job_still_valid(
+    session: &Session,
+    group: &[&TargetPlan],
+    state: &State,
+) -> Result<bool> {
+    if !group.iter().any(|it| it.collection_exists()) {
+        return Ok(false);
+    }
+    for target in group {
+        if let Some(home) = state
+            .address
+            .as_ref()
+            .filter(|_| !is_at_job_address(state, &target.client) && !session.is_moved)
+        {
+            let why = format!(
+                "at {home}, and this command connects to {}",
+                target.client.address()
+            );
+            return Err(target.changed_since_job_error(state, &why));
+        }
+        let switch = AliasSwitch::from_job_state(state, target.member)?;
+        let why = match switch.filter(|_| state.exit_code == Some(0)) {
+            // Once the alias leads to the target, its changes are those of applications, and are expected.
+            Some(_) if target.is_alias_already_switched() => None,
+            Some(it) => Some(format!("alias `{}` no longer leads to it", it.alias)),
+            None => {
+                target
+                    .changes_since_finished_job(session, state, false)
+                    .await?
+            }
+        };
+        if let Some(why) = why {
+            return Err(target.changed_since_job_error(
+                state,
+                &format!("the collection may have changed since: {why}"),
+            ));
+        }
+    }
+    Ok(true)
+}
+
+/// Tells the user that a finished job has already done the requested work, which `done` describes. Returns that job's
+/// `outcome` unchanged.
+pub(in crate::commands) fn report_job_already_done(
+    session: &Session,
+    state: &State,
+    done: &str,
+    outcome: Outcome,
+) -> Outcome {
+    let rest = if outcome.exit_code == Verdict::Different.exit_code() {
+        ", but differences were found; pass --merge to write the objects again"
+    } else {
+        "; nothing to do"
+    };
+    let note = format!("job {} already {done}{rest}", state.job);
+    session.reporter.event(&Event::Note(&note));
+    outcome
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::live::tenants::change::states_with_status;
+    use crate::weaviate::TenantStatus;
+
+    fn left(counts: &[(&str, u64)]) -> FinishedContents {
+        FinishedContents {
+            tenants: states_with_status(counts.iter().map(|it| it.0), TenantStatus::Hot),
+            counts: counts
+                .iter()
+                .map(|it| (Tenant::named(it.0), it.1))
+                .collect(),
+        }
+    }
+
+    #[test]
+    fn a_collection_that_may_grow_must_not_have_lost_anything() {
+        for (now, is_same, has_grown) in [
+            (&[("a", 2), ("b", 2)][..], true, true),
+            (&[("a", 3), ("b", 2)], false, true),
+            (&[("a", 2), ("b", 2), ("c", 1)], false, true),
+            (&[("a", 9), ("b", 1)], false, false),
+            (&[("a", 2)], false, false),
+        ] {
+            let is_fine = |may_grow| {
+                describe_tenant_or_count_change(&left(&[("a", 2), ("b", 2)]), &left(now), may_grow)
+                    .is_none()
+            };
+            assert_eq!([false, true].map(is_fine), [is_same, has_grown], "{now:?}");
+        }
+    }
+}

@@ -1,0 +1,361 @@
+//! Starts, restarts and cancels a restore or a copy, as far as its target collections are concerned.
+//!
+//! Before a job runs, this module undoes the temporary changes of an interrupted attempt, refuses targets that
+//! applications use, and opens the targets. For `--restart` and `--remove-target` it deletes only collections that the
+//! job is proven to have created, or that the user vouches for. `commands::driver` decides when each step runs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::live::identity::{Guard, Marks, check_address};
+use crate::commands::live::tenants::inactive::InactiveTenants;
+use crate::commands::live::tenants::undo;
+use crate::commands::live::tenants::writes::OwnWrites;
+use crate::commands::live::{indexes, lookup, obligations};
+use crate::commands::receiver::aliases::in_use::{
+    EXPECTED_ALIASES, JobAction, refuse_if_used_through_alias, visible_aliases,
+};
+use crate::commands::receiver::indexes::state::IndexingState;
+use crate::commands::receiver::target::created_collection::{
+    CreatedCollection, Ownership, delete_created_collections,
+};
+use crate::commands::receiver::target::interrupted_writes::complete_interrupted_writes;
+use crate::commands::receiver::target::tenants::version_supports_aliases;
+use crate::commands::receiver::{Target, TargetPlan};
+use crate::commands::session::cancel::{delete_job_and_report, drop_obligations_and_delete_job};
+use crate::commands::session::notes::RECORDS_WRITES;
+use crate::commands::session::question::{Question, Risk};
+use crate::commands::session::server::Server;
+use crate::commands::session::shares::SHARES;
+use crate::commands::session::{ClaimedJob, Session};
+use crate::error::Result;
+use crate::event::{Event, Plan};
+use crate::job::{Job, JobKind};
+use crate::journal::{JobFolder, Obligation, State};
+use crate::model::{CollectionName, Tenant};
+use crate::weaviate::{Client, Collection, Role};
+
+/// Undoes the nudges and deactivates the borrowed tenants that an interrupted attempt has left behind, so that the plan
+/// sees the targets as applications do.
+pub(in crate::commands) async fn undo_temporary_changes(
+    session: &Session,
+    client: &Arc<Client>,
+    earlier: &Earlier,
+) -> Result<()> {
+    indexes::undo_nudges(session, client, &earlier.folder).await?;
+    Box::pin(undo::deactivate_borrowed_tenants(
+        session,
+        client,
+        &earlier.folder,
+    ))
+    .await
+}
+
+/// Refuses to resume or restart an earlier job if applications have begun to use its targets through an alias.
+pub(in crate::commands) async fn refuse_earlier_job_if_targets_in_use(
+    session: &Session,
+    client: &Client,
+    earlier: Option<&Earlier>,
+) -> Result<()> {
+    let (job, action) = match earlier {
+        Some(it) if it.continues() => (it.job(), JobAction::Resume),
+        Some(it) if it.fate == Fate::Restarts => (it.job(), JobAction::Restart),
+        _ => return Ok(()),
+    };
+    refuse_if_used_through_alias(session, client, job, action).await
+}
+
+/// Builds the questions that the user must confirm before a restart: one for each collection that the restart would
+/// delete and that may hold objects. Fails if such a collection is in use, or cannot be identified as the job's.
+pub(in crate::commands) async fn questions_before_restart(
+    session: &Session,
+    client: &Arc<Client>,
+    earlier: &Earlier,
+) -> Result<Vec<Question>> {
+    let (folder, state) = earlier.job();
+    let version = lookup::connect_and_check_version(session, client).await?;
+    refuse_earlier_job_if_targets_in_use(session, client, Some(earlier)).await?;
+    let job = &state.job;
+    let noun = state.spec.identity.noun();
+    let mut questions = Vec::new();
+    for created in CreatedCollection::all_of_job(folder, state)? {
+        let definition = match created.check_ownership(session, client, folder).await? {
+            Ownership::Missing | Ownership::EmptyAndUnproven => continue,
+            Ownership::NotIdentified(why) => return Err(created.not_identified_error(state, &why)),
+            Ownership::Ours(definition) | Ownership::OnlyFirstBatches(definition) => definition,
+        };
+        let name = created.name;
+        let mut plan = Plan::new(format!(
+            "remove collection `{name}`, which job {job} created, and {noun} it from the beginning"
+        ));
+        plan.server(client.address(), &version);
+        if !definition.has_tenants()? {
+            match session
+                .server_handle(client)
+                .count(&name, &Tenant::NONE)
+                .await?
+            {
+                0 => continue,
+                count => plan.number("objects", count),
+            };
+        }
+        questions.push(Risk::DataLoss(name).into_question(plan));
+    }
+    Ok(questions)
+}
+
+/// Prepares the targets for a job: on a restart, deletes the collections that the earlier job has created; then refuses
+/// targets that cannot be written.
+///
+/// An empty collection that cannot be proven to be the earlier job's is kept and used. In that case the earlier job's
+/// obligations are returned, and the new job takes them over.
+pub(in crate::commands) async fn prepare_targets_for_writing(
+    session: &Session,
+    client: &Arc<Client>,
+    mut targets: Vec<&mut TargetPlan>,
+    earlier: Option<&Earlier>,
+) -> Result<Vec<Obligation>> {
+    if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
+        let (folder, state) = earlier.job();
+        let all = CreatedCollection::all_of_job(folder, state)?;
+        let owed = obligations::obligations_at_server(folder, client)?;
+        let has_bare =
+            delete_created_collections(session, client, &all, (folder, state), true).await?;
+        let created = Vec::from_iter(all.iter().map(|it| &it.name));
+        obligations::undo_all_changes_except(session, (folder, state), client, &created).await?;
+        if has_bare {
+            return Ok(owed);
+        }
+        for target in targets.iter_mut().filter(|it| created.contains(&&it.name)) {
+            target.current_collection = Collection::Missing;
+        }
+    }
+    for target in targets {
+        target
+            .check_writable(session, earlier.map(|it| &it.state.job))
+            .await?;
+    }
+    Ok(Vec::new())
+}
+
+/// True if an unfinished job has written to its target collections, and none of them exists any more. Always false if
+/// `client` connects to another address than the job did.
+pub(in crate::commands) async fn are_all_written_targets_gone(
+    session: &Session,
+    client: &Client,
+    job: &State,
+) -> Result<bool> {
+    let identity = &job.spec.identity;
+    if job.address.as_deref() != Some(client.address()) || SHARES.is_in(job) {
+        return Ok(false);
+    }
+    let mut has_written = false;
+    for name in identity.targets() {
+        let name = CollectionName::parse(name)?;
+        if !matches!(
+            session.server_handle(client).collection(&name).await?,
+            Collection::Missing
+        ) {
+            return Ok(false);
+        }
+        let key = Marks::storage_key(identity, &name);
+        if let Some(text) = session.state.identity_of(&job.job, key.as_deref())? {
+            has_written |= Marks::parse(&text)?.has_any_evidence();
+        }
+    }
+    Ok(has_written)
+}
+
+/// Returns a function that fills the state of a new job with what it records about its targets: the server's address,
+/// the aliases that already lead to them, the planned alias switch, and whether a merge records its writes.
+pub(in crate::commands) async fn state_initializer_for_new_job<'a>(
+    session: &Session,
+    group: Vec<&'a TargetPlan>,
+) -> Result<impl FnOnce(&mut State) + use<'a>> {
+    let mut aliases = BTreeMap::new();
+    if let Some(new) = group
+        .iter()
+        .find(|it| it.schema_to_merge_into().is_none() && version_supports_aliases(&it.version))
+    {
+        aliases = visible_aliases(&session.context().policy, &new.client).await?;
+    }
+    let is_local = session.state.checkpoint().is_none();
+    Ok(move |state: &mut State| {
+        for target in group {
+            state.address = Some(target.client.address().to_owned());
+            let own = aliases.iter().filter(|it| it.1 == target.name.as_str());
+            let own = Vec::from_iter(own.map(|it| it.0.as_str())).join(" ");
+            EXPECTED_ALIASES.of_member(target.member).set(state, &own);
+            target.record_planned_switch(state);
+            if is_local && target.rules.merge {
+                RECORDS_WRITES.set(state);
+            }
+        }
+    })
+}
+
+impl<'a> Target<'a> {
+    /// Opens the targets of a job that is about to run, one for each plan. Each multi-tenant target also gets the
+    /// inactive tenants of the collections that it refers to.
+    pub fn open_all(
+        session: &'a Session,
+        group: &[&TargetPlan],
+        claimed: &ClaimedJob,
+    ) -> Result<Vec<Self>> {
+        let all = group.iter().map(|it| Target::open(session, it, claimed));
+        let mut all = all.collect::<Result<Vec<_>>>()?;
+        let mut known =
+            BTreeMap::from_iter(all.iter().map(|it| (it.name.clone(), it.inactive.clone())));
+        for target in &mut all {
+            for name in target.definition.referred_collections()? {
+                if name != target.name && target.definition.has_tenants()? {
+                    let client = target.client.clone();
+                    let folder = target.folder.clone();
+                    let outside = InactiveTenants::open(client, &name, folder, None, None)?;
+                    target
+                        .referred
+                        .push(known.entry(name).or_insert(outside).clone());
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    fn open(session: &'a Session, plan: &TargetPlan, claimed: &ClaimedJob) -> Result<Self> {
+        let client = &plan.client;
+        let name = &plan.name;
+        let folder = &claimed.folder;
+        let guard = Guard::new(client.clone(), name.clone(), folder.clone(), &claimed.state)?;
+        let guard = Arc::new(guard);
+        let definition = plan.fitted.definition.clone();
+        let mut own = None;
+        if plan.rules.merge && (definition.has_tenants()? || !definition.references()?.is_empty()) {
+            if claimed.is_resumed && !OwnWrites::exists(folder, name)? {
+                folder.update_state(|state| RECORDS_WRITES.remove(state))?;
+            }
+            own = Some(OwnWrites::open(folder, name)?);
+        }
+        Ok(Target {
+            inactive: InactiveTenants::open(
+                client.clone(),
+                name,
+                folder.clone(),
+                Some(guard.clone()),
+                own,
+            )?,
+            referred: Vec::new(),
+            indexing: IndexingState::open(client, folder, &definition)?,
+            client: client.clone(),
+            folder: folder.clone(),
+            version: plan.version.clone(),
+            member: plan.member,
+            name: name.clone(),
+            renames: plan.renames.clone(),
+            rules: plan.rules,
+            is_resumed: claimed.is_resumed,
+            is_created_by_this_attempt: AtomicBool::new(false),
+            session,
+            guard,
+            definition,
+        })
+    }
+
+    /// True if the journal shows that the job has sent a batch to this target, or was about to.
+    pub fn may_have_received_batches(&self, job: &Job) -> bool {
+        let mut lanes = job.lanes.iter().filter(|it| it.member == self.member);
+        lanes.any(|it| it.seq > 0 || it.intent.is_some())
+    }
+
+    /// True if this target has failed and was set aside, so that the attempt continues without it.
+    pub fn has_failed(&self, job: &Job) -> bool {
+        job.set_aside.contains_key(&self.member)
+    }
+}
+
+/// Checks that a job may be cancelled, and returns the client for its target server. Refuses a server other than the
+/// job's and, with `remove_target`, targets that applications use through an alias.
+pub(in crate::commands) async fn check_cancel_is_safe(
+    session: &Session,
+    server: &Server,
+    folder: &JobFolder,
+    remove_target: bool,
+) -> Result<Arc<Client>> {
+    let client = server.new_client(Role::Target)?;
+    let state = &folder.state()?;
+    check_address(session, state, &client)?;
+    if remove_target {
+        lookup::connect_and_check_version(session, &client).await?;
+        refuse_if_used_through_alias(session, &client, (folder, state), JobAction::RemoveTarget)
+            .await?;
+    }
+    Ok(client)
+}
+
+/// Cancels a restore or a copy: undoes its temporary changes and deletes the job. The target collections are kept,
+/// unless `remove_target` is set and the job has created them.
+pub(in crate::commands) async fn cancel(
+    session: &Session,
+    server: &Server,
+    folder: JobFolder,
+    remove_target: bool,
+) -> Result<()> {
+    let state = &folder.state()?;
+    let folder = Arc::new(folder);
+    let mut missing = Vec::new();
+    if !remove_target {
+        complete_interrupted_writes(session, server, &folder).await?;
+    }
+    if indexes::has_nudges(&folder)?
+        || !folder.obligations()?.is_empty()
+        || undo::has_tenant_changes_to_undo(&folder, state)?
+    {
+        let client = &check_cancel_is_safe(session, server, &folder, remove_target).await?;
+        indexes::undo_nudges(session, client, &folder).await?;
+        let all = CreatedCollection::all_of_job(&folder, state)?;
+        if remove_target {
+            delete_created_collections(session, client, &all, (&folder, state), false).await?;
+        }
+        for CreatedCollection { name, .. } in all.iter().filter(|_| !remove_target) {
+            let note = if let Ok(Collection::Missing) = client.collection(name).await {
+                missing.push(name.clone());
+                format!("collection `{name}` does not exist")
+            } else {
+                describe_kept_collection(client, state, name).await
+            };
+            session.reporter.event(&Event::Note(&note));
+        }
+        // A collection that was never created, or was just deleted, has no settings to restore.
+        let is_gone = |it: &&CreatedCollection| {
+            remove_target || missing.contains(&it.name) && !it.marks.has_any_evidence()
+        };
+        let gone = Vec::from_iter(all.iter().filter(is_gone).map(|it| &it.name));
+        obligations::undo_all_changes_except(session, (&folder, state), client, &gone).await?;
+        // Tenants are deactivated last, because only active tenants identify a collection.
+        undo::restore_tenant_states(session, client, &folder, state).await?;
+    }
+    if !remove_target {
+        indexes::warn_of_unindexed_objects(session, &folder, &missing)?;
+    }
+    drop_obligations_and_delete_job(folder, state, |folder| {
+        delete_job_and_report(session, folder, state)
+    })
+}
+
+/// Builds the note that a collection which a cancelled job has created is kept, with the way to add its missing
+/// objects. Errors of the server are ignored, because a job can be cancelled while its server is unreachable.
+async fn describe_kept_collection(client: &Client, state: &State, name: &CollectionName) -> String {
+    let (done, again) = match state.spec.identity.kind {
+        JobKind::Copy => ("copied", "copy the same source"),
+        _ => ("restored", "restore the same archive"),
+    };
+    let kept = match client.aliases(name).await.as_deref() {
+        Ok([alias, ..]) => format!("`{name}` is kept and in use: alias `{alias}` leads to it"),
+        _ => format!("the partly {done} collection `{name}` is kept"),
+    };
+    format!(
+        "{kept}; to add the objects that it lacks, {again} into it with --merge --on-conflict \
+         skip, and without flags that switch an alias"
+    )
+}

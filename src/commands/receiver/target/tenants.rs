@@ -1,0 +1,275 @@
+//! Creates the tenants and aliases of a target collection, counts its objects, and hands it over to the user.
+//!
+//! Tenants are active while the job writes to them, and get the states that they have in the source at the end. A
+//! tenant that was active before the job stays active, because applications may be using it. An alias that leads to
+//! another collection is reported and not changed; moving an alias is the task of the `switch` module.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::inventory::SAME_SERVER;
+use crate::commands::live::obligations::definition::active_tenants_among;
+use crate::commands::live::tenants::inactive::TENANTS_CREATED_AT_ONCE;
+use crate::commands::live::tenants::{change, presence};
+use crate::commands::live::{lookup, obligations};
+use crate::commands::receiver::{PreparedCollection, Target, Wording};
+use crate::commands::session::{self, Session};
+use crate::count::some_of;
+use crate::error::{Error, Kind, Result};
+use crate::model::{CollectionName, Definition, Tenant};
+use crate::weaviate::{
+    Capability, Client, Collection, Incarnation, TenantState, TenantStatus, version_numbers,
+};
+
+/// True if Weaviate servers of this version support aliases.
+pub(in crate::commands) fn version_supports_aliases(version: &str) -> bool {
+    Capability::Aliases.is_in(version_numbers(version))
+}
+
+/// Fails if a collection has the name `alias`, which is meant to become an alias of the collection `name`. On an empty
+/// server, an application that uses the alias creates such a collection. `server` has the flags with which the command
+/// in the hint reaches the server.
+pub(in crate::commands) async fn refuse_collection_named_like_alias(
+    session: &Session,
+    client: &Client,
+    alias: &str,
+    name: &CollectionName,
+    server: &str,
+) -> Result<()> {
+    let alias = CollectionName::parse(alias)?;
+    let Collection::Found(_) = session.server_handle(client).collection(&alias).await? else {
+        return Ok(());
+    };
+    let message = format!("a collection has the name of alias `{alias}` of `{name}`");
+    let hint = format!(
+        "if an application has created it and it holds nothing that you need, delete it with \
+         `elysiactl col rm {alias}{server}`, and run this command again"
+    );
+    Err(Error::new(Kind::TargetRefused, message).with_hint(hint))
+}
+
+/// The aliases of the source that a job could not create for its target, grouped by the reason.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(in crate::commands) struct SkippedAliases {
+    /// The aliases that were not created because they already lead to another collection.
+    pub taken: Vec<String>,
+    /// The aliases that were not created because the server does not support aliases.
+    pub unknown: Vec<String>,
+}
+
+impl SkippedAliases {
+    /// Sentences for the report that name the aliases which were not created, one sentence for each reason.
+    pub fn explanations(&self) -> Vec<String> {
+        let SkippedAliases { taken, unknown } = self;
+        let mut sentences = Vec::new();
+        if !taken.is_empty() {
+            sentences.push(format!(
+                "these aliases belong to other collections and were not changed: {}",
+                taken.join(", ")
+            ));
+        }
+        if !unknown.is_empty() {
+            sentences.push(format!(
+                "this server does not support aliases; these were not created: {}",
+                unknown.join(", ")
+            ));
+        }
+        sentences
+    }
+}
+
+impl Target<'_> {
+    /// Creates the target's tenants before the objects are written. If many of them are to end up inactive, those are
+    /// created and activated only when they are needed.
+    pub async fn prepare_tenants(
+        &self,
+        made: &PreparedCollection,
+        mut tenants: Vec<TenantState>,
+    ) -> Result<()> {
+        let inactive = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
+        let inactive = inactive.map(|it| Tenant::named(&it.name));
+        let unused = inactive
+            .filter(|it| !self.was_tenant_active_before_job(made, it))
+            .collect();
+        self.inactive
+            .record_tenants_to_create(unused, self.rules.merge)
+            .await?;
+        tenants.retain(|it| !self.inactive.manages_tenant(&Tenant::named(&it.name)));
+        self.create_active_tenants(tenants).await
+    }
+
+    /// True if the tenant was already active before the job, so that applications may be using it. A tenant does not
+    /// count if it was active only because of a job that this one has replaced.
+    fn was_tenant_active_before_job(&self, made: &PreparedCollection, tenant: &Tenant) -> bool {
+        made.active.contains(tenant) && !self.inactive.is_created_by_job(tenant)
+    }
+
+    /// Creates these tenants in the target as active ones; they get their final states at the end of the job. If the
+    /// server refuses them, a new and still empty target is deleted again.
+    pub async fn create_active_tenants(&self, tenants: Vec<TenantState>) -> Result<()> {
+        let active = |tenant: TenantState| TenantState {
+            status: TenantStatus::Hot,
+            ..tenant
+        };
+        let tenants: Vec<TenantState> = tenants.into_iter().map(active).collect();
+        for some in tenants.chunks(TENANTS_CREATED_AT_ONCE) {
+            match self.client.create_tenants(&self.name, some).await {
+                Err(error) if session::is_permanent_refusal(&error) && !self.rules.merge => {
+                    return Err(self.delete_if_own_and_empty(error).await?);
+                }
+                outcome => outcome?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the target collection after the server has refused its tenants, provided that it is proven to be the
+    /// job's and is empty. Returns the server's refusal, `error`, for the caller to report.
+    async fn delete_if_own_and_empty(&self, error: Error) -> Result<Error> {
+        if let Collection::Found(found) = self.client.collection(&self.name).await?
+            && self.was_created_by_this_job(&found).await?
+            && self.count_objects_in_active_tenants(&found).await? == 0
+        {
+            self.client.delete(&self.name).await?;
+        }
+        Ok(error)
+    }
+
+    /// Creates those of these aliases for the target that do not exist yet. Returns the aliases that cannot be created.
+    pub async fn create_missing_aliases(&self, aliases: &[String]) -> Result<SkippedAliases> {
+        let mut left = SkippedAliases::default();
+        if !version_supports_aliases(&self.version) {
+            left.unknown = aliases.to_vec();
+            return Ok(left);
+        }
+        for alias in aliases {
+            self.record_expected_alias(alias)?;
+            if !self.client.make_alias(alias, &self.name).await? {
+                refuse_collection_named_like_alias(
+                    self.session,
+                    &self.client,
+                    alias,
+                    &self.name,
+                    &self.connection_flags_for_hints(),
+                )
+                .await?;
+                left.taken.push(alias.clone());
+            }
+        }
+        Ok(left)
+    }
+
+    /// Deactivates those of these tenants that the job has created and that are inactive in the source. Warns of such
+    /// tenants that stay active because they were active before the job. Also restores the settings for automatic
+    /// tenant handling that a job of an earlier release has turned off.
+    pub(in crate::commands::receiver) async fn set_final_tenant_states(
+        &self,
+        made: &PreparedCollection,
+        mut tenants: Vec<TenantState>,
+    ) -> Result<()> {
+        let is_borrowed =
+            |it: Tenant| made.inactive.contains(&it) && !self.inactive.is_created_by_job(&it);
+        tenants
+            .retain(|it| it.status == TenantStatus::Cold && !is_borrowed(Tenant::named(&it.name)));
+        let was_active = |tenant: &TenantState| {
+            self.was_tenant_active_before_job(made, &Tenant::named(&tenant.name))
+        };
+        let (in_use, others): (Vec<_>, Vec<_>) = tenants.into_iter().partition(was_active);
+        if !in_use.is_empty() {
+            let names: Vec<&str> = in_use.iter().map(|tenant| tenant.name.as_str()).collect();
+            self.session.warn(&format!(
+                "these tenants of `{}` stay active, although they are inactive in {}: {}",
+                self.name,
+                self.rules.words.origin,
+                some_of(&names)
+            ));
+        }
+        self.inactive.create_missing_tenants().await?;
+        change::set_tenant_states(&self.client, &self.name, &others).await?;
+        obligations::undo_changes(self.session, &self.folder, &self.client, &self.name).await
+    }
+
+    /// Hands the target collection over to the user, so that a restart no longer deletes it. Its final schema and
+    /// tenants are recorded first.
+    pub(in crate::commands::receiver) async fn hand_over_to_user(&self) -> Result<()> {
+        self.record_final_schema_and_tenants().await?;
+        self.inactive.clear_record()?;
+        self.discharge_obligations()
+    }
+
+    /// The flags with which a command that is shown to the user reaches the target's server. A copy spells out `--url`,
+    /// because the connection flags that it was given lead to its source.
+    pub fn connection_flags_for_hints(&self) -> String {
+        if self.rules.words.verb == Wording::COPY.verb {
+            return format!(" --url {}", self.client.address());
+        }
+        SAME_SERVER.to_owned()
+    }
+
+    /// True if the target may have existing inactive tenants that the job must activate, as in a merge or a resumed
+    /// job. Otherwise all tenants are the job's own, and nobody has had the time to deactivate one.
+    pub(in crate::commands::receiver) fn may_need_to_borrow_tenants(&self) -> Result<bool> {
+        Ok((self.rules.merge || self.is_resumed) && self.definition.has_tenants()?)
+    }
+
+    /// Finds the tenants that another program has deleted from the target: those of the job's `tenants` that get
+    /// objects (`filled`) and that no longer exist.
+    pub(in crate::commands::receiver) async fn find_deleted_tenants(
+        &self,
+        tenants: Vec<TenantState>,
+        filled: BTreeSet<Tenant>,
+    ) -> Result<BTreeSet<Tenant>> {
+        let names = |all: Vec<TenantState>| {
+            BTreeSet::from_iter(all.iter().map(|it| Tenant::named(&it.name)))
+        };
+        let mut unlisted = &names(tenants) & &filled;
+        if unlisted.is_empty() {
+            return Ok(unlisted);
+        }
+        self.inactive.create_missing_tenants().await?;
+        unlisted = &unlisted - &names(self.client.tenants(&self.name).await?);
+        presence::deleted_tenants(&self.client, &self.name, &Vec::from_iter(unlisted)).await
+    }
+
+    /// Counts the objects of the target in all its active tenants together, or in the whole collection if it has no
+    /// tenants.
+    pub async fn count_objects_in_active_tenants(&self, definition: &Definition) -> Result<u64> {
+        let counts = self.object_counts_by_tenant(definition).await?;
+        lookup::warn_of_slow_counts(self.session, &self.client);
+        Ok(counts.iter().map(|(_, count)| count).sum())
+    }
+
+    /// Counts the objects in each active tenant of the target. A collection without tenants has one count, under
+    /// `Tenant::NONE`.
+    pub async fn object_counts_by_tenant(
+        &self,
+        definition: &Definition,
+    ) -> Result<Vec<(Tenant, u64)>> {
+        if !definition.has_tenants()? {
+            // If a node is down, the count would be too low; reading the shards detects that.
+            let shards = Incarnation::of(&self.client, &self.name, definition);
+            // GraphQL first: gRPC may reach another server if no object has shown that it is the same one.
+            let none = [Tenant::NONE];
+            let counts = self.client.counts_of(&self.name, &none);
+            let (_, counts) = Box::pin(self.client.ask_both(shards, counts)).await?;
+            return Ok(none.into_iter().zip(counts).collect());
+        }
+        let active = active_tenants_among(&self.client.tenants(&self.name).await?);
+        let counts = self.client.counts_of(&self.name, &active).await?;
+        Ok(active.into_iter().zip(counts).collect())
+    }
+
+    /// Checks that the gRPC address reaches the same server as the REST address, by comparing both in an active tenant
+    /// of the target. Call this before anything is sent over gRPC.
+    pub async fn confirm_grpc_reaches_same_server(&self) -> Result<()> {
+        let tenants = self
+            .collection_handle(&self.definition)
+            .active_tenants()
+            .await?;
+        let Some(tenant) = tenants.first() else {
+            return Ok(());
+        };
+        lookup::check_grpc_is_same_server(self.session, &self.client, &self.name, tenant).await
+    }
+}

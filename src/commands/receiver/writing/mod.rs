@@ -1,0 +1,10 @@
+//! Writes objects to a target: the sinks of the first pass, the references of the second, and the copies on replicas.
+//!
+//! What happens to objects that the target has already is decided in `conflicts`.
+
+pub(super) mod dangling_references;
+pub(super) mod direct_batch;
+mod references;
+mod replicas;
+pub(super) mod second_pass;
+pub(super) mod sinks;

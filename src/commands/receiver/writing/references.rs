@@ -1,0 +1,97 @@
+//! Tells whether a target has cross-references, and warns of existing objects that a merge has kept without theirs.
+//!
+//! A job writes objects first and references later. So an object without its references was either written by a job
+//! that was not finished, or by an application on purpose. Nothing tells the two apart, so a merge that keeps such an
+//! object is incomplete. This module saves the ids of these objects in the job's folder, and names the commands that
+//! add their references.
+
+use crate::commands::inventory::quoted;
+use crate::commands::listing::key_merge::KeyStream;
+use crate::commands::listing::versions::Versions;
+use crate::commands::receiver::Target;
+use crate::commands::receiver::target::creation::PreparedCollection;
+use crate::count::counted;
+use crate::error::Result;
+use crate::model::{CollectionName, Key, Tenant};
+
+/// The maximum number of commands, one for each tenant, that the warning about missing references shows.
+const MAX_COMMANDS_IN_WARNING: usize = 3;
+
+impl Target<'_> {
+    /// True if the target's schema has a property with cross-references. A schema that cannot be read gives false, but
+    /// the job has refused such a schema earlier.
+    pub fn has_references(&self) -> bool {
+        self.definition.references().is_ok_and(|it| !it.is_empty())
+    }
+
+    /// True if a reference property of the target points to the collection `name`.
+    pub fn refers_to(&self, name: &CollectionName) -> bool {
+        let mut properties = self.definition.references().into_iter().flatten();
+        properties.any(|property| property.targets().contains(name))
+    }
+
+    /// Opens the job's file with the keys of the existing objects that a merge has kept although they lack references.
+    /// `None` if the job keeps no existing objects, or the target has no references.
+    pub(in crate::commands::receiver) fn open_unlinked_keys(&self) -> Result<Option<Versions>> {
+        let may_keep = self.rules.may_keep_existing() && self.has_references();
+        may_keep.then(|| self.keys("unlinked")).transpose()
+    }
+
+    /// Warns of the existing objects that a merge has kept although they lack references. The warning has their number,
+    /// and the commands that add the references.
+    ///
+    /// The ids are saved in the job's folder, in one list for each tenant, because the same id may mean another object
+    /// in another tenant. `command` builds the merge command for a tenant.
+    pub(in crate::commands::receiver) async fn warn_of_missing_references(
+        &self,
+        made: &PreparedCollection,
+        command: &(dyn Fn(&Tenant) -> String + Sync),
+    ) -> Result<()> {
+        let Some(file) = self.open_unlinked_keys()? else {
+            return Ok(());
+        };
+        let others = self
+            .rules
+            .preserved_target_only_properties(&self.definition, &made.definition)?;
+        let differs = self.rules.force_schema || !others.is_empty();
+        let force = if differs { " --force-schema" } else { "" };
+        let mut keys = file.between(None, None);
+        let mut ids = String::new();
+        let mut count = 0;
+        let mut commands = Vec::new();
+        let mut next = keys.next().await?;
+        while let Some((Key { tenant, id }, _)) = next {
+            (ids, count, next) = (ids + &format!("{id}\n"), count + 1, keys.next().await?);
+            if next.as_ref().is_none_or(|it| it.0.tenant != tenant) {
+                let name = format!(
+                    "unlinked-{}-{}.ids",
+                    self.member,
+                    tenant.name().unwrap_or("all")
+                );
+                self.folder
+                    .save(&name, std::mem::take(&mut ids).as_bytes())?;
+                let list = quoted(&format!("@{}", self.folder.path().join(name).display()));
+                commands.push(format!(
+                    "`{} --on-conflict overwrite{force} --ids {list}`",
+                    command(&tenant)
+                ));
+            }
+        }
+        if commands.len() > MAX_COMMANDS_IN_WARNING {
+            commands.truncate(MAX_COMMANDS_IN_WARNING);
+            commands.push("the same with the list of each other tenant".to_owned());
+        }
+        if count > 0 {
+            let name = &self.name;
+            let objects = counted(count, "object");
+            let commands = commands.join(" and ");
+            let warning = format!(
+                "kept in `{name}`: {objects} without some references. An interrupted job may have \
+                 left them so, or an application may have rewritten them; unless that was \
+                 intended, add the references with {commands}"
+            );
+            self.session.warn(&warning);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,164 @@
+//! Builds the sinks that write the objects and references of a source into a target collection.
+//!
+//! A restore or a copy describes its source once, and gets the sink for each pass from here. In a merge, these sinks
+//! decide about existing objects through the `conflicts` module. The requests to the server are left to the sinks of
+//! `weaviate`, which this module only configures.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::commands::listing::versions::Versions;
+use crate::commands::receiver::Target;
+use crate::commands::receiver::conflicts::ConflictSink;
+use crate::commands::receiver::conflicts::content_hashes::ContentHasher;
+use crate::commands::receiver::conflicts::decision::{ConflictResolver, PassScope};
+use crate::commands::receiver::conflicts::lookup::ExistingObjects;
+use crate::error::Result;
+use crate::job::Job;
+use crate::model::Definition;
+use crate::weaviate::{CollectionSink, ReferenceSink, Requirements};
+
+/// Builds the sinks that write to one target. It holds the target, and what these sinks must know about the source.
+pub(in crate::commands) struct SinkFactory<'a> {
+    pub target: &'a Target<'a>,
+    /// The schema of the target, as the server returns it.
+    pub made: &'a Definition,
+    /// The names of the source's properties that hold cross-references.
+    pub references: BTreeSet<String>,
+    /// The conditions that each object must meet in order to be sent to the target. An archive was checked in advance,
+    /// but a live source may change.
+    pub requirements: Requirements,
+    /// Hashes the source's objects, so that they can be compared with existing objects of the target.
+    pub hasher: ContentHasher,
+    /// False if the target may store an object with other contents than the object had in the source.
+    pub is_stored_as_read: bool,
+    /// True if the source may contain the same object id more than once.
+    pub has_repeated_ids: bool,
+    /// If set, existing objects that were updated after this time are kept. The time is in Unix milliseconds by the
+    /// server's clock.
+    pub updated_until: Option<i64>,
+    /// The path of a file with the update times of existing objects that are known to equal those of the source.
+    pub known_equal: Option<PathBuf>,
+}
+
+impl SinkFactory<'_> {
+    /// Builds a sink that writes objects to the target without the named properties.
+    pub(in crate::commands::receiver) fn sink_without_properties(
+        &self,
+        properties: BTreeSet<String>,
+    ) -> Result<CollectionSink> {
+        let target = self.target;
+        let mender = &self.target.indexing.mender;
+        let sink = CollectionSink::new(
+            target.client.clone(),
+            self.made.clone(),
+            target.guard.clone(),
+        )?;
+        mender.follow(self.made)?;
+        let may_delete = !target.rules.merge && target.is_created_and_unreleased()?;
+        let sink = sink.mending_with(mender.clone(), may_delete);
+        Ok(sink.requiring(self.requirements.clone().without(properties)))
+    }
+
+    /// Builds a sink that writes objects without their references, and does not check whether they already exist in the
+    /// target.
+    pub fn object_sink(&self) -> Result<CollectionSink> {
+        self.sink_without_properties(self.references.clone())
+    }
+
+    /// Builds a sink that replaces the references of objects in the target with those of the source.
+    pub fn reference_sink(&self) -> Result<ReferenceSink> {
+        let target = self.target;
+        let mender = &self.target.indexing.mender;
+        let client = target.client.clone();
+        let renames = target.renames.clone();
+        let sink = ReferenceSink::new(client, self.made, renames, target.guard.clone())?;
+        mender.follow(self.made)?;
+        Ok(sink.mending_with(mender.clone()))
+    }
+
+    /// Builds a reader that finds objects of the source in the target and hashes both versions for a comparison.
+    /// Vectors are read only `with_vectors`.
+    pub fn existing_objects_reader(&self, with_vectors: bool) -> Result<ExistingObjects> {
+        let target = self.target;
+        let made = self.made;
+        let mut ours = self.hasher.clone();
+        // References that the job does not write do not count.
+        ours.hidden
+            .extend(&made.reference_names()? | &self.references);
+        ours.references = target.definition.reference_names()?;
+        ours.others = target
+            .rules
+            .preserved_target_only_properties(&target.definition, made)?;
+        let mender = Some(target.indexing.mender.clone());
+        ExistingObjects::new(target.collection_handle(made), ours, with_vectors, mender)
+    }
+
+    /// Builds the resolver that decides about the existing objects in one pass of a merge. `None` if the job is no
+    /// merge, because a new collection has no such objects.
+    pub(in crate::commands::receiver) fn conflict_resolver(
+        &self,
+        scope: PassScope,
+    ) -> Result<Option<Arc<ConflictResolver>>> {
+        if !self.target.rules.merge {
+            return Ok(None);
+        }
+        let existing = self.existing_objects_reader(self.target.rules.with_vectors)?;
+        let resolver = ConflictResolver::new(self.target, existing, self.updated_until, scope)?;
+        let equal = self.known_equal.as_deref().map(Versions::open);
+        Ok(Some(Arc::new(
+            resolver.with_known_equal_versions(equal.transpose()?),
+        )))
+    }
+
+    /// Builds the sink of the first pass, which writes objects without their references. `expected` is the number of
+    /// objects; with `None`, the sink counts those of each tenant. With `has_second_pass`, the sink leaves the existing
+    /// objects that may be overwritten to the second pass, which has their references.
+    pub fn first_pass_sink(
+        &self,
+        job: &Job,
+        expected: Option<u64>,
+        has_second_pass: bool,
+    ) -> Result<ConflictSink> {
+        let mut sink = self.object_sink()?;
+        if expected.is_none() {
+            sink = sink.counting_tenants();
+        }
+        if !self.target.may_have_received_batches(job) {
+            sink = sink.beginning_with(expected.unwrap_or(u64::MAX));
+        }
+        let leaves = has_second_pass && self.target.rules.may_overwrite_existing();
+        let scope = if leaves {
+            PassScope::Missing
+        } else {
+            PassScope::All
+        };
+        Ok(ConflictSink::new(sink, self.conflict_resolver(scope)?))
+    }
+
+    /// Builds the sink with which the second pass adds references to the objects that the job has written without them.
+    pub(in crate::commands::receiver) fn second_pass_reference_sink(
+        &self,
+    ) -> Result<ReferenceSink> {
+        let target = self.target;
+        let rules = self.target.rules;
+        let mut sink = self.reference_sink()?;
+        if target.is_resumed {
+            sink = sink.after_an_earlier_run();
+        }
+        // A process that was taken over at a checkpoint may send the same references again.
+        let may_have_some =
+            rules.merge || self.has_repeated_ids || target.session.state.checkpoint().is_some();
+        Ok(if rules.retried_since.is_some() {
+            sink.keeping_others()
+        } else if rules.merge && self.is_stored_as_read && !rules.force_schema {
+            self.existing_objects_reader(false)?
+                .skip_changed_objects_in(sink)
+        } else if may_have_some {
+            sink
+        } else {
+            sink.appending_to_new_objects()
+        })
+    }
+}

@@ -1,0 +1,107 @@
+//! Finds the objects that lack only references whose targets no archive of the job has.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::archive::Selection;
+use crate::commands::listing::pages::Pages;
+use crate::commands::listing::reconcile;
+use crate::commands::receiver::{DanglingReferenceFinder, Supplier};
+use crate::commands::restore::collection_restore::CollectionRestore;
+use crate::commands::restore::facts::MemberFacts;
+use crate::commands::restore::precheck::selection::archived_tenants;
+use crate::error::Result;
+use crate::job::Job;
+use crate::model::{CollectionName, Tenant};
+use crate::pipe::{Budget, Source};
+
+const PAGE: Budget = Budget::of(1_000, 4 << 20);
+
+/// Counts them for a restore. Only a tenant that has got all objects of a complete backup shows what the source lacked.
+pub(super) async fn find_dangling(
+    member: &CollectionRestore<'_>,
+    job: &Job,
+    facts: &MemberFacts,
+    group: &[CollectionRestore<'_>],
+) -> Result<u64> {
+    if job
+        .references
+        .get(&member.number)
+        .is_none_or(|it| it.rejected == 0)
+    {
+        return Ok(0);
+    }
+    let mut whole = BTreeMap::new();
+    for it in group
+        .iter()
+        .filter(|it| it.has_objects() && it.request.retry.is_none())
+    {
+        let (archive, target) = (&it.archive, &it.target);
+        let is_stored = job.tally_of(it.number).rejected == 0 && !target.has_failed(job);
+        if archive.is_ours() && archive.is_complete() && !target.rules.is_selection && is_stored {
+            whole.insert(
+                &target.name,
+                (archive, archived_tenants(archive, &it.selection)?),
+            );
+        }
+    }
+    let is_whole = |name: &CollectionName, tenant: &Tenant| {
+        whole.get(name).is_some_and(|(archive, read)| {
+            let may_exist = || {
+                archive.other_tenants() > 0
+                    || archive
+                        .tenants()
+                        .iter()
+                        .any(|it| it.name == tenant.as_str())
+            };
+            read.contains(tenant) || !may_exist()
+        })
+    };
+    count_dangling(member, facts, &is_whole).await
+}
+
+/// Their number among the rejected objects of one collection. `is_whole` says where their targets may be.
+pub(super) async fn count_dangling(
+    member: &CollectionRestore<'_>,
+    facts: &MemberFacts,
+    is_whole: &(dyn Fn(&CollectionName, &Tenant) -> bool + Sync),
+) -> Result<u64> {
+    let (target, policy) = (&member.target, member.session.context().policy);
+    let rejected = reconcile::read_rejected(&target.folder, member.number)?;
+    if rejected.is_empty() || !target.definition.has_tenants()? {
+        return Ok(0);
+    }
+    let source = member.archive.source().only(Selection {
+        objects: Some(rejected),
+        ..member.selection(facts)?
+    });
+    let (existing, mut count) = (
+        member
+            .sinks(facts)?
+            .existing_objects_reader(target.rules.with_vectors)?,
+        0,
+    );
+    let mut dangling =
+        DanglingReferenceFinder::new(&target.client, &policy, target.renames.clone(), is_whole);
+    let mut pages = Pages::of(&policy, "read the archive", &source, source.lanes(), PAGE);
+    while let Some(page) = pages.next().await? {
+        for tenant in BTreeSet::from_iter(page.keys.iter().map(|key| key.tenant.clone())) {
+            member.session.stop.check()?;
+            let (tenant, own) = ([tenant], [target.inactive.clone()]);
+            let in_use = target
+                .activate_tenants_in(&[&own[..], &target.referred].concat(), &tenant)
+                .await?;
+            let part = page.only(|key| tenant.contains(&key.tenant));
+            let (ours, theirs) = policy
+                .run("read objects", || {
+                    existing.source_and_target_contents(&part)
+                })
+                .await?;
+            count += dangling
+                .objects_lacking_only_dangling_references(&ours, &theirs)
+                .await?
+                .len() as u64;
+            drop(in_use);
+        }
+    }
+    Ok(count)
+}

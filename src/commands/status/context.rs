@@ -1,0 +1,146 @@
+//! The facts that `status` compares: the archives that a restore would choose, the state of the server, and the local
+//! jobs.
+//!
+//! [`StatusContext`] holds these facts once they are read, and answers the questions that several checks share, such as
+//! which collections should have a backup. The checks that produce findings are further methods of that type, in the
+//! neighbouring modules.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::job_history::JobHistory;
+use super::recovery::Recovery;
+use super::server::ServerState;
+use super::{RemedyFlags, StatusRequest};
+use crate::catalog::{Choice, CollectionChoice, Entry};
+use crate::commands::inventory::{CheckedCollection, Overview};
+use crate::model::CollectionName;
+use crate::weaviate::TenantStatus;
+
+/// Everything that `status` has read about the destination, the server and the local jobs. Its methods compare these
+/// facts and produce the findings about backups.
+pub(super) struct StatusContext<'a> {
+    pub request: &'a StatusRequest,
+    /// The archives and the records of drills at the backup destination. `None` if the destination does not exist.
+    pub overview: Option<&'a Overview>,
+    /// The archive that a restore would take for each collection of the checked server.
+    pub choice: &'a Choice<'a>,
+    /// The address of the server that `status` checks.
+    pub address: &'a str,
+    /// The collections, aliases and object counts of the checked server. `None` if the server could not be read.
+    pub server: Option<&'a ServerState>,
+    /// The collections that an unfinished restore or copy writes to. Objects that these collections lack are a symptom
+    /// of the unfinished job, and are not reported as a loss.
+    pub unfinished_targets: &'a BTreeSet<String>,
+    /// What the finished restores and copies in the state directory have done to the server.
+    pub history: &'a JobHistory,
+    /// The forecast of a restore from the chosen archives, which also builds the restore commands for remedies.
+    pub recovery: &'a Recovery<'a>,
+}
+
+impl<'a> StatusContext<'a> {
+    /// The collections and aliases that the request selects by their exact names, and not by a pattern.
+    pub fn explicitly_named_collections(&self) -> BTreeSet<String> {
+        let names = self.request.selector.names.iter();
+        let names = names.flat_map(|it| CollectionName::parse(it));
+        let names = names.map(|it| it.to_string());
+        names
+            .filter(|it| self.request.selector.selects(it))
+            .collect()
+    }
+
+    /// The names of the collections and aliases that the next backup should save, and which therefore need a recent
+    /// archive. If the server could not be read, the archives say which collections exist.
+    pub fn names_needing_backup(&self) -> BTreeSet<String> {
+        let selector = &self.request.selector;
+        let mut all = self.explicitly_named_collections();
+        match self.server {
+            Some(server) => {
+                let behind =
+                    BTreeSet::from_iter(all.iter().filter_map(|it| server.aliases.get(it)));
+                let own = server.collections.iter().filter(|it| !behind.contains(it));
+                all.extend(own.filter(|it| selector.selects(it)).cloned());
+            }
+            None => {
+                let selected = self.choice.selected_collections(selector).into_iter();
+                all.extend(
+                    selected
+                        .filter(|it| it.1.absence.is_none())
+                        .map(|it| it.0.to_owned()),
+                );
+            }
+        }
+        all
+    }
+
+    /// The result of the freshness check for each selected collection. A collection that is backed up by an alias is
+    /// found both under the alias and under its own name.
+    pub fn freshness_checks_by_name(&self) -> BTreeMap<&'a str, &'a CheckedCollection> {
+        let all = || self.overview.into_iter().flat_map(|it| &it.collections);
+        let by_own =
+            all().filter_map(|it| Some((&it.freshness.last.as_ref()?.entry.collection, it)));
+        let by_name = all().map(|it| (&it.freshness.collection, it));
+        by_own
+            .chain(by_name)
+            .map(|(name, it)| (name.as_str(), it))
+            .collect()
+    }
+
+    /// The collections for which `status` checks whether a restore would work: the selected ones if the user has
+    /// narrowed the request, and otherwise all that the destination knows, because `col restore --all` ignores the
+    /// profile's list.
+    pub fn collections_to_check_for_restore(&self) -> Vec<&'a CollectionChoice<'a>> {
+        match self.request.is_narrowed {
+            true => Vec::from_iter(
+                self.choice
+                    .selected_collections(&self.request.selector)
+                    .into_iter()
+                    .map(|it| it.1),
+            ),
+            false => self.choice.collections.values().collect(),
+        }
+    }
+
+    /// The catalog entry of the archive at index `place` in the destination's `Holdings`.
+    pub fn archive_entry(&self, place: usize) -> &'a Entry {
+        self.choice.holdings.entry(place)
+    }
+
+    /// True if an unfinished restore or copy writes to the collection `name`, or to the collection behind the alias
+    /// `name`.
+    pub fn is_target_of_unfinished_job(&self, name: &str) -> bool {
+        let behind = self.server.and_then(|it| it.aliases.get(name));
+        self.unfinished_targets
+            .contains(behind.map_or(name, String::as_str))
+    }
+
+    /// The `col backup` command, without backticks, that makes a verified backup of all selected collections.
+    pub fn backup_command(&self) -> String {
+        let RemedyFlags {
+            profile,
+            server,
+            label,
+            backup,
+            ..
+        } = &self.request.remedy_flags;
+        let offloaded = self.backup_flags_for_offloaded_tenants();
+        format!("elysiactl col backup{backup}{offloaded}{profile}{server}{label}")
+    }
+
+    /// The flags without which a backup would exit with 3 because the server has offloaded tenants. Empty if it has
+    /// none.
+    pub fn backup_flags_for_offloaded_tenants(&self) -> &str {
+        if self.has_offloaded_tenants() {
+            self.request.remedy_flags.offloaded
+        } else {
+            ""
+        }
+    }
+
+    /// True if a counted collection has a tenant that is neither active nor inactive: one that is offloaded, or on its
+    /// way to or from cloud storage.
+    pub fn has_offloaded_tenants(&self) -> bool {
+        let tenants = self.server.into_iter().flat_map(|it| it.tenants.values());
+        let mut states = tenants.flatten();
+        states.any(|it| !matches!(it.1, TenantStatus::Hot | TenantStatus::Cold))
+    }
+}

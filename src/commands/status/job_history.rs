@@ -1,0 +1,151 @@
+//! Reads what finished restores and copies have done to a server, from their records in the state directory.
+//!
+//! `status` uses this history to explain what it sees: objects that `--replace` has deleted, aliases that were
+//! switched, and collections that `col restore --all` has held back. The history is local, so `status` on another
+//! machine knows none of it.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+
+use crate::catalog::Entry;
+use crate::commands::request::{LeftOut, RestoreOptions, Work};
+use crate::commands::run::is_verdict;
+use crate::commands::run::recorded_request::Recorded;
+use crate::commands::session::notes::{DELETED_OBJECTS, LOCAL_START_TIME, REPLACING_OBJECTS};
+use crate::job::JobKind;
+use crate::journal::{State, StateDir};
+
+/// What the finished restores and copies in the state directory have done to one server: the objects they deleted, the
+/// aliases they switched, and the collections they did not restore.
+#[derive(Default)]
+pub(super) struct JobHistory {
+    /// The deletions of the finished restores with `--replace`, oldest first.
+    replacements: Vec<ReplacingRestore>,
+    /// Each alias that a restore or a copy has switched to its target, with the name of the source collection whose
+    /// data that target received.
+    pub switched_aliases: Vec<(String, String)>,
+    /// The collections that `col restore --all` has held back (not restored), each with the start time of that restore.
+    /// A collection is removed from the map when a later job restores it.
+    pub held_back: BTreeMap<String, JobStart>,
+    /// The start of each backup in the state directory, in Unix milliseconds, by the id of its job.
+    backup_starts: BTreeMap<String, i64>,
+}
+
+/// The time at which a restore started.
+#[derive(Clone, Copy)]
+pub(super) struct JobStart {
+    /// The start rounded down to a second, which is also the precision of the times in an archive.
+    pub second: Timestamp,
+    /// The start in Unix milliseconds. Jobs of early releases have not recorded it.
+    millisecond: Option<i64>,
+}
+
+/// What a restore with `--replace` has done to one collection.
+struct ReplacingRestore {
+    collection: String,
+    started: JobStart,
+    /// The number of objects that the restore deleted because its archive lacked them.
+    deleted: u64,
+    /// The number of objects in the archive that the restore has read.
+    archived: u64,
+}
+
+impl JobHistory {
+    /// Reads the history of the server at `address` from the finished restores and copies in the state directory. Jobs
+    /// that cannot be read are skipped.
+    pub fn read(state: &StateDir, address: &str) -> Self {
+        let all = state.jobs().into_iter().flatten().flat_map(|it| it.state);
+        let (backups, others): (Vec<_>, Vec<_>) =
+            all.partition(|job| job.spec.identity.kind == JobKind::Backup);
+        let mut jobs = Vec::from_iter(others.into_iter().filter(|job| {
+            matches!(job.spec.identity.kind, JobKind::Restore | JobKind::Copy)
+                && job.exit_code.is_some_and(is_verdict)
+                && job.address.as_deref() == Some(address)
+        }));
+        jobs.sort_by_cached_key(|job| (job.started_at().ok(), LOCAL_START_TIME.of(job).ok()));
+        let start_of = |job: &State| Some((job.job.to_string(), LOCAL_START_TIME.of(job).ok()??));
+        let mut past = JobHistory {
+            backup_starts: backups.iter().filter_map(start_of).collect(),
+            ..JobHistory::default()
+        };
+        for job in jobs {
+            let (Ok(Recorded { request, .. }), Ok(second)) =
+                (Recorded::of_job(state, &job), job.started_at())
+            else {
+                continue;
+            };
+            let millisecond = LOCAL_START_TIME.of(&job).ok().flatten();
+            let started = JobStart {
+                second,
+                millisecond,
+            };
+            match request.work {
+                Work::Restore(all) => past.add_restore(&job, started, all, &request.left_out),
+                Work::Copy(all) if job.exit_code == Some(0) => past.switched_aliases.extend(
+                    all.into_iter()
+                        .filter_map(|it| Some((it.switch_alias?, it.collection.to_string()))),
+                ),
+                _ => {}
+            }
+        }
+        past
+    }
+
+    /// Adds one finished restore to the history: the collections that it held back or restored, the objects that it
+    /// deleted with `--replace`, and the aliases that it switched.
+    fn add_restore(
+        &mut self,
+        job: &State,
+        started: JobStart,
+        all: Vec<RestoreOptions>,
+        left_out: &[LeftOut],
+    ) {
+        let identity = &job.spec.identity;
+        if all.iter().any(|it| it.everything.is_some()) {
+            self.held_back
+                .extend(left_out.iter().map(|it| (it.subject.clone(), started)));
+        }
+        let names = identity.collections.iter().zip(identity.targets());
+        for (member, (options, (archived, target))) in (0..).zip(all.into_iter().zip(names)) {
+            self.held_back.remove(target);
+            let counts =
+                [DELETED_OBJECTS, REPLACING_OBJECTS].map(|it| it.of_member(member).of(job));
+            if let [Ok(Some(deleted)), Ok(Some(archived))] = counts {
+                self.replacements.push(ReplacingRestore {
+                    collection: target.to_owned(),
+                    started,
+                    deleted,
+                    archived,
+                });
+            }
+            let alias = options.switch_alias.filter(|_| job.exit_code == Some(0));
+            self.switched_aliases
+                .extend(alias.map(|it| (it, archived.clone())));
+        }
+    }
+
+    /// The number of objects of `archive` that restores with `--replace` may have deleted between its backup and the
+    /// time `until`. Such a restore also deletes objects that were created after `archive`, so its deletions count only
+    /// as far as the archive that it restored is smaller.
+    pub fn objects_deleted_by_replace(&self, archive: &Entry, until: Timestamp) -> u64 {
+        let jobs = self.replacements.iter().filter(|it| {
+            it.collection == archive.collection
+                && (archive.timestamp..=until).contains(&it.started.second)
+                && !self.was_begun_after(archive, it.started)
+        });
+        let deleted = jobs
+            .clone()
+            .map(|it| it.deleted)
+            .fold(0, u64::saturating_add);
+        let surplus = jobs.map(|it| archive.object_count.saturating_sub(it.archived));
+        deleted.min(surplus.max().unwrap_or(0))
+    }
+
+    /// True if the backup that made `archive` is known to have started after a restore did. An archive records its times
+    /// only to the second, so within one second only the backup's job can tell.
+    pub fn was_begun_after(&self, archive: &Entry, restore: JobStart) -> bool {
+        let starts = self.backup_starts.get(&archive.id).zip(restore.millisecond);
+        starts.is_some_and(|(backup, restore)| *backup > restore)
+    }
+}
