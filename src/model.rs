@@ -1,4 +1,4 @@
-//! The basic types of Weaviate that all rooms use: names, ids, keys, definitions and times.
+//! The basic types of Weaviate that all modules use: names, ids, keys, definitions and times.
 //!
 //! This module does no I/O. A [`Key`] is ordered by tenant and then by the bytes of the id, which is the order in
 //! which the server lists objects.

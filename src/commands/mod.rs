@@ -2,7 +2,7 @@
 //!
 //! `request` holds what the user has asked for, `run` carries it out, and `driver` is the life cycle of each job in it.
 //!
-//! A room imports only from the rooms before it: `session`, `listing`, `live`, `earlier`, `inventory`, `compare`,
+//! A module imports only from the modules before it: `session`, `listing`, `live`, `earlier`, `inventory`, `compare`,
 //! `receiver`, `request`, `access`, `driver`, the verbs, `run`, and `status`.
 
 mod access;

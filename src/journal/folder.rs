@@ -11,7 +11,7 @@ use std::sync::MutexGuard;
 use super::lock::Lock;
 use super::{Hooks, KeptIds, Obligation, Opened, Rejects, Rollback, State, Store, StoreKind};
 use crate::count::counted;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Job, JobId, JobKind};
 use crate::journal::store::record::{FirstRelease, damaged};
 use crate::journal::store::{file_store, sled_store};
@@ -98,7 +98,7 @@ impl JobFolder {
         let state = self.state()?;
         let opened = self.open_for(&state);
         opened.map_err(|error| match error.kind() {
-            Kind::JournalDamaged => error.with_hint(hint(state.spec.identity.kind)),
+            Kind::JournalDamaged => with_hint_for_lost_journal(error, state.spec.identity.kind),
             _ => error,
         })
     }
@@ -420,16 +420,20 @@ fn check_is_there(is_there: bool, state: &State) -> Result<()> {
     )))
 }
 
-/// How the user can continue after the journal was lost.
-fn hint(kind: JobKind) -> &'static str {
+/// Adds to an error how the user can continue after the journal was lost.
+fn with_hint_for_lost_journal(error: Error, kind: JobKind) -> Error {
     match kind {
-        JobKind::Backup => "start the backup over with `--restart`",
+        JobKind::Backup => error.with_hint("start the backup over with `--restart`"),
         JobKind::Restore | JobKind::Copy => {
-            "start over with `--restart`, which deletes a collection that the job has created; to keep it, run `jobs cancel`, then repeat the command with `--merge`"
+            error.with_restart_hint(Restart::start_over().followed_by(
+                ", which deletes a collection that the job has created; \
+                 to keep it, run `jobs cancel`, then repeat the command with `--merge`",
+            ))
         }
-        JobKind::Clear => {
-            "run the clear again with `--restart`; a deleted collection is re-created from `definition.json`"
-        }
+        JobKind::Clear => error.with_hint(
+            "run the clear again with `--restart`; \
+             a deleted collection is re-created from `definition.json`",
+        ),
     }
 }
 

@@ -1,7 +1,7 @@
 //! A server that behaves like Weaviate, with data in memory. It serves REST and gRPC for the demo and the tests.
 //!
 //! It must answer every recorded request like the real server, with the same status, structure and defaults;
-//! `tests/project/conformance.rs` replays the recordings. The data is in a [`Store`], which supports snapshots. [`Faults`]
+//! `tests/project/conformance` replays the recordings. The data is in a [`Store`], which supports snapshots. [`Faults`]
 //! make selected connections, replies and objects fail. The sandbox writes nothing to disk. Its searches are exact.
 //! Several sandboxes over one [`Store::cluster`] are the nodes of a cluster with replicas.
 

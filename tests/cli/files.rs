@@ -87,6 +87,21 @@ fn archives_of_the_same_second_are_numbered_and_have_true_times() {
 }
 
 #[test]
+fn an_archive_follows_the_highest_number_of_its_second_in_any_format() {
+    let world = World::with(5);
+    std::fs::create_dir(world.path().join("out")).unwrap();
+    let now = Timestamp::now();
+    // Every second in which the backup could start has an archive of another format, and no lower numbers.
+    for second in 0..300 {
+        let time = now + jiff::SignedDuration::from_secs(second);
+        let name = format!("Article_full_{}_3.json.gz", time.strftime("%Y%m%d_%H%M%S"));
+        std::fs::write(world.path().join("out").join(name), "").unwrap();
+    }
+    let path = world.run("col backup Article -o out").with(0).path();
+    assert!(path.to_string_lossy().ends_with("_4.json"), "{path:?}");
+}
+
+#[test]
 #[ignore = "thorough"]
 fn the_header_has_the_batch_size_and_no_padding() {
     for (objects, flags, size) in [

@@ -3,5 +3,6 @@
 mod conformance;
 mod docs;
 mod floors;
+mod job_records;
 mod released;
 mod tiers;

@@ -5,7 +5,7 @@
 //! job has a log `share-<n>` for each share that has begun, and an object `done/<n>` for each share that is committed.
 //!
 //! A log is *in focus* while the local scratch state directory shows its jobs, and *held* while this process owns it.
-//! `run/task.rs` decides which step a process takes next.
+//! `run/partition_task.rs` decides which step a process takes next.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -149,3 +149,29 @@ impl JobHistory {
         starts.is_some_and(|(backup, restore)| *backup > restore)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_jobs_order_a_backup_and_a_restore_of_the_same_second() {
+        let mut archive = Entry::from_archive_name("Small_full_20260201_103000.json").unwrap();
+        archive.id = "backup".to_owned();
+        let second = archive.timestamp;
+        let at = |milliseconds| second.as_millisecond() + milliseconds;
+        let history = JobHistory {
+            backup_starts: BTreeMap::from([(archive.id.clone(), at(500))]),
+            ..JobHistory::default()
+        };
+        for (millisecond, is_later) in
+            [(Some(at(200)), true), (Some(at(800)), false), (None, false)]
+        {
+            let restore = JobStart {
+                second,
+                millisecond,
+            };
+            assert_eq!(history.was_begun_after(&archive, restore), is_later);
+        }
+    }
+}

@@ -1,4 +1,4 @@
-//! A sample job for the tests of this room: its commits, the state after each, and the ids that must exist.
+//! A sample job for the tests of this module: its commits, the state after each, and the ids that must exist.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Media for the tests of this room: one records the order of calls, one gives access to its records.
+//! Media for the tests of this module: one records the order of calls, one gives access to its records.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -1,4 +1,4 @@
-//! The tests of this room and their shared code.
+//! The tests of this module and their shared code.
 
 pub(super) mod checkpoint;
 pub(super) mod conformance;

@@ -455,3 +455,25 @@ fn the_summary_of_a_repeated_restore_has_the_collections_that_it_skips() {
         json!([["Article", 0, first["job"]]])
     );
 }
+
+#[test]
+fn a_restore_that_was_resumed_by_its_id_names_the_command_that_starts_it_over() {
+    let world = World::with(50);
+    world.run("col backup Article").with(0);
+    let restore = "col restore latest --name Night --batch-size 10 --workers 1";
+    world.run_killed(restore, 4, WRITES, Moment::Before);
+    let job = world.unfinished().unwrap();
+    let folder = world.state_dir().join("jobs").join(&job);
+    // Only a state that names a commit shows that a journal is missing.
+    let mut state: Value =
+        serde_json::from_slice(&std::fs::read(folder.join("state.json")).unwrap()).unwrap();
+    state["commit_number"] = json!(state["commit_number"].as_u64().unwrap().max(1));
+    std::fs::write(folder.join("state.json"), state.to_string()).unwrap();
+    std::fs::remove_dir_all(folder.join("journal")).unwrap();
+    let restart = format!("jobs resume {job} --restart");
+    let said = world.run(&format!("jobs resume {job}")).with(9).stderr;
+    let hint = format!("start over with `elysiactl {restart}");
+    assert!(said.contains(&hint), "{said}");
+    world.run(&format!("{restart} --force")).with(0);
+    assert_eq!(world.store().count("Night"), 50);
+}

@@ -126,7 +126,7 @@ fn read_all(folder: &str) -> Vec<(String, String)> {
 }
 
 /// The files of the program, without test-only files.
-fn product() -> Vec<(String, String)> {
+pub fn product() -> Vec<(String, String)> {
     let mut files = read_all("src");
     let tests = source::test_modules(&files);
     files.retain(|(path, _)| !tests.iter().any(|module| path.starts_with(module)));
