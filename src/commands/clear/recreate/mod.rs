@@ -74,7 +74,10 @@ impl Recreation {
                 Kind::JournalDamaged,
                 "the schema that the job recorded is missing",
             )
-            .with_restart_hint(Restart::start_over().preceded_by("restore definition.json in the job folder; if the collection still exists, you can "))
+            .with_restart_hint(Restart::start_over().preceded_by(
+                "restore definition.json in the job folder; \
+                 if the collection still exists, you can ",
+            ))
         })
     }
 

@@ -19,8 +19,8 @@ const PAUSED_TENANTS: JobRecord<FilePerCollection, Vec<String>> = JobRecord {
     on_damage: OnDamage::Stop,
 };
 
-/// Records these tenants as paused, and deactivates them until [`activate_paused_tenants`] is called. Any earlier pause in the collection
-/// must have ended, because its record is overwritten.
+/// Records these tenants as paused, and deactivates them until [`activate_paused_tenants`] is called. Any earlier pause
+/// in the collection must have ended, because its record is overwritten.
 pub(crate) async fn pause_tenants(
     folder: &JobFolder,
     client: &Client,

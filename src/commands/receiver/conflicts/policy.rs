@@ -23,8 +23,8 @@ pub(in crate::commands) const STAYS_DELETED: &str =
 
 /// The reason for rejecting an object whose existing version has a value in a property that the job does not write.
 /// Overwriting the object would erase that value.
-const WOULD_LOSE_PROPERTY: &str = "it is kept, because it would lose the value of a property that only the \
-    collection has; --force-schema overwrites it";
+const WOULD_LOSE_PROPERTY: &str = "it is kept, because it would lose the value of a property \
+    that only the collection has; --force-schema overwrites it";
 
 /// What a merge does with an object that exists in the target, or that existed there and was deleted during the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -155,7 +155,8 @@ impl Target<'_> {
         } = found.unfindable
         {
             notes.push(format!(
-                "{MISSING_FROM_INDEX}: {}, such as {}; {check} lists them; delete them and write them again",
+                "{MISSING_FROM_INDEX}: {}, such as {}; {check} lists them; \
+                 delete them and write them again",
                 counted(count, "object"),
                 first.join(", ")
             ));

@@ -172,7 +172,8 @@ impl VectorModelChange {
             {
                 let vectors = describe_vectors(&new.vector);
                 return Ok(Some(format!(
-                    "the old {vectors} are kept, because `{name}` does not choose a model; {RECOMPUTE_ALL_HINT}"
+                    "the old {vectors} are kept, because `{name}` does not choose a model; \
+                     {RECOMPUTE_ALL_HINT}"
                 )));
             }
         }
@@ -201,8 +202,8 @@ impl VectorModelChange {
 }
 
 /// The reason, in a warning, why the vectors of an edited archive may be outdated.
-const EDITED_ARCHIVE_REASON: &str = "the archive was edited, so an object with a new text has the vector of \
-    its old one, and the server keeps that vector once it has stored the new text";
+const EDITED_ARCHIVE_REASON: &str = "the archive was edited, so an object with a new text has \
+    the vector of its old one, and the server keeps that vector once it has stored the new text";
 
 /// The end of a warning, which tells the user how to have all vectors computed again.
 const RECOMPUTE_ALL_HINT: &str = "add --skip-vectors to compute all vectors again";
