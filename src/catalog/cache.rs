@@ -36,7 +36,7 @@ pub fn cached(storage: &dyn Storage) -> Result<Vec<Entry>> {
 }
 
 /// Reads the bytes of the cache file, or `None` if it does not exist. A file that cannot be read, for example in cold
-/// storage, counts as empty.
+/// storage, counts as empty. Fails only if the retries are used up or the read is interrupted.
 fn read_cache_bytes(storage: &dyn Storage) -> Result<Option<Vec<u8>>> {
     match read_bytes(storage, FILE, MAX_FILE_BYTES) {
         Err(error) if !matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {

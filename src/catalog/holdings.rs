@@ -207,8 +207,8 @@ impl Holdings {
         self.point_objects[place].unwrap_or(self.entry(place).object_count)
     }
 
-    /// True if the number of objects in the whole restore point of an archive is known. If not, `restore_point_objects`
-    /// lacks the objects in the archive's holders.
+    /// True if the number of objects in the whole restore point of an archive is known. If not,
+    /// `object_count_of_restore_point` lacks the objects in the archive's holders.
     pub fn is_restore_point_count_known(&self, place: usize) -> bool {
         self.point_objects[place].is_some()
     }

@@ -8,7 +8,8 @@
 //! | `.NAME.verified.json` | when an archive was verified, and the result |
 //! | `.NAME.drilled.json` | when an archive was drilled (restored as a test), and the result |
 //! | `.NAME.accepted` | that somebody has accepted the loss of what only this archive holds |
-//! | `.NAME.awaited` | which tenants a restore of this archive has left missing |
+//! | `.NAME.repeated` | that the backup run of an archive had already saved the same collection |
+//! | `.NAME.awaited` | which tenants a restore of this archive has left missing or brought back |
 //! | `.readers/NAME/READER` | that a run reads an archive, which must not be deleted |
 //! | `.readers/NAME/prune-…` | that a prune is about to delete an archive, which must not be read |
 //! | `.runs/…` | which collections a run was to save, and its archives |
@@ -16,8 +17,9 @@
 //!
 //! At an append-only destination, a listing still shows such a file after it was removed; it then reads as missing.
 //!
-//! One function, `choose`, decides which archive is restored for each collection. No decision relies on the cache. This
-//! module opens no archives: `commands::inventory` does that, and describes them in a `Holdings`.
+//! One function, `choose_archives_to_restore`, decides which archive is restored for each collection. No decision
+//! relies on the cache. This module opens no archives: `commands::inventory` does that, and describes them in a
+//! `Holdings`.
 
 mod awaited;
 mod cache;

@@ -23,7 +23,7 @@ use crate::sync::Heartbeat;
 /// shorter than the time for which the file is valid.
 const RENEWAL_INTERVAL: Duration = Duration::from_hours(1);
 
-/// How often the file of a reader or a prune is tried to be written while others keep removing its empty folder. The
+/// How many times the write of a reader's or a prune's file is tried while others keep removing its empty folder. The
 /// number is high because a prune deletes several archives at a time.
 const MAX_WRITE_TRIES: u32 = 100;
 
@@ -217,6 +217,7 @@ impl DeletionAnnouncement {
         DeletionAnnouncement { folder, key }
     }
 
+    /// Writes the announcement to the destination. It keeps new readers away until `DELETION_TIMEOUT` after `now`.
     pub fn write(&self, storage: &dyn Storage, now: Timestamp) -> Result<()> {
         write_usage_note(
             storage,

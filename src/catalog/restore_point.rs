@@ -123,8 +123,8 @@ impl Holdings {
         parts
     }
 
-    /// For each tenant that the archive `place` has left out, the number of objects in its holder. Returns `None` if a
-    /// holder hides its counts.
+    /// For each tenant that the archive `place` has left out, the number of objects in its holder. A tenant without a
+    /// holder is omitted. Returns `None` if the archive hides these tenants, or a holder may hide one of the counts.
     pub fn tenant_counts_in_holders(&self, place: usize) -> Option<TenantCounts> {
         let mut counter = HolderCounter::default();
         for earlier in self.earlier_holder_candidates(place).into_iter().rev() {

@@ -66,7 +66,8 @@ pub enum Reason {
     Within,
     /// The archive has one of the tags that the policy keeps.
     Tag,
-    /// The archive is the newest complete one of its group, which is always kept.
+    /// The archive is the newest complete one of its group, or an incomplete one that is newer still. Both are always
+    /// kept.
     Newest,
     /// The archive is the newest verified one of its group, which is always kept.
     Verified,

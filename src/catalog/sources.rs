@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct ArchivesBySource(Vec<Vec<usize>>);
 
 impl ArchivesBySource {
-    /// Divides archives into sources: archives that share a trait, such as a shard name, have the same source.
-    /// `archives` yields rising indexes, each with the traits of that archive. An archive without traits joins the
-    /// source of its neighbour.
+    /// Divides archives into sources: archives that share a trait have the same source. A trait is a shard name, or a
+    /// hash for a collection with tenants. `archives` yields rising indexes, each with the traits of that archive. An
+    /// archive without traits joins the source of the previous archive, or the first source if it has no predecessor.
     pub fn from_shared_traits<'a>(archives: impl Iterator<Item = (usize, &'a [String])>) -> Self {
         let mut sources = vec![Vec::new()];
         let mut last = 0;

@@ -90,7 +90,7 @@ impl TenantsOfArchive {
     }
 
     /// The number of objects that this archive has in the tenants which the `later` archive has left out, if that is
-    /// known.
+    /// known. Tenants that both archives have left out do not count.
     pub(super) fn objects_left_out_by(&self, later: &TenantsOfArchive) -> Option<u64> {
         let mut newly = later.left_out.as_ref()?.difference(self.left_out.as_ref()?);
         newly.try_fold(0_u64, |sum, tenant| {

@@ -56,6 +56,8 @@ impl Verification {
         }
     }
 
+    /// True if this or an earlier verification has decrypted the archive's content, which proves that a key can read
+    /// it.
     pub(crate) fn is_decrypted(&self) -> bool {
         self.is_decrypted
     }

@@ -1,5 +1,6 @@
 //! Decides what a destination can restore: the archive for each collection of a server, the aliases, and what is passed
-//! over. Restore, drill, `status`, `backups check`, prune and `backups rm` all ask [`choose`], which does no I/O.
+//! over. Restore, drill, `status`, `backups check`, prune and `backups rm` all ask [`choose_archives_to_restore`],
+//! which does no I/O.
 //!
 //! The choice is the newest complete archive of each collection, with the exceptions that these submodules make:
 //!
@@ -387,7 +388,7 @@ impl<'a> Choice<'a> {
 
     /// The indexes of the archives that a prune must keep for this server, possibly with repetitions: those that some
     /// form of restore would take, those that decide what it takes, and for each collection the newest good one that
-    /// has left out no tenant.
+    /// has left out no tenant. A replaced collection counts only if a restored collection refers to it.
     pub fn archives_to_keep(&self) -> impl Iterator<Item = usize> {
         let is_replaced =
             |it: &&CollectionChoice<'_>| matches!(it.absence, Some(Absence::Replaced { .. }));
