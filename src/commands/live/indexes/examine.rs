@@ -74,6 +74,9 @@ impl IndexCheck<'_> {
     /// Checks the objects with these sorted `keys`, and adds to `found` those that searches miss or that are not
     /// stored. With `are_suspects`, each object also gets a search of its own in the graphs that must lead to every
     /// object.
+    ///
+    /// In a collection with a time to live, the graphs get no such searches, and objects that are not stored are not
+    /// reported.
     pub(super) async fn examine_objects(
         &self,
         keys: &[Key],
@@ -208,6 +211,7 @@ impl IndexCheck<'_> {
     }
 
     /// The keys of those `objects` that a search for the object's own vector or coordinates does not find in `index`.
+    /// With `trusts_ids`, an object also counts as found if a search that is filtered to its id returns it.
     async fn keys_not_found_by_own_value(
         &self,
         node: &Client,

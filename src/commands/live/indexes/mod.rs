@@ -455,7 +455,7 @@ impl<'a> IndexCheck<'a> {
         Ok(())
     }
 
-    /// Sleeps for `time`, unless the job is stopped first.
+    /// Sleeps for `time`. Fails if the job is stopped first.
     async fn sleep_unless_stopped(&self, time: Duration) -> Result<()> {
         let pause = async {
             tokio::time::sleep(time).await;

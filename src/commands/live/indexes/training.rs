@@ -2,8 +2,8 @@
 //! trained.
 //!
 //! A quantizer that has learnt from a few vectors spoils the recall of all later ones, and cannot be trained again. So
-//! `is_training_due` decides for each tenant. An update of the schema trains every active tenant that has a vector, so
-//! the other tenants are inactive meanwhile. Every request is retried on its own.
+//! `is_compression_training_due` decides for each tenant. An update of the schema trains every active tenant that has a
+//! vector, so the other untrained tenants are inactive meanwhile. Every request is retried on its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -68,7 +68,8 @@ impl FillProgress<'_> {
     }
 }
 
-/// The outcome of one call that trains the vector compression of a collection's tenants.
+/// What one call to train a collection's vector compression has left: whether the schema may have been updated, which
+/// tenants are not due for training yet, and notes for the user.
 #[derive(Default)]
 pub(crate) struct TrainingOutcome {
     /// True if the trainer has set out to update the collection's schema, which is how a training is requested.
@@ -90,8 +91,8 @@ pub(crate) struct Trainer {
 }
 
 impl Trainer {
-    /// Trains the vector compression of the active tenants that are due, or of those among `only`. `source` says where
-    /// the source has it trained. The job must not write to the collection meanwhile.
+    /// Trains the vector compression of the active tenants that are due. With `only`, it considers just those tenants.
+    /// `source` says where the source has it trained. The job must not write to the collection meanwhile.
     pub async fn train(
         &self,
         source: &Training,
@@ -303,8 +304,8 @@ impl Trainer {
         }
     }
 
-    /// Sleeps until the next poll of a wait that started at `began`, and for `at_least` that long, unless the job is
-    /// stopped first.
+    /// Sleeps until the next poll of a wait that started at `began`, but no shorter than `at_least`. Fails if the job
+    /// is stopped first.
     async fn sleep_until_next_poll(&self, began: Instant, at_least: Duration) -> Result<()> {
         let sleep = async {
             tokio::time::sleep(poll_interval(began).max(at_least)).await;

@@ -146,7 +146,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             live: live.clone(),
             folder: folder.clone(),
             tenants,
-            // With an empty list of tenants, `Presence` tracks no changes.
+            // With an empty list of tenants, `TenantStateTracker` tracks no changes.
             presence: Presence::new(live, &[], to_activate, false),
             is_following: false,
             if_unreadable: IfUnreadable::Fail,

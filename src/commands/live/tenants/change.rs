@@ -28,8 +28,8 @@ pub(super) async fn deactivate_if_active(
     change_status_of_existing(client, name, active, TenantStatus::Hot, TenantStatus::Cold).await
 }
 
-/// Changes the status of tenants that applications may delete meanwhile. If the server refuses the request, it is
-/// repeated for those tenants that still exist and have the status `from`.
+/// Changes the status of tenants that applications may delete meanwhile. If the server refuses the request and some of
+/// the tenants are gone or no longer have the status `from`, the request is repeated without those.
 pub(super) async fn change_status_of_existing(
     client: &Client,
     name: &CollectionName,

@@ -218,7 +218,8 @@ impl InactiveTenants {
         self.update_record(|record| *record = TenantRecord::default())
     }
 
-    /// Activates these tenants, and keeps them active for the rest of the job.
+    /// Activates those of `tenants` that the job creates as inactive or borrows, and stops deactivating them when they
+    /// are idle. It first creates all recorded tenants that are missing.
     pub async fn keep_active(&self, tenants: &[Tenant]) -> Result<()> {
         self.create_missing_tenants().await?;
         let own = self.managed_among(tenants);
@@ -278,7 +279,8 @@ impl InactiveTenants {
         self.activated.lock().await
     }
 
-    /// Deactivates those of `tenants` that the job has activated and that no lane uses any more.
+    /// Deactivates those of `tenants` that the job has activated and that no lane uses any more. Pinned tenants and
+    /// those with a witness stay active.
     pub async fn deactivate(&self, tenants: &[Tenant]) -> Result<()> {
         let mut activated = self.activated.lock().await;
         match activated.as_mut() {
@@ -287,8 +289,9 @@ impl InactiveTenants {
         }
     }
 
-    /// Deactivates the idle tenants that this or an earlier attempt has left active. Call this between two stages.
-    /// Returns the managed tenants that are now inactive, without the existing ones to which the job writes no objects.
+    /// Creates the recorded tenants that are missing, and deactivates the idle tenants that this or an earlier attempt
+    /// has left active. Call this between two stages. Returns the managed tenants that are now inactive, without the
+    /// existing ones to which the job writes no objects.
     pub async fn deactivate_all(&self) -> Result<BTreeSet<Tenant>> {
         if self.is_empty() {
             return Ok(BTreeSet::new());
@@ -357,6 +360,8 @@ impl InactiveTenants {
             .collect())
     }
 
+    /// Checks that the collection is still the same one, unless the last check still holds. Does nothing for a
+    /// collection that the job only refers to.
     async fn check_identity(&self) -> Result<()> {
         match &self.guard {
             Some(guard) => guard.check_if_stale().await,

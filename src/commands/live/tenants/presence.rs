@@ -122,7 +122,7 @@ pub(crate) struct Presence {
     known: Mutex<KnownTenants>,
 }
 
-/// The states of a job's tenants as they were last seen, which [`Presence`] keeps behind a lock.
+/// The states of a job's tenants as they were last seen, which [`TenantStateTracker`] keeps behind a lock.
 struct KnownTenants {
     /// The tenants whose states are tracked. Empty for a collection without tenants.
     tenants: BTreeSet<Tenant>,
@@ -179,7 +179,7 @@ impl Presence {
     }
 
     /// The first tenant at or after `from` that has an obstacle for which `matters` returns true. `matters` runs under
-    /// the lock of this `Presence`, so it must not call its methods.
+    /// the lock of this tracker, so it must not call the tracker's methods.
     pub fn next_tenant_with_obstacle(
         &self,
         from: &Tenant,
@@ -193,6 +193,7 @@ impl Presence {
         found.map(|(tenant, _)| tenant.clone())
     }
 
+    /// True unless the tenant was last seen inactive, unreadable or deleted. Sends no request.
     pub fn is_active(&self, tenant: &Tenant) -> bool {
         self.obstacle(tenant).is_none()
     }

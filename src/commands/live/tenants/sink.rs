@@ -89,7 +89,8 @@ impl<K: Sink> ActivatingSink<K> {
     }
 
     /// Counts the objects of `page` as written, and returns the tenants of its `window` that can now be deactivated.
-    /// The tenant `last` stays active if the next batch may have more objects for it.
+    /// The tenant `last` stays active if the next batch may have more objects for it. In a share of a partitioned job,
+    /// every tenant stays active until all its expected objects are written.
     fn finish_window(
         &self,
         mut window: Vec<Tenant>,

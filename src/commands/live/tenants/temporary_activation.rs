@@ -80,8 +80,9 @@ pub(crate) async fn activate(
     Ok(())
 }
 
-/// Deactivates those of `tenants` that the job has activated with [`activate`] or has created as inactive, and removes
-/// the records of the activations. An existing tenant stays active if an application is seen to have written to it.
+/// Deactivates those of `tenants` that the job has activated with [`record_and_activate_tenants`] or has created as
+/// inactive, and removes the records of the activations. An existing tenant stays active if an application is seen to
+/// have written to it.
 pub(crate) async fn deactivate_own_activations(
     folder: &JobFolder,
     client: &Client,

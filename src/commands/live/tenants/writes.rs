@@ -1,7 +1,7 @@
 //! Finds out whether applications have written to a tenant since a job has activated it. Such a tenant stays active.
 //!
 //! Update times and object counts show the writes. A merge writes to the tenant itself, so it records its own writes in
-//! [`OwnWrites`] to tell them apart. A request that fails counts as no write.
+//! [`OwnWritesFile`] to tell them apart. A request that fails counts as no write.
 
 use std::path::PathBuf;
 
@@ -98,8 +98,8 @@ impl OwnWrites {
         Ok(Self::path(folder, name)?.exists())
     }
 
-    /// Opens or creates the file of the job's own writes to a collection. Only one `OwnWrites` at a time may write to
-    /// that file.
+    /// Opens or creates the file of the job's own writes to a collection. Only one `OwnWritesFile` at a time may write
+    /// to that file.
     pub fn open(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         let path = Self::path(folder, name)?;
         let file = Versions::open(&path)?;
