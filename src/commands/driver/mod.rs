@@ -455,8 +455,9 @@ impl<'a> Driver<'a> {
         })
     }
 
-    /// Creates a new job. An earlier, unfinished job is undone and deleted, and the new job inherits its open
-    /// obligations, its doubts and its record of inactive tenants.
+    /// Creates a new job. An earlier, unfinished job is undone and deleted. The new job inherits its doubts, its record
+    /// of inactive tenants, and those of its obligations that the operation takes over. Fails if the earlier job is
+    /// partitioned and its shares are planned.
     async fn start_new_job<O: Operation>(
         &self,
         operation: &O,

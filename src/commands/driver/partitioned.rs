@@ -150,8 +150,8 @@ impl<'a> Shares<'a> {
         })
     }
 
-    /// Adds the batches, notes and witnesses of all finished shares to the whole job, whose log must be in focus and
-    /// held by this process. Safe to repeat.
+    /// Adds the batches, notes and witnesses of all shares to the whole job, whose log must be in focus and held by
+    /// this process. Fails if a share is not finished. Safe to repeat.
     pub fn join_into_whole_job(&self, session: &Session) -> Result<()> {
         let folder = session.state.open_job(&self.job)?;
         let before = folder.state()?;

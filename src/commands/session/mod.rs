@@ -57,7 +57,9 @@ pub struct Session {
     pub store: StoreKind,
     /// Whether an unfinished job with the same source and target is refused, resumed or started over.
     pub unfinished: Unfinished,
-    /// The greatest age at which an unfinished backup is still resumed. An older backup is started over.
+    /// The greatest age at which an unfinished backup, or a run (one command over several collections), is still
+    /// resumed. An older one is started over, except that a clear's run is continued at any age when it is named by its
+    /// id.
     pub resume_within: Duration,
     /// The timeout of the lease at a backup destination: a job that has not renewed its lease for this long is
     /// considered dead.
@@ -123,7 +125,7 @@ pub(super) struct ClaimedJob {
 /// How long a command that changes nothing waits for a server that does not answer.
 pub const FIRST_LOOK: Duration = Duration::from_secs(4);
 
-/// The default of `--resume-within`: the greatest age at which an unfinished backup is still resumed.
+/// The default of `--resume-within`: the greatest age at which an unfinished backup or run is still resumed.
 pub(super) const DEFAULT_RESUME_WITHIN: Duration = Duration::from_hours(24);
 
 /// The default time after which a lease at a backup destination counts as dead if it was not renewed: ten times the
@@ -255,7 +257,7 @@ impl Session {
     }
 
     /// Runs a locked job in the engine to its end, and replaces its journal by its report. An error says what is kept
-    /// and how to continue. Fails for a part of a partitioned job, which needs `run_whole_or_part`.
+    /// and how to continue. Fails for a part of a partitioned job, which needs `run_job_or_its_partition_part`.
     pub(super) async fn run_job<V: Verb>(
         &self,
         verb: &V,
@@ -331,8 +333,9 @@ impl Session {
         }
     }
 
-    /// Deletes a job with `discard` if `error` is a permanent refusal and the job has changed nothing yet. A job that
-    /// still has obligations, or whose shares are planned, is kept. Returns the error, which mentions a deletion.
+    /// Deletes a job with `discard` if `error` is a permanent refusal or a missing permission, and the job has changed
+    /// nothing yet. A job that still has obligations, or whose shares are planned, is kept. Returns the error, which
+    /// says so if the job was deleted.
     pub(super) fn delete_job_if_refused(
         &self,
         folder: Arc<JobFolder>,

@@ -205,8 +205,9 @@ pub(super) fn replace_journal_with_report(folder: &JobFolder, summary: &Summary)
     folder.delete_journal()
 }
 
-/// Reads the verdict, the counts and the notes of a finished job from its report. If the job was killed before it wrote
-/// its report, they are read from its journal, and the report is written now.
+/// Reads the verdict and the notes of a finished job from its report, and the counts from its state. If the job was
+/// killed before it wrote its report, all are read from its journal, and the report is written now. Either way, the
+/// journal is deleted.
 pub(in crate::commands) fn read_summary_of_finished_job(folder: &JobFolder) -> Result<Summary> {
     /// The members of `report.json` from which the summary of a finished job is rebuilt.
     #[derive(serde::Deserialize)]

@@ -147,7 +147,7 @@ impl StateDirFindings {
 
     /// Adds the finding for a temporary change that `job` has not undone: blocked writes on the server at `address`, or
     /// tenants that a stopped job has left active. Blocked writes are no problem while the job runs, or if they were
-    /// meant to outlast it.
+    /// meant to outlast it. Their collection is added to `blocked_collections` in any case.
     fn add_obligation_finding(
         &mut self,
         job: &State,
