@@ -185,7 +185,7 @@ fn has_value_at_path(value: &Value, mut path: std::str::Split<'_, char>) -> bool
     }
 }
 
-/// Computes the [`Content`] hashes of objects. Its fields say which properties and vectors are ignored, and which are
+/// Computes the [`HashedContent`] of objects. Its fields say which properties and vectors are ignored, and which are
 /// hashed separately.
 #[derive(Clone)]
 pub(in crate::commands) struct ContentHasher {
@@ -241,7 +241,7 @@ impl ContentHasher {
     }
 }
 
-/// The visitor that walks over a page of objects for a [`ContentHasher`], and collects the [`Content`] of each.
+/// The visitor that walks over a page of objects for a [`ContentHasher`], and collects the [`HashedContent`] of each.
 struct HashingVisitor<'a> {
     /// Hashes the ordinary properties and vectors of the current object.
     digester: Digester,

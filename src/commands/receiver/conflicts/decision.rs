@@ -118,6 +118,8 @@ struct DecisionState {
 }
 
 impl ConflictResolver {
+    /// Creates the resolver for one pass over `target`, and opens the files from which it learns the history of
+    /// existing objects. If `updated_until` is set, objects that were updated after that time are kept.
     pub fn new(
         target: &Target<'_>,
         existing: ExistingObjects,
@@ -379,6 +381,8 @@ impl ConflictResolver {
 }
 
 impl BatchDecisions {
+    /// A copy of the decisions as they are now; the check before a write request may still change them. New objects
+    /// have no entry unless they are rejected.
     pub fn current_decisions(&self) -> BTreeMap<Key, Decision> {
         self.state.lock().decided.clone()
     }
@@ -395,7 +399,8 @@ impl BatchDecisions {
     }
 
     /// Looks up the objects of the next write request again, and changes the decision about those that another program
-    /// has meanwhile changed or deleted. `keys` must be sorted.
+    /// has meanwhile changed or deleted. If the job overwrites whatever applications do, it looks only for deleted
+    /// tenants. `keys` must be sorted.
     async fn recheck_before_request(&self, keys: &[Key]) -> Result<()> {
         let resolver = &self.resolver;
         if resolver.seen.is_none() {

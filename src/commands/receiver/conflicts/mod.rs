@@ -86,8 +86,8 @@ impl ConflictSink {
         ConflictSink { stored, ..self }
     }
 
-    /// Makes the sink call `on_unwritten` with the keys of each batch's existing objects that were not written. The
-    /// call comes before the batch is committed.
+    /// Makes the sink call `on_left` with the keys of each batch's existing objects that were not written. The call
+    /// comes before the batch is committed.
     pub fn reporting_unwritten_to(
         self,
         on_left: impl Fn(&[Key]) -> Result<()> + Send + Sync + 'static,

@@ -73,7 +73,7 @@ pub(super) struct ConflictFacts {
     /// before the job could add them.
     pub is_left_unlinked: bool,
     /// True if the object must be kept whatever the policy is, because it was written after the user confirmed
-    /// `--replace`, or after the job whose rejects are sent again.
+    /// `--replace`, or since the start of the job whose rejects are sent again.
     pub is_protected: bool,
     /// True if the existing object was last updated before the source's version of it.
     pub is_older: bool,

@@ -17,8 +17,8 @@ use crate::job::Verdict;
 use crate::journal::Note;
 use crate::model::Key;
 
-/// The key in the job's state for the result of a target's search check, a [`Findability`] as JSON. It is not set until
-/// the check has found something to report.
+/// The key in the job's state for the result of a target's search check, a [`SearchCheckResult`] as JSON. It is not set
+/// until the check has found something to report.
 const FINDABILITY: Note<String> = Note::named("searches");
 /// The maximum number of unfindable or missing objects that the report names as examples.
 const MAX_NAMED_OBJECTS: usize = 3;
@@ -79,6 +79,7 @@ pub(in crate::commands) struct AbsentObjects {
 }
 
 impl AbsentObjects {
+    /// Counts the objects with these keys as missing from the target, and keeps the first few as examples.
     pub(in crate::commands::receiver) fn add(&mut self, keys: &[Key]) {
         self.count += keys.len() as u64;
         let named = keys

@@ -274,7 +274,8 @@ impl<'a> IndexStage<'a> {
     }
 
     /// Has the server train the target's quantizers (vector compression) in these tenants, if the job has created the
-    /// collection and the stage runs for the first time. Returns true if that has updated the schema.
+    /// collection and supplies the source's training state, and the stage runs for the first time in this attempt.
+    /// Returns true if that has updated the schema.
     async fn train_quantizers(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         let target = self.target;
         let trainer = target.quantizer_trainer(&self.check.live.definition)?;
@@ -332,7 +333,8 @@ impl<'a> IndexStage<'a> {
     }
 
     /// Has every object that the job has written to these tenants indexed again. This is the remedy if any of them may
-    /// be missing from the indexes of a replica that cannot be searched.
+    /// be missing from the indexes of a replica that cannot be searched. In a merge, or in a collection that is not the
+    /// job's own, only objects that were updated since the job began to watch for outages count as written.
     async fn reindex_all_written_objects(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let target = self.target;
         let policy = &self.check.live.policy;
@@ -531,8 +533,8 @@ impl<'a> IndexStage<'a> {
         Ok(())
     }
 
-    /// Deletes the `stuck` objects, which searches still miss after a repair, and writes all of `keys` again from the
-    /// source. Returns what searches miss afterwards.
+    /// Deletes the `stuck` objects, which searches still miss after a repair, unless the API key may not delete. Then
+    /// writes all of `keys` again from the source. Returns what searches miss afterwards.
     async fn delete_and_write_again(&self, keys: &[Key], stuck: &[Miss]) -> Result<Vec<Miss>> {
         let target = self.target;
         let stuck = keys_of_misses(stuck);

@@ -23,7 +23,8 @@ use crate::weaviate::{Client, Mender, Uptime};
 pub(in crate::commands) struct IndexingState {
     /// Records the writes whose outcome is unknown, and has their objects indexed again.
     pub mender: Arc<Mender>,
-    /// The server's uptime before the first write, by which a later restart is detected. Read only under a rate limit.
+    /// The server's uptime before the first write, by which a later restart is detected. Set only if the job has a rate
+    /// limit.
     uptime: OnceLock<Option<Uptime>>,
     /// What the job has written since the stage `MakeSearchable` last ran; `None` until that stage has run in this
     /// attempt.
@@ -58,7 +59,8 @@ impl IndexingState {
 }
 
 impl Target<'_> {
-    /// True if the job has created the target collection and has not yet handed it over to the user.
+    /// True if the job has created the target collection, or has recorded that it is about to, and has not yet handed
+    /// it over to the user.
     pub(in crate::commands::receiver) fn is_created_and_unreleased(&self) -> Result<bool> {
         Ok(
             CreatedCollection::creation_obligation(&self.folder.obligations()?, &self.name)
@@ -145,8 +147,9 @@ impl Target<'_> {
             || self.indexing.mender.outages() > Some(0))
     }
 
-    /// True if the server may have restarted during the job, and so may have lost writes. False if it is known to have
-    /// run all the time.
+    /// True if the server may have restarted during the job, and so may have lost writes: the job has been out of touch
+    /// with it, or has a rate limit and the server's uptime does not rule out a restart. False means only that the job
+    /// has seen no sign of one; without a rate limit the server is not asked.
     pub(super) async fn server_may_have_restarted(&self) -> Result<bool> {
         Ok(self.was_interrupted()?
             || match self.indexing.uptime.get() {

@@ -156,7 +156,7 @@ impl Target<'_> {
 
     /// Records what identifies the target collection while this job writes to it: its shard names, its schema and, for
     /// a merge, some existing objects as witnesses. If there are no witnesses from active tenants, it activates the
-    /// first of the `borrowed` inactive tenants for a while and takes them from there.
+    /// first few of the `borrowed` inactive tenants (one window) for a while, and takes witnesses from these.
     async fn record_collection_identity(
         &self,
         made: &Definition,
@@ -195,8 +195,9 @@ impl Target<'_> {
     }
 
     /// True if this job created the existing collection with the schema `found`. Either the recorded identity proves
-    /// that, or the job recorded the name, crashed before it could record an identity, and the collection is empty. The
-    /// journal's progress is no evidence, because an older copy of the journal may have been restored.
+    /// that, or the identity is unknown, the job has recorded the name, and the collection is empty. A job that is no
+    /// merge and has lost its journal also accepts a collection with objects. The journal's progress is no evidence,
+    /// because an older copy of the journal may have been restored.
     pub(super) async fn was_created_by_this_job(&self, found: &Definition) -> Result<bool> {
         match identify_existing_collection(&self.client, &self.name, found, &self.guard.marks())
             .await?
@@ -257,8 +258,8 @@ impl Target<'_> {
     }
 
     /// Deletes the collection that this job created if it is still empty and the job was `refused` before its first
-    /// committed batch. An empty collection with tenants cannot be identified, so only the process that created it
-    /// deletes it.
+    /// committed batch. An empty collection with tenants cannot be identified, so it is deleted only by the process
+    /// that created it, and only after an error of the kind `Incompatible`.
     async fn delete_own_empty_collection(&self, refused: &Error) -> Result<()> {
         let is_claimed = self.is_created_and_unreleased()?;
         if !is_claimed || self.folder.state()?.tally.batches > 0 {
@@ -304,7 +305,8 @@ impl Target<'_> {
     }
 
     /// Cleans up the target after the job has stopped with the error `refused`: deletes the empty collection that the
-    /// job created, or undoes its temporary changes to a collection that it has merged into.
+    /// job created, or undoes its temporary changes to a collection that it has merged into. If the collection then
+    /// does not exist, the job's obligations for it are removed.
     pub(in crate::commands::receiver) async fn clean_up_after_refusal(
         &self,
         refused: &Error,
@@ -345,9 +347,9 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// Completes the schema of the job's own empty collection, like `complete_schema`. If the server has added a
-    /// default vector quantization that the source does not have, the collection is deleted and created again without
-    /// it. With `--force-schema` the quantization is kept.
+    /// Completes the schema of the job's own empty collection with `add_remaining_schema_parts_and_check`. If the
+    /// server has added a default vector quantization that the source does not have, the collection is deleted and
+    /// created again without it. With `--force-schema` the quantization is kept.
     async fn complete_schema_or_recreate_unquantized(&self) -> Result<Definition> {
         let made = match self.complete_schema(&self.definition).await {
             Err(error) if error.kind() == Kind::Incompatible => error,

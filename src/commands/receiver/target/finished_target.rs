@@ -156,7 +156,8 @@ fn describe_tenant_or_count_change(
 }
 
 /// True if the targets are still as the finished job with this `state` has written them, so that a repeated command has
-/// nothing to do. False if none of the targets exists any more, so that a new job must run. Any other case is an error.
+/// nothing to do. A target to which the job has switched an alias counts as unchanged while the alias leads to it.
+/// False if none of the targets exists any more, so that a new job must run. Any other case is an error.
 pub(in crate::commands) async fn is_finished_job_still_valid(
     session: &Session,
     group: &[&TargetPlan],

@@ -28,7 +28,8 @@ use crate::weaviate::{Collection, Role};
 const SERVER_CLOCK_STEP_MS: i64 = 1_000;
 
 /// Completes the interrupted writes of a cancelled job whose targets are kept: adds the recorded references, and has
-/// the objects of unfinished batches indexed again. This may leave nudges, which the caller must undo.
+/// the objects of unfinished batches indexed again. Errors of that indexing are ignored, except an interruption. It may
+/// leave nudges, which the caller must undo.
 pub(in crate::commands) async fn complete_interrupted_writes(
     session: &Session,
     server: &Server,

@@ -109,8 +109,8 @@ pub(in crate::commands) async fn questions_before_restart(
 /// Prepares the targets for a job: on a restart, deletes the collections that the earlier job has created; then refuses
 /// targets that cannot be written.
 ///
-/// An empty collection that cannot be proven to be the earlier job's is kept and used. In that case the earlier job's
-/// obligations are returned, and the new job takes them over.
+/// An empty collection that cannot be proven to be the earlier job's is kept and used. In that case no target is
+/// checked, and the earlier job's obligations are returned for the new job to take over.
 pub(in crate::commands) async fn prepare_targets_for_writing(
     session: &Session,
     client: &Arc<Client>,

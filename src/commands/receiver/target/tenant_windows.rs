@@ -17,8 +17,9 @@ use crate::model::Tenant;
 
 impl Target<'_> {
     /// Divides the target's tenants into windows, the groups that a stage works on together with `with_tenants_active`.
-    /// The first window has all tenants that are active anyway; each of the others has a few of the job's inactive
-    /// tenants. Each window is sorted, and none is empty.
+    /// The first window has all tenants that are active anyway, if there are any; each of the others has a few of the
+    /// job's inactive tenants, which this call deactivates if they are still active. Each window is sorted, and none is
+    /// empty.
     pub async fn tenant_windows(&self) -> Result<Vec<Vec<Tenant>>> {
         if !self.definition.has_tenants()? {
             return Ok(vec![vec![Tenant::NONE]]);
@@ -60,7 +61,7 @@ impl Target<'_> {
     }
 
     /// The inactive tenants that a reader of the whole target must activate, with the job folder in which the reader
-    /// records that.
+    /// records that. Those that are still active are deactivated first.
     pub async fn tenants_to_activate(&self) -> Result<TenantsToActivate> {
         Ok(TenantsToActivate {
             tenants: self.deactivate_and_list_inactive_tenants().await?,

@@ -160,9 +160,9 @@ impl Target<'_> {
         Ok(left)
     }
 
-    /// Deactivates those of these tenants that the job has created and that are inactive in the source. Warns of such
-    /// tenants that stay active because they were active before the job. Also restores the settings for automatic
-    /// tenant handling that a job of an earlier release has turned off.
+    /// Deactivates those of these tenants that the job has created and that are inactive in the source, and creates the
+    /// inactive ones that are still missing. Warns of such tenants that stay active because they were active before the
+    /// job. Also restores the settings for automatic tenant handling that a job of an earlier release has turned off.
     pub(in crate::commands::receiver) async fn set_final_tenant_states(
         &self,
         made: &PreparedCollection,
@@ -214,7 +214,8 @@ impl Target<'_> {
     }
 
     /// Finds the tenants that another program has deleted from the target: those of the job's `tenants` that get
-    /// objects (`filled`) and that no longer exist.
+    /// objects (`filled`) and that no longer exist. Inactive tenants that the job has not created yet are created
+    /// first.
     pub(in crate::commands::receiver) async fn find_deleted_tenants(
         &self,
         tenants: Vec<TenantState>,
