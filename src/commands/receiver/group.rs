@@ -339,9 +339,10 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         }
     }
 
-    /// Cleans up after a failed attempt: deactivates the borrowed tenants and, if the job was refused before any
-    /// collection was finished, deletes the created collections that are still empty. A failure here is only a warning,
-    /// because the API key may be allowed to create a collection and not to delete it.
+    /// Cleans up after a failed attempt: deactivates the borrowed tenants, unless the error is about a lock. If the job
+    /// was refused before any collection was finished, also deletes the created collections that are still empty, and
+    /// undoes the temporary changes to those that it merges into. A failure here is only a warning, because the API key
+    /// may be allowed to create a collection and not to delete it.
     pub async fn clean_up_after_failure(&self, error: &Error) {
         if error.kind() != Kind::Locked
             && let Err(failed) = self.deactivate_borrowed_tenants().await
@@ -361,7 +362,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     }
 
     /// Cleans up after a failed attempt, and returns the error to report. If some collections are finished, the error
-    /// says which are complete and how to resume the others. A job that has changed nothing is deleted.
+    /// says which are complete and how to resume the others. A job that was refused and has changed nothing is deleted.
     pub async fn end_failed_attempt(self, error: Error) -> Error {
         self.clean_up_after_failure(&error).await;
         let finished = std::mem::take(&mut *self.finished.lock());

@@ -91,8 +91,8 @@ pub(super) struct Wording {
     pub origin: &'static str,
     /// The verb with which messages name the job: "restore" or "copy".
     pub verb: &'static str,
-    /// The end of the hint "pass --merge …, or …", which says how to write to a new collection instead. Empty if the
-    /// job cannot merge.
+    /// The end of the hint "pass --merge …, or …", which says how to write to a new collection instead. Empty for a
+    /// restore with `--switch-alias`, whose hints suggest no merge.
     pub new_target_alternative: &'static str,
     /// A complete hint that says how to write to a new collection instead of an existing one.
     pub new_target_hint: &'static str,
@@ -121,8 +121,8 @@ impl Wording {
         new_target_hint: "name another target to copy into a new collection",
     };
 
-    /// Builds the hint for a target collection that already exists: merge into it if the job can, or write to a new
-    /// collection.
+    /// Builds the hint for a target collection that already exists. It offers `--merge`, for a restore also
+    /// `--replace`, and a new collection. For a restore with `--switch-alias` it offers only the new collection.
     pub fn hint_for_existing_target(self) -> String {
         if self.new_target_alternative.is_empty() {
             return self.new_target_hint.to_owned();
@@ -247,7 +247,7 @@ pub(super) struct TargetPlan {
     pub wanted: WantedSchema,
     /// The wanted schema, adapted to the target's server.
     pub fitted: Fitted,
-    /// What the server currently has under the target's name: a collection with its schema, or nothing.
+    /// What the server currently has under the target's name: a collection with its schema, an alias, or nothing.
     pub current_collection: Collection,
     /// True if the plan compares the schema of an existing target with the wanted one. False if the job first checks
     /// the objects and compares the schemas afterwards, which gives more exact errors.

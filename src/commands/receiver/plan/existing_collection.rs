@@ -148,7 +148,7 @@ impl TargetPlan {
         Ok(None)
     }
 
-    /// True if the obligations of `job` record that it created the target collection.
+    /// True if the obligations of `job` record that it created the target collection, or was about to.
     fn was_created_by_job(&self, session: &Session, job: &JobId) -> Result<bool> {
         let owed = session.state.obligations_of(job)?;
         Ok(CreatedCollection::creation_obligation(&owed, &self.name).is_some())
@@ -191,9 +191,9 @@ impl TargetPlan {
         }
     }
 
-    /// Decides whether the target collection is still the one that an unfinished job has recorded in its `marks`. If
-    /// these are not conclusive for a merge, the age of the objects decides, and outdated witnesses are removed from
-    /// the job's `folder`.
+    /// Decides whether the target collection is still the one that an unfinished job has recorded in its `marks`. For a
+    /// merge, except in a dry run, this may activate a few inactive tenants for a moment. If the marks are then still
+    /// not conclusive, the age of the objects decides, and outdated witnesses are removed from the job's `folder`.
     async fn compare_with_recorded_identity(
         &self,
         session: &Session,

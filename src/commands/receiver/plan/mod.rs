@@ -1,7 +1,8 @@
 //! The checks of a target before anything is written, and the plan that the user sees.
 //!
 //! They ask whether the server supports the schema, whether an existing collection may be written to, and what a merge
-//! would lose. A dry run makes the same checks. None of them changes the server.
+//! would lose. A dry run makes the same checks. They only read from the server, except that a few inactive tenants may
+//! be activated for a moment to identify the collection of an unfinished job.
 
 pub(super) mod checks;
 pub(super) mod curl_command;

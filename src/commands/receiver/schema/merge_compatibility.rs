@@ -99,7 +99,8 @@ fn has_same_data_type(one: &PropertyType, two: &PropertyType) -> bool {
 
 /// Refuses a merge if the existing collection's schema (`found`) is not compatible with the `wanted` one, and otherwise
 /// returns the properties that must be added. Missing properties and differing settings are accepted only with
-/// `--force-schema`; settings that only affect operation, such as replication, may always differ.
+/// `--force-schema`, and a schema with tenants never merges with one without. Settings that only affect operation, such
+/// as replication, may always differ, and the collection may have further properties if the merge preserves them.
 pub(in crate::commands) fn check_schemas_can_merge(
     session: &Session,
     rules: TargetRules,

@@ -1,8 +1,8 @@
 //! Derives the schema of the target collection from the schema of the source and the user's changes.
 //!
 //! The user can replace the schema, patch it, remove its vectorizers, and set the numbers of replicas and shards.
-//! `Reshape::derive_target_schema` makes exactly these changes. `Reshape::apply_implied_changes` then makes those that
-//! follow from them, and validates the result. Nothing here talks to a server.
+//! `Reshape::derive_target_schema` makes exactly these changes. `Reshape::complete_and_validate_wanted_schema` then
+//! makes those that follow from them, and validates the result. Nothing here talks to a server.
 
 use std::collections::BTreeSet;
 
@@ -187,7 +187,7 @@ impl Reshape {
     }
 
     /// Makes the schema changes that follow from the user's own, such as adapting the settings of an index whose type
-    /// has changed, and refuses a result that the server would refuse.
+    /// has changed. If there is a patch, also refuses a result that the server would refuse.
     ///
     /// This is a step of its own, because the identity of a restore job holds the schema as it was before this step.
     pub(in crate::commands) fn apply_implied_changes(
