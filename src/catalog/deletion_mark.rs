@@ -26,7 +26,7 @@ pub(super) struct DeletionMark {
 }
 
 impl DeletionMark {
-    pub fn at(time: Timestamp) -> Self {
+    pub fn with_start_time(time: Timestamp) -> Self {
         DeletionMark { version: 1, time }
     }
 

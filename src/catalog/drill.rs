@@ -46,7 +46,7 @@ impl DrillMark {
 
     /// Reads the drill results whose files are among `names`, the file names at a destination. Returns them oldest
     /// first, without those that are not valid.
-    pub fn read_listed<'a>(
+    pub fn read_marks_among_file_names<'a>(
         storage: &dyn Storage,
         names: impl IntoIterator<Item = &'a str>,
     ) -> Result<Vec<Self>> {
@@ -66,7 +66,7 @@ impl DrillMark {
     /// Lists a destination and reads all its drill results, oldest first.
     pub fn read_all(storage: &dyn Storage) -> Result<Vec<Self>> {
         let names = storage.list("")?;
-        DrillMark::read_listed(storage, names.iter().map(|(name, _)| name.as_str()))
+        DrillMark::read_marks_among_file_names(storage, names.iter().map(|(name, _)| name.as_str()))
     }
 
     pub fn save(&self, storage: &dyn Storage) -> Result<()> {

@@ -92,7 +92,8 @@ impl Entry {
             collection: self.collection.clone(),
             cluster: self.cluster.clone(),
             contents: self.contents.clone(),
-            selection: if self.lacks_tenants() && self.selection.ends_with(NOT_ACTIVE_SUFFIX) {
+            selection: if self.has_left_out_tenants() && self.selection.ends_with(NOT_ACTIVE_SUFFIX)
+            {
                 let both = format!(
                     "{}; without tenants{NOT_ACTIVE_SUFFIX}",
                     self.selection_by_user()
@@ -117,7 +118,7 @@ impl Entry {
     }
 
     /// True if the backup that made this archive has left out inactive or offloaded tenants.
-    pub(crate) fn lacks_tenants(&self) -> bool {
+    pub(crate) fn has_left_out_tenants(&self) -> bool {
         self.selection_by_user().len() < self.selection.len()
     }
 
@@ -131,7 +132,7 @@ impl Entry {
     /// False if somebody has renamed the archive or copied it to another name.
     pub fn has_given_name(&self) -> bool {
         let start = self.timestamp.strftime("_%Y%m%d_%H%M%S").to_string();
-        let contents = if is_differential(&self.file) {
+        let contents = if is_differential_archive_name(&self.file) {
             "_diff"
         } else if self.contents == "full" {
             "_full"
@@ -143,7 +144,7 @@ impl Entry {
     }
 
     /// The alias by which the backup has named the collection, if the archive was made by `col backup ALIAS`.
-    pub(crate) fn alias(&self) -> Option<&str> {
+    pub(crate) fn alias_used_for_backup(&self) -> Option<&str> {
         self.tags.iter().find_map(|it| it.strip_prefix(ALIAS_TAG))
     }
 
@@ -157,7 +158,7 @@ impl Entry {
     /// the name are known, and a long collection name is shortened, as it is in the file name. Returns `None` if `file`
     /// is not a name that a backup gives.
     pub(crate) fn from_archive_name(file: &str) -> Option<Self> {
-        let (collection, rest) = split_archive_name(file)?;
+        let (collection, rest) = split_collection_from_archive_name(file)?;
         let start = jiff::civil::DateTime::strptime("%Y%m%d_%H%M%S", rest.get(..15)?).ok()?;
         Some(Entry {
             id: String::new(),
@@ -186,13 +187,13 @@ impl Entry {
 }
 
 /// True if `time` is more than an hour after `now`, which means that one of the two clocks is wrong.
-pub(crate) fn is_in_future(time: Timestamp, now: Timestamp) -> bool {
+pub(crate) fn is_over_an_hour_in_future(time: Timestamp, now: Timestamp) -> bool {
     time.duration_since(now) > SignedDuration::from_hours(1)
 }
 
 /// True if `file` is the name that a backup gives to a differential archive: it ends in `_diff_` and the digits of the
 /// start time.
-pub(crate) fn is_differential(file: &str) -> bool {
+pub(crate) fn is_differential_archive_name(file: &str) -> bool {
     let is_stamp = |it: &str| it.bytes().all(|byte| byte.is_ascii_digit() || byte == b'_');
     file.rsplit_once("_diff_")
         .is_some_and(|(_, rest)| is_stamp(rest))
@@ -201,7 +202,7 @@ pub(crate) fn is_differential(file: &str) -> bool {
 /// Turns the name of a differential archive into the name that a full archive would have, and the other way round. The
 /// number that tells archives of the same second apart counts for both kinds, so that those archives stay in order.
 pub(crate) fn swap_full_and_diff_in_name(file: &str) -> String {
-    let words = if is_differential(file) {
+    let words = if is_differential_archive_name(file) {
         ["_diff_", "_full_"]
     } else {
         ["_full_", "_diff_"]
@@ -212,7 +213,7 @@ pub(crate) fn swap_full_and_diff_in_name(file: &str) -> String {
 
 /// Splits the name of an archive with objects at `_full_` or `_diff_`, into the collection and the rest, which begins
 /// with the start time. Returns `None` if the name has neither word.
-pub(crate) fn split_archive_name(file: &str) -> Option<(&str, &str)> {
+pub(crate) fn split_collection_from_archive_name(file: &str) -> Option<(&str, &str)> {
     let splits = ["_full_", "_diff_"].map(|word| file.rsplit_once(word));
     splits
         .into_iter()

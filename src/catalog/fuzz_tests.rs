@@ -89,7 +89,7 @@ fn read_file(input: &[u8]) -> bool {
         );
         run.clone().save(&storage).unwrap();
     }
-    let is_drill = !DrillMark::read_listed(&storage, [DRILL])
+    let is_drill = !DrillMark::read_marks_among_file_names(&storage, [DRILL])
         .unwrap()
         .is_empty();
     let reader = reader_of(&storage, "a", now).unwrap();

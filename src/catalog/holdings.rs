@@ -108,7 +108,10 @@ impl CatalogArchive {
     /// backup was made is known.
     pub fn aliases(&self) -> impl Iterator<Item = &str> {
         let listed = self.links.iter().flat_map(|it| &it.aliases);
-        let tagged = self.entry.alias().filter(|_| self.links.is_none());
+        let tagged = self
+            .entry
+            .alias_used_for_backup()
+            .filter(|_| self.links.is_none());
         listed.map(String::as_str).chain(tagged)
     }
 
@@ -151,7 +154,7 @@ impl Holdings {
         let timeline = Timeline::new(&dated, &runs, now);
         let mut places = Vec::from_iter(0..archives.len());
         places.retain(|at| archives[*at].could_be_opened() && !timeline.is_dated_in_future(*at));
-        places.sort_by_key(|at| timeline.sort_key(*at));
+        places.sort_by_key(|at| timeline.chronological_sort_key_of_archive(*at));
         let point_objects = histories::count_objects_in_restore_points(&archives, &timeline);
         let step = |&place: &usize| ArchiveInHistory {
             place,
@@ -164,7 +167,7 @@ impl Holdings {
         };
         let losses = Losses::find_in_archives(places.iter().map(step));
         let mut losses_in_read_tenants = Losses::default();
-        if archives.iter().any(|it| it.entry.lacks_tenants()) {
+        if archives.iter().any(|it| it.entry.has_left_out_tenants()) {
             losses_in_read_tenants =
                 Losses::find_in_archives(places.iter().map(|place| ArchiveInHistory {
                     point_objects: None,
@@ -184,7 +187,7 @@ impl Holdings {
 
     /// What the destination held at `time`, by the clocks of the backups: the archives that were finished and the runs
     /// that had started. A run that ended later appears as not ended.
-    pub fn as_of(&self, time: Timestamp) -> Self {
+    pub fn snapshot_at_earlier_time(&self, time: Timestamp) -> Self {
         let mut archives = self.archives.clone();
         let mut runs = self.runs.clone();
         archives.retain(|it| it.finished < time);
@@ -197,14 +200,14 @@ impl Holdings {
     }
 
     /// The entry of the archive with the index `place`.
-    pub fn entry(&self, place: usize) -> &Entry {
+    pub fn entry_of_archive(&self, place: usize) -> &Entry {
         &self.archives[place].entry
     }
 
     /// The number of objects in the restore point of the archive with the index `place`. If its holders hide their
     /// counts, only the archive's own objects are counted.
-    pub fn restore_point_objects(&self, place: usize) -> u64 {
-        self.point_objects[place].unwrap_or(self.entry(place).object_count)
+    pub fn object_count_of_restore_point(&self, place: usize) -> u64 {
+        self.point_objects[place].unwrap_or(self.entry_of_archive(place).object_count)
     }
 
     /// True if the number of objects in the whole restore point of an archive is known. If not,
@@ -214,10 +217,10 @@ impl Holdings {
     }
 
     /// A copy of the entry of an archive, whose object count is that of the archive's whole restore point.
-    pub fn entry_with_restore_point_count(&self, place: usize) -> Entry {
+    pub fn entry_with_restore_point_object_count(&self, place: usize) -> Entry {
         Entry {
-            object_count: self.restore_point_objects(place),
-            ..self.entry(place).clone()
+            object_count: self.object_count_of_restore_point(place),
+            ..self.entry_of_archive(place).clone()
         }
     }
 

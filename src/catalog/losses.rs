@@ -33,18 +33,18 @@ pub(super) struct ArchiveInHistory<'a> {
 impl ArchiveInHistory<'_> {
     /// True if at least half of this archive's objects are gone in the `later` archive. The two restore points are
     /// compared. If their counts are unknown, a tenant that `later` has left out is taken to have kept its objects.
-    fn has_lost_half_of_objects_in(&self, later: &ArchiveInHistory<'_>) -> bool {
+    fn is_half_lost_in_later_archive(&self, later: &ArchiveInHistory<'_>) -> bool {
         if let Some((before, after)) = self.point_objects.zip(later.point_objects) {
             return is_half_or_more_lost(before, after);
         }
         let (before, after) = (self.entry.object_count, later.entry.object_count);
         let is_gone = |left_out: u64| is_half_or_more_lost(before, after.saturating_add(left_out));
         is_gone(0)
-            && (!later.entry.lacks_tenants()
+            && (!later.entry.has_left_out_tenants()
                 || self.entry.has_same_selection(later.entry)
                 || self
                     .tenants
-                    .objects_left_out_by(later.tenants)
+                    .objects_in_tenants_left_out_later(later.tenants)
                     .is_some_and(is_gone))
     }
 }
@@ -79,7 +79,7 @@ impl LossHistory {
         let counts = Vec::from_iter(good.iter().map(count));
         // An accepted archive can still be the one that shows an earlier loss.
         let mut open = find_losses(good.len(), |before, after| {
-            good[before].has_lost_half_of_objects_in(good[after])
+            good[before].is_half_lost_in_later_archive(good[after])
         });
         open.retain(|it| !good[it.before].is_accepted);
         LossHistory {
@@ -104,7 +104,7 @@ impl LossHistory {
     }
 
     /// The unaccepted losses of this history that had happened by the time of the archive `place`.
-    fn open_losses_up_to_archive(&self, place: usize) -> &[Loss] {
+    fn unaccepted_losses_up_to_archive(&self, place: usize) -> &[Loss] {
         let at = self.places.iter().position(|it| *it == place);
         &self.open[..self.open.partition_point(|it| Some(it.after) <= at)]
     }
@@ -128,33 +128,39 @@ impl Losses {
         let mut groups: BTreeMap<[&str; 3], Vec<ArchiveInHistory<'a>>> = BTreeMap::new();
         for step in steps.filter(|it| it.entry.contents == "full" && it.entry.has_given_name()) {
             let entry = step.entry;
-            for name in [entry.collection.as_str()].into_iter().chain(entry.alias()) {
+            for name in [entry.collection.as_str()]
+                .into_iter()
+                .chain(entry.alias_used_for_backup())
+            {
                 let group = [name, &entry.cluster, entry.selection_by_user()];
                 groups.entry(group).or_default().push(step);
             }
         }
         let mut found = Losses::default();
         for steps in groups.values() {
-            let sources =
-                ArchivesBySource::from_shared_traits(steps.iter().enumerate().map(|(at, it)| {
+            let sources = ArchivesBySource::group_by_shared_shard_names(
+                steps.iter().enumerate().map(|(at, it)| {
                     let traits = if it.is_accepted { &[] } else { it.traits };
                     (at, traits)
-                }));
+                }),
+            );
             let by_alias = |at: usize| {
                 let entry = steps[at].entry;
-                entry.alias().map(|_| entry.collection.as_str())
+                entry
+                    .alias_used_for_backup()
+                    .map(|_| entry.collection.as_str())
             };
-            for own in sources.interchangeable_archives(by_alias) {
-                found.add_history_with_open_losses(LossHistory::from_archives(&Vec::from_iter(
-                    own.iter().map(|at| steps[*at]),
-                )));
+            for own in sources.lists_of_interchangeable_archives(by_alias) {
+                found.add_history_if_it_has_unaccepted_loss(LossHistory::from_archives(
+                    &Vec::from_iter(own.iter().map(|at| steps[*at])),
+                ));
             }
         }
         found
     }
 
     /// Stores a history of archives if it has an unaccepted loss.
-    fn add_history_with_open_losses(&mut self, history: LossHistory) {
+    fn add_history_if_it_has_unaccepted_loss(&mut self, history: LossHistory) {
         if !history.open.is_empty() {
             for place in &history.places {
                 let own = self.of_archive.entry(*place).or_default();
@@ -172,7 +178,7 @@ impl Losses {
 
     /// The unaccepted losses for which retention keeps archives: the first, the largest and the last one of each
     /// history. One loss may appear twice, with two different archives as its proof.
-    pub fn losses_that_keep_archives(&self) -> BTreeSet<OpenLoss> {
+    pub fn losses_whose_archives_prune_must_keep(&self) -> BTreeSet<OpenLoss> {
         let each = self
             .histories
             .iter()
@@ -182,10 +188,10 @@ impl Losses {
 
     /// The unaccepted losses that had happened by the time of the archive `place`: the first, the largest and the last
     /// one of each history that contains it.
-    pub fn open_losses_before_archive(&self, place: usize) -> Vec<OpenLoss> {
+    pub fn main_unaccepted_losses_up_to_archive(&self, place: usize) -> Vec<OpenLoss> {
         let each = self
             .histories_containing_archive(place)
-            .map(|it| it.first_largest_and_last_loss(it.open_losses_up_to_archive(place)));
+            .map(|it| it.first_largest_and_last_loss(it.unaccepted_losses_up_to_archive(place)));
         let mut all = Vec::from_iter(each.flatten());
         all.sort_unstable();
         all.dedup_by_key(|it| it.before);
@@ -197,7 +203,7 @@ impl Losses {
     pub fn last_archive_before_loss(&self, place: usize) -> Option<usize> {
         let intact = |history: &LossHistory| {
             let mut earlier = history
-                .open_losses_up_to_archive(place)
+                .unaccepted_losses_up_to_archive(place)
                 .iter()
                 .rev()
                 .map(|it| it.before);
@@ -218,7 +224,7 @@ impl Losses {
 
     /// If the archive `place` is the last one before an unaccepted loss: the archives since the previous loss,
     /// including `place`. Retention would keep one of the others instead if only `place` were accepted.
-    pub fn archives_to_accept_together(&self, place: usize) -> Vec<usize> {
+    pub fn archives_to_mark_when_accepting_loss(&self, place: usize) -> Vec<usize> {
         let of = |history: &LossHistory| {
             let mut open = history.open.iter();
             let loss = open.find(|it| history.places[it.before] == place)?;

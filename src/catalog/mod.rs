@@ -45,25 +45,26 @@ mod verification;
 pub(crate) use awaited::AwaitedTenantsMark;
 pub use cache::{FILE, cached, remember};
 pub(crate) use choice::{
-    Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS, Obstacle, choose,
-    choose_for_each_server,
+    Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS, Obstacle,
+    choose_archives_for_each_server, choose_archives_to_restore,
 };
 pub(crate) use deletion_mark::archive_exists;
 pub use deletion_mark::leftovers;
 pub(crate) use drill::DrillMark;
 pub(crate) use entry::{
-    ALIAS_TAG, HALF_FILLED_TAG, describe_left_out_tenants, is_differential, is_in_future,
-    split_archive_name, swap_full_and_diff_in_name,
+    ALIAS_TAG, HALF_FILLED_TAG, describe_left_out_tenants, is_differential_archive_name,
+    is_over_an_hour_in_future, split_collection_from_archive_name, swap_full_and_diff_in_name,
 };
 pub use entry::{Entry, Group};
 pub(crate) use holdings::histories::TenantCounts;
 pub(crate) use holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};
 pub(crate) use losses::{OpenLoss, is_half_or_more_lost};
 pub use naming::select;
-pub(crate) use naming::{find_archive_index, find_latest_archive};
+pub(crate) use naming::{find_archive_named_by_user, find_latest_archive};
 pub use readers::{Reading, reader_of, used};
 pub(crate) use removal::{
-    REPEATED_SUFFIX, accepted_loss_file_name, locked_until, mark_unfinished_for_deletion,
+    REPEATED_SUFFIX, accepted_loss_file_name, archive_object_lock_expiry,
+    mark_unfinished_archive_for_deletion,
 };
 pub use removal::{Removal, remove, remove_rest};
 pub(crate) use restore_point::RestorePointRole;

@@ -5,7 +5,7 @@
 
 use jiff::Timestamp;
 
-use super::choice::{Choice, CollectionChoice, choose_for_each_server};
+use super::choice::{Choice, CollectionChoice, choose_archives_for_each_server};
 use super::entry::Entry;
 use super::holdings::{CatalogArchive, Condition, Holdings};
 use crate::error::{Error, Kind, Result};
@@ -25,24 +25,29 @@ pub fn select<'a>(
     };
     let all = entries.iter().map(holding).collect();
     let holdings = Holdings::new(all, Vec::new(), Timestamp::MAX);
-    find_archive_index(&holdings, wanted).map(|place| &entries[place])
+    find_archive_named_by_user(&holdings, wanted).map(|place| &entries[place])
 }
 
 /// The index in `holdings.archives` of the archive that a user names with `wanted`, in any form that [`select`]
 /// accepts. Archives that could not be opened are not found.
-pub(crate) fn find_archive_index(holdings: &Holdings, wanted: &str) -> Result<usize> {
+pub(crate) fn find_archive_named_by_user(holdings: &Holdings, wanted: &str) -> Result<usize> {
     let mut opened = Vec::from_iter(0..holdings.archives.len());
     opened.retain(|at| holdings.archives[*at].could_be_opened());
-    let entries = || opened.iter().map(|at| (*at, holdings.entry(*at)));
+    let entries = || {
+        opened
+            .iter()
+            .map(|at| (*at, holdings.entry_of_archive(*at)))
+    };
     if let Some((place, _)) = entries().find(|it| it.1.file == wanted) {
         return Ok(place);
     }
     let name = match wanted {
-        "latest" => Some(only_collection(entries().map(|it| it.1))?),
+        "latest" => Some(sole_collection_of_archives(entries().map(|it| it.1))?),
         _ => wanted.strip_prefix("latest:"),
     };
     if let Some(name) = name {
-        return find_latest_archive(&choose_for_each_server(holdings), name).map(|it| it.2);
+        return find_latest_archive(&choose_archives_for_each_server(holdings), name)
+            .map(|it| it.2);
     }
     let found = entries().filter(|it| !wanted.is_empty() && it.1.id.starts_with(wanted));
     match Vec::from_iter(found)[..] {
@@ -63,7 +68,9 @@ pub(crate) fn find_archive_index(holdings: &Holdings, wanted: &str) -> Result<us
 
 /// The collection that all `entries` belong to, which a plain `latest` refers to. Fails if there is no entry, or if
 /// they belong to several collections.
-fn only_collection<'a>(mut entries: impl Iterator<Item = &'a Entry>) -> Result<&'a str> {
+fn sole_collection_of_archives<'a>(
+    mut entries: impl Iterator<Item = &'a Entry>,
+) -> Result<&'a str> {
     let first = entries.next();
     let first = first.ok_or_else(|| archive_not_found_error("there is no archive".to_owned()))?;
     let one = first.collection.as_str();
@@ -95,14 +102,18 @@ pub(crate) fn find_latest_archive<'c, 'a>(
     }
     let with_latest = known.iter().flat_map(|it| Some((it.0, it.1, it.1.newest?)));
     let mut found = Vec::from_iter(with_latest);
-    found.sort_by_key(|it| it.0.holdings.timeline.sort_key(it.2));
+    found.sort_by_key(|it| {
+        it.0.holdings
+            .timeline
+            .chronological_sort_key_of_archive(it.2)
+    });
     let Some(last) = found.pop() else {
         return Err(archive_not_found_error(format!(
             "there is no complete archive of `{name}`"
         )));
     };
     let holdings = last.0.holdings;
-    let own = holdings.entry(last.2);
+    let own = holdings.entry_of_archive(last.2);
     let others = found.iter().flat_map(|it| &it.1.archives);
     let others = others
         .map(|at| &holdings.archives[*at])

@@ -48,7 +48,7 @@ const MAX_ANNOUNCEMENT_VALIDITY: SignedDuration = SignedDuration::from_hours(24)
 /// The content of a file in `.readers/ARCHIVE/`: who reads the archive or is about to delete it, and until when that
 /// holds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct UsageNote {
+struct ReaderOrPruneFile {
     version: u32,
     /// A description of the reader or the prune for the user, such as "restore into `Article` on host a".
     reader: String,
@@ -85,7 +85,7 @@ impl Reading {
     ) -> Result<Reading> {
         let folder = readers_folder(archive);
         let key = format!("{folder}/{id}");
-        write_usage_note(&**storage, &folder, &key, reader, Timestamp::now() + kept)?;
+        write_reader_or_prune_file(&**storage, &folder, &key, reader, Timestamp::now() + kept)?;
         let mut reading = Reading {
             storage: storage.clone(),
             folder,
@@ -121,7 +121,13 @@ impl Reading {
         let key = self.key.clone();
         let heart = Heartbeat::start("reader", RENEWAL_INTERVAL, move || {
             // A missed renewal does no harm: the file is valid for much longer.
-            let _ = write_usage_note(&*storage, &folder, &key, &reader, Timestamp::now() + kept);
+            let _ = write_reader_or_prune_file(
+                &*storage,
+                &folder,
+                &key,
+                &reader,
+                Timestamp::now() + kept,
+            );
             ControlFlow::Continue(())
         });
         heart.doing(|| "cannot start the thread of a reader".to_owned())
@@ -130,32 +136,32 @@ impl Reading {
     /// Ends the registration as a reader and removes its file, so that a prune may delete the archive.
     pub fn end(mut self) -> Result<()> {
         self.heart = None;
-        remove_usage_note(&*self.storage, &self.folder, &self.key)
+        remove_reader_or_prune_file(&*self.storage, &self.folder, &self.key)
     }
 
     /// Removes the registration that the killed reader with this `id` has left for `archive`.
     pub fn forget(storage: &dyn Storage, archive: &str, id: &str) -> Result<()> {
         let folder = readers_folder(archive);
-        remove_usage_note(storage, &folder, &format!("{folder}/{id}"))
+        remove_reader_or_prune_file(storage, &folder, &format!("{folder}/{id}"))
     }
 }
 
 /// Removes the file of a reader or a prune, and then its folder and `.readers` if they are empty.
-fn remove_usage_note(storage: &dyn Storage, folder: &str, key: &str) -> Result<()> {
+fn remove_reader_or_prune_file(storage: &dyn Storage, folder: &str, key: &str) -> Result<()> {
     storage.remove(key)?;
     storage.remove_empty(folder)?;
     storage.remove_empty(".readers")
 }
 
 /// Writes the file `key` of a reader or a prune, valid until `until`, and creates its `folder` if necessary.
-pub(super) fn write_usage_note(
+pub(super) fn write_reader_or_prune_file(
     storage: &dyn Storage,
     folder: &str,
     key: &str,
     reader: &str,
     until: Timestamp,
 ) -> Result<()> {
-    let note = to_bytes(&UsageNote {
+    let note = to_bytes(&ReaderOrPruneFile {
         version: 1,
         reader: reader.to_owned(),
         until,
@@ -190,7 +196,7 @@ pub fn reader_of(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result
             continue;
         }
         // `None` if the file is not completely written yet, or is gone by now.
-        let note: Option<UsageNote> = read(storage, &format!("{folder}/{name}"))?;
+        let note: Option<ReaderOrPruneFile> = read(storage, &format!("{folder}/{name}"))?;
         match note {
             Some(note) if note.until < now => {}
             Some(note) => return Ok(Some(note.reader)),
@@ -219,7 +225,7 @@ impl DeletionAnnouncement {
 
     /// Writes the announcement to the destination. It keeps new readers away until `DELETION_TIMEOUT` after `now`.
     pub fn write(&self, storage: &dyn Storage, now: Timestamp) -> Result<()> {
-        write_usage_note(
+        write_reader_or_prune_file(
             storage,
             &self.folder,
             &self.key,
@@ -231,12 +237,12 @@ impl DeletionAnnouncement {
     /// Takes back the announcement of the deletion by removing its file. If the storage refuses that, a second file is
     /// written that cancels the first.
     pub fn withdraw(&self, storage: &dyn Storage) -> Result<()> {
-        remove_usage_note(storage, &self.folder, &self.key).or_else(|error| {
+        remove_reader_or_prune_file(storage, &self.folder, &self.key).or_else(|error| {
             let key = format!("{}{WITHDRAWN_SUFFIX}", self.key);
             let past = Timestamp::UNIX_EPOCH;
             match error.kind() {
                 Kind::Exhausted | Kind::Interrupted => Err(error),
-                _ => write_usage_note(storage, &self.folder, &key, "a prune", past),
+                _ => write_reader_or_prune_file(storage, &self.folder, &key, "a prune", past),
             }
         })
     }
@@ -256,7 +262,7 @@ pub(super) fn is_deletion_announced(
         if !name.starts_with(PRUNE_PREFIX) || names.contains(&format!("{name}{WITHDRAWN_SUFFIX}")) {
             continue;
         }
-        let note: Option<UsageNote> = read(storage, &format!("{folder}/{name}"))?;
+        let note: Option<ReaderOrPruneFile> = read(storage, &format!("{folder}/{name}"))?;
         let left = note.map(|note| note.until.duration_since(now));
         if left.is_some_and(|left| left.is_positive() && left < MAX_ANNOUNCEMENT_VALIDITY) {
             return Ok(true);
@@ -266,7 +272,7 @@ pub(super) fn is_deletion_announced(
 }
 
 /// Removes the files of all readers and prunes of an archive that is deleted.
-pub(super) fn remove_all_usage_notes(storage: &dyn Storage, archive: &str) -> Result<()> {
+pub(super) fn remove_readers_folder_of_archive(storage: &dyn Storage, archive: &str) -> Result<()> {
     storage.remove(&readers_folder(archive))?;
     storage.remove_empty(".readers")
 }

@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::awaited::AwaitedTenantsMark;
 use super::deletion_mark::{DELETION_TIMEOUT, DeletionMark, archive_exists};
-use super::readers::{DeletionAnnouncement, reader_of, remove_all_usage_notes};
+use super::readers::{DeletionAnnouncement, reader_of, remove_readers_folder_of_archive};
 use super::verification::Verification;
 use crate::error::{Error, Kind, Result};
 use crate::storage::{MANIFEST, Staging, Storage};
@@ -40,9 +40,9 @@ pub enum Removal {
 /// Deletes `archive` from the destination, unless a run is registered as its reader. Of a folder archive usually only
 /// the manifest is deleted now, and [`remove_rest`] deletes the other files later.
 pub fn remove(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<Removal> {
-    let mut deletion = Deletion::new(storage, archive, now);
+    let mut deletion = ArchiveDeletion::new(storage, archive, now);
     loop {
-        match deletion.run_next_step() {
+        match deletion.run_next_deletion_step() {
             Ok(None) => {}
             Ok(Some(removal)) => return Ok(removal),
             // The storage may still carry out the deletion, so the announcement stays until it expires.
@@ -52,7 +52,7 @@ pub fn remove(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<Re
             Err(error) => {
                 // The storage's refusal is the error to report. An announcement or a mark that remains expires by
                 // itself.
-                let _ = deletion.withdraw_after_failure();
+                let _ = deletion.withdraw_announcement_after_failure();
                 return Err(error);
             }
         }
@@ -60,7 +60,7 @@ pub fn remove(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<Re
 }
 
 /// The deletion of one archive, as a sequence of steps. The steps of other prunes and of readers may come between them.
-struct Deletion<'a> {
+struct ArchiveDeletion<'a> {
     storage: &'a dyn Storage,
     archive: &'a str,
     now: Timestamp,
@@ -81,9 +81,9 @@ enum DeletionStep {
     Withdraw(Removal),
 }
 
-impl<'a> Deletion<'a> {
+impl<'a> ArchiveDeletion<'a> {
     fn new(storage: &'a dyn Storage, archive: &'a str, now: Timestamp) -> Self {
-        Deletion {
+        ArchiveDeletion {
             storage,
             archive,
             now,
@@ -94,10 +94,10 @@ impl<'a> Deletion<'a> {
     }
 
     /// Performs the next step of the deletion. Returns the outcome after the last step, and `None` before.
-    fn run_next_step(&mut self) -> Result<Option<Removal>> {
+    fn run_next_deletion_step(&mut self) -> Result<Option<Removal>> {
         self.next = match &self.next {
             DeletionStep::Announce => {
-                written_unless_disk_full(self.announcement.write(self.storage, self.now))?;
+                map_disk_full_error_to_false(self.announcement.write(self.storage, self.now))?;
                 DeletionStep::LookForReaders
             }
             DeletionStep::LookForReaders => {
@@ -109,7 +109,7 @@ impl<'a> Deletion<'a> {
                     None => DeletionStep::Delete,
                 }
             }
-            DeletionStep::Delete => DeletionStep::Withdraw(self.mark_and_delete()?),
+            DeletionStep::Delete => DeletionStep::Withdraw(self.write_mark_and_delete_archive()?),
             DeletionStep::Withdraw(removal) => {
                 self.announcement.withdraw(self.storage)?;
                 return Ok(Some(removal.clone()));
@@ -120,7 +120,7 @@ impl<'a> Deletion<'a> {
 
     /// Withdraws the announcement after the storage has refused the deletion, so that others can read the archive
     /// again. The deletion mark is removed too, if the archive still exists.
-    fn withdraw_after_failure(&self) -> Result<()> {
+    fn withdraw_announcement_after_failure(&self) -> Result<()> {
         self.announcement.withdraw(self.storage)?;
         if archive_exists(self.storage, self.archive)? {
             self.storage
@@ -131,7 +131,7 @@ impl<'a> Deletion<'a> {
 
     /// Writes the deletion mark, and deletes a single-file archive or the manifest of a folder archive. If the disk is
     /// too full for the mark, the whole folder is deleted at once. Fails if the announcement is close to expiring.
-    fn mark_and_delete(&self) -> Result<Removal> {
+    fn write_mark_and_delete_archive(&self) -> Result<Removal> {
         let storage = self.storage;
         let archive = self.archive;
         if self.began.elapsed() > DELETION_TIMEOUT.unsigned_abs() / 2 {
@@ -147,8 +147,9 @@ impl<'a> Deletion<'a> {
             .with_hint("run `elysiactl backups prune` again later"));
         }
         // Once the mark is written, the next prune deletes whatever remains of the archive.
-        let is_marked =
-            written_unless_disk_full(DeletionMark::at(self.now).save(storage, archive))?;
+        let is_marked = map_disk_full_error_to_false(
+            DeletionMark::with_start_time(self.now).save(storage, archive),
+        )?;
         if storage.is_folder(archive)? {
             storage.remove_file(&format!("{archive}/{MANIFEST}"))?;
             if is_marked {
@@ -164,22 +165,28 @@ impl<'a> Deletion<'a> {
 
 /// Writes a deletion mark for an unfinished folder archive at an append-only destination, so that a later prune deletes
 /// its files. Does nothing if the archive has a manifest, or its backup has finished.
-pub(crate) fn mark_unfinished_for_deletion(storage: &dyn Storage, archive: &str) -> Result<()> {
+pub(crate) fn mark_unfinished_archive_for_deletion(
+    storage: &dyn Storage,
+    archive: &str,
+) -> Result<()> {
     let staging = Staging::of(storage, archive);
     if staging.lacks_manifest()? && !staging.was_finished()? {
-        DeletionMark::at(Timestamp::now()).save(storage, archive)?;
+        DeletionMark::with_start_time(Timestamp::now()).save(storage, archive)?;
     }
     Ok(())
 }
 
 /// The time until which the object store forbids the deletion of a folder archive, if it has locked it. Only the
 /// manifest is checked, because it is the archive's newest file.
-pub(crate) fn locked_until(storage: &dyn Storage, archive: &str) -> Result<Option<Timestamp>> {
+pub(crate) fn archive_object_lock_expiry(
+    storage: &dyn Storage,
+    archive: &str,
+) -> Result<Option<Timestamp>> {
     storage.locked_until(&format!("{archive}/{MANIFEST}"))
 }
 
 /// Turns the result of a write into true if it succeeded, and false if the disk is full. Other errors are passed on.
-fn written_unless_disk_full(written: Result<()>) -> Result<bool> {
+fn map_disk_full_error_to_false(written: Result<()>) -> Result<bool> {
     match written {
         Err(error) if error.is_disk_full() => Ok(false),
         written => written.map(|()| true),
@@ -214,7 +221,7 @@ fn remove_archive_and_side_files(storage: &dyn Storage, archive: &str) -> Result
     storage.remove_file(&Verification::key(archive))?;
     storage.remove_file(&accepted_loss_file_name(archive))?;
     storage.remove_file(&AwaitedTenantsMark::file_name(archive))?;
-    remove_all_usage_notes(storage, archive)?;
+    remove_readers_folder_of_archive(storage, archive)?;
     storage.remove_file(&DeletionMark::file_name(archive))
 }
 
@@ -249,7 +256,7 @@ pub fn remove_rest(storage: &dyn Storage, archive: &str, now: Timestamp) -> Resu
 mod tests {
     use std::sync::Arc;
 
-    use super::super::readers::{Reading, is_deletion_announced, write_usage_note};
+    use super::super::readers::{Reading, is_deletion_announced, write_reader_or_prune_file};
     use super::*;
     use crate::archive::tests::memory::Memory;
     use crate::error::IoContext as _;
@@ -297,7 +304,7 @@ mod tests {
     fn a_full_disk_is_freed_of_archives_that_nobody_reads() {
         let (_folder, storage) = destination();
         let now = Timestamp::now();
-        write_usage_note(
+        write_reader_or_prune_file(
             &*storage,
             ".readers/a",
             ".readers/a/1",
@@ -360,11 +367,11 @@ mod tests {
         let (_folder, storage) = destination();
         let now = Timestamp::now();
         for archive in ["a", "b"] {
-            let mut killed = Deletion::new(&*storage, archive, now);
-            killed.run_next_step().unwrap();
+            let mut killed = ArchiveDeletion::new(&*storage, archive, now);
+            killed.run_next_deletion_step().unwrap();
             let is_announced = |time| is_deletion_announced(&*storage, archive, time).unwrap();
             assert!(is_announced(now) && !is_announced(now + MINUTE * 11));
-            DeletionMark::at(now - MINUTE * 11)
+            DeletionMark::with_start_time(now - MINUTE * 11)
                 .save(&*storage, archive)
                 .unwrap();
             assert!(!remove_rest(&*storage, archive, now).unwrap());
@@ -407,18 +414,24 @@ mod tests {
             for order in &orders {
                 let storage = Memory::default();
                 storage.put(archive, b"{}").unwrap();
-                let mut prunes = [(); 2].map(|()| Some(Deletion::new(&storage, "a", now)));
+                let mut prunes = [(); 2].map(|()| Some(ArchiveDeletion::new(&storage, "a", now)));
                 let mut step = 0;
                 let mut is_used = false;
                 for run in order {
                     if let Some(prune) = prunes.get_mut(*run) {
-                        prune.take_if(|prune| prune.run_next_step().unwrap().is_some());
+                        prune.take_if(|prune| prune.run_next_deletion_step().unwrap().is_some());
                         continue;
                     }
                     let note = (".readers/a", ".readers/a/x");
                     match step {
-                        0 => write_usage_note(&storage, note.0, note.1, "a restore", now + DAY)
-                            .unwrap(),
+                        0 => write_reader_or_prune_file(
+                            &storage,
+                            note.0,
+                            note.1,
+                            "a restore",
+                            now + DAY,
+                        )
+                        .unwrap(),
                         1 => is_used = !is_deletion_announced(&storage, "a", now).unwrap(),
                         _ => is_used &= archive_exists(&storage, "a").unwrap(),
                     }

@@ -11,7 +11,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::holdings::histories::{
-    History, HolderCounter, TenantCounts, histories_with_left_out_tenants, is_searched_for_holders,
+    History, TenantCounts, TenantObjectCounter, histories_with_left_out_tenants,
+    is_candidate_for_tenant_holder,
 };
 use super::holdings::{CatalogArchive, Condition, Holdings};
 use super::losses::is_half_or_more_lost;
@@ -31,36 +32,39 @@ pub(crate) enum RestorePointRole {
 
 impl Holdings {
     /// The indexes of the earlier archives in which the holders of the archive `place` are searched, newest first.
-    pub fn earlier_holder_candidates(&self, place: usize) -> Vec<usize> {
+    pub fn earlier_archives_that_may_hold_tenants(&self, place: usize) -> Vec<usize> {
         let mut all = Vec::from_iter(0..self.archives.len());
         all.retain(|at| {
-            is_searched_for_holders(&self.archives[*at])
-                && self.is_earlier_in_same_history(*at, place)
+            is_candidate_for_tenant_holder(&self.archives[*at])
+                && self.is_older_archive_of_same_collection(*at, place)
         });
-        all.sort_by_key(|at| std::cmp::Reverse(self.timeline.sort_key(*at)));
+        all.sort_by_key(|at| {
+            std::cmp::Reverse(self.timeline.chronological_sort_key_of_archive(*at))
+        });
         all
     }
 
     /// The indexes of the later archives that a search for a holder may visit before it reaches the archive `place`,
     /// oldest first.
-    pub fn later_holder_candidates(&self, place: usize) -> Vec<usize> {
+    pub fn later_archives_that_may_hold_tenants(&self, place: usize) -> Vec<usize> {
         let mut all = Vec::from_iter(0..self.archives.len());
         all.retain(|at| {
-            is_searched_for_holders(&self.archives[*at])
-                && self.is_earlier_in_same_history(place, *at)
+            is_candidate_for_tenant_holder(&self.archives[*at])
+                && self.is_older_archive_of_same_collection(place, *at)
         });
-        all.sort_by_key(|at| self.timeline.sort_key(*at));
+        all.sort_by_key(|at| self.timeline.chronological_sort_key_of_archive(*at));
         all
     }
 
     /// True if the archive `earlier` is older than the archive `later`, and has the same collection, cluster and
     /// selection.
-    fn is_earlier_in_same_history(&self, earlier: usize, later: usize) -> bool {
-        let (one, two) = (self.entry(earlier), self.entry(later));
+    fn is_older_archive_of_same_collection(&self, earlier: usize, later: usize) -> bool {
+        let (one, two) = (self.entry_of_archive(earlier), self.entry_of_archive(later));
         one.collection == two.collection
             && one.selection_by_user() == two.selection_by_user()
             && ["", &two.cluster].contains(&one.cluster.as_str())
-            && self.timeline.sort_key(earlier) < self.timeline.sort_key(later)
+            && self.timeline.chronological_sort_key_of_archive(earlier)
+                < self.timeline.chronological_sort_key_of_archive(later)
     }
 
     /// The older archives that the restore points of the `kept` archives need, each with the reason. Tenants that a
@@ -78,9 +82,11 @@ impl Holdings {
             |it| it.entry.has_given_name() && it.is_verified,
         ];
         let mut parts = BTreeMap::new();
-        for history in self.histories_of_each_source() {
+        for history in self.per_source_histories_lacking_tenants() {
             for counts in filters {
-                for (place, role) in self.needed_archives_in_history(&history, kept, counts) {
+                for (place, role) in
+                    self.archives_needed_for_left_out_tenants(&history, kept, counts)
+                {
                     let known = parts.entry(place).or_insert(role);
                     *known = role.max(*known);
                 }
@@ -92,7 +98,7 @@ impl Holdings {
     /// The archives of one history that the restore points of its `kept` archives need. The left-out tenants of all
     /// kept archives are searched in one walk from newest to oldest. Only archives that `counts` accepts can be
     /// returned.
-    fn needed_archives_in_history(
+    fn archives_needed_for_left_out_tenants(
         &self,
         history: &[usize],
         kept: &BTreeSet<usize>,
@@ -103,11 +109,12 @@ impl Holdings {
         let mut ended_by: BTreeMap<TenantHash, Vec<usize>> = BTreeMap::new();
         for &place in history {
             let archive = &self.archives[place];
-            if is_searched_for_holders(archive) && counts(archive) {
-                let shadowed = ended_by.extract_if(.., |it, _| archive.tenants.may_hold(it));
+            if is_candidate_for_tenant_holder(archive) && counts(archive) {
+                let shadowed = ended_by.extract_if(.., |it, _| archive.tenants.may_hold_tenant(it));
                 let ends = shadowed.flat_map(|it| it.1);
                 parts.extend(ends.map(|end| (end, RestorePointRole::EndsSearch)));
-                let met = search.search_in_archive(&archive.tenants, &archive.restored);
+                let met =
+                    search.look_for_wanted_tenants_in_archive(&archive.tenants, &archive.restored);
                 for tenant in met.unlisted {
                     ended_by.entry(tenant).or_default().push(place);
                 }
@@ -117,7 +124,7 @@ impl Holdings {
                 }
             }
             if kept.contains(&place) {
-                search.add(archive.tenants.left_out.iter().flatten().copied());
+                search.add_wanted_tenants(archive.tenants.left_out.iter().flatten().copied());
             }
         }
         parts
@@ -125,10 +132,14 @@ impl Holdings {
 
     /// For each tenant that the archive `place` has left out, the number of objects in its holder. A tenant without a
     /// holder is omitted. Returns `None` if the archive hides these tenants, or a holder may hide one of the counts.
-    pub fn tenant_counts_in_holders(&self, place: usize) -> Option<TenantCounts> {
-        let mut counter = HolderCounter::default();
-        for earlier in self.earlier_holder_candidates(place).into_iter().rev() {
-            counter.record_archive(&self.archives[earlier]);
+    pub fn object_counts_of_left_out_tenants(&self, place: usize) -> Option<TenantCounts> {
+        let mut counter = TenantObjectCounter::default();
+        for earlier in self
+            .earlier_archives_that_may_hold_tenants(place)
+            .into_iter()
+            .rev()
+        {
+            counter.take_tenant_counts_from_archive(&self.archives[earlier]);
         }
         counter.counts_of_left_out_tenants(&self.archives[place])
     }
@@ -139,10 +150,10 @@ impl Holdings {
     pub fn archives_before_possible_losses(&self) -> BTreeSet<usize> {
         let of_read_tenants = self
             .losses_in_read_tenants
-            .losses_that_keep_archives()
+            .losses_whose_archives_prune_must_keep()
             .into_iter();
         let mut kept = BTreeSet::from_iter(of_read_tenants.map(|it| it.before));
-        for history in self.histories_of_each_source() {
+        for history in self.per_source_histories_lacking_tenants() {
             let archives = history.iter().map(|at| (*at, &self.archives[*at]));
             let mut archives = archives.filter(|it| is_good_and_not_renamed(it.1));
             let Some((_, mut later)) = archives.next() else {
@@ -150,7 +161,10 @@ impl Holdings {
             };
             for (place, it) in archives {
                 if is_half_or_more_lost(it.entry.object_count, later.entry.object_count) {
-                    let is_unknown = it.tenants.objects_left_out_by(&later.tenants).is_none();
+                    let is_unknown = it
+                        .tenants
+                        .objects_in_tenants_left_out_later(&later.tenants)
+                        .is_none();
                     kept.extend((is_unknown && !it.is_accepted).then_some(place));
                     later = it;
                 }
@@ -161,14 +175,14 @@ impl Holdings {
 
     /// The histories in which some archive has left tenants out. If two clusters seem to share a name, the archives of
     /// each cluster form a further history.
-    fn histories_of_each_source(&self) -> BTreeSet<History> {
+    fn per_source_histories_lacking_tenants(&self) -> BTreeSet<History> {
         let mut histories = BTreeSet::new();
         for whole in histories_with_left_out_tenants(&self.archives, &self.timeline) {
             let mut regular = Vec::from_iter(whole.iter().rev().copied());
             regular.retain(|at| is_good_and_not_renamed(&self.archives[*at]));
             let traits = regular.iter().map(|at| &self.archives[*at].traits[..]);
-            let sources = ArchivesBySource::from_shared_traits(traits.enumerate())
-                .interchangeable_archives(|_| None);
+            let sources = ArchivesBySource::group_by_shared_shard_names(traits.enumerate())
+                .lists_of_interchangeable_archives(|_| None);
             for own in sources.iter().filter(|_| sources.len() > 1) {
                 histories.insert(Vec::from_iter(own.iter().rev().map(|nth| regular[*nth])));
             }

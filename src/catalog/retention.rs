@@ -100,12 +100,14 @@ impl Policy {
         let complete = (0..group.len()).filter(|at| group[*at].is_complete);
         let complete: Vec<usize> = complete.collect();
         let mut reasons = vec![Vec::new(); group.len()];
-        for (at, why) in self.reasons_for_subset(group, complete.clone()) {
+        for (at, why) in self.reasons_to_keep_archives_at_indexes(group, complete.clone()) {
             reasons[at] = why;
         }
         for at in (0..group.len()).filter(|at| !group[*at].is_complete) {
             let with_it = complete.iter().copied().chain([at]).collect();
-            let judged = self.reasons_for_subset(group, with_it).into_iter();
+            let judged = self
+                .reasons_to_keep_archives_at_indexes(group, with_it)
+                .into_iter();
             reasons[at] = judged
                 .filter(|(it, _)| *it == at)
                 .flat_map(|(_, why)| why)
@@ -116,17 +118,17 @@ impl Policy {
 
     /// Applies the policy to only those archives of `group` whose indexes are in `places`. Returns these indexes,
     /// newest archive first, each with the reasons to keep that archive.
-    fn reasons_for_subset(
+    fn reasons_to_keep_archives_at_indexes(
         &self,
         group: &[Candidate],
         mut places: Vec<usize>,
     ) -> Vec<(usize, Vec<Reason>)> {
         places.sort_by_key(|at| std::cmp::Reverse((group[*at].started, *at)));
         let mut periods = [
-            PeriodRule::new(Reason::Daily, self.daily),
-            PeriodRule::new(Reason::Weekly, self.weekly),
-            PeriodRule::new(Reason::Monthly, self.monthly),
-            PeriodRule::new(Reason::Yearly, self.yearly),
+            CalendarRetentionRule::new(Reason::Daily, self.daily),
+            CalendarRetentionRule::new(Reason::Weekly, self.weekly),
+            CalendarRetentionRule::new(Reason::Monthly, self.monthly),
+            CalendarRetentionRule::new(Reason::Yearly, self.yearly),
         ];
         let newest = places.first().map(|at| group[*at].started);
         let verified = places.iter().find(|at| group[**at].is_verified).copied();
@@ -138,7 +140,8 @@ impl Policy {
             let mut add = |is_kept: bool, reason: Reason| reasons.extend(is_kept.then_some(reason));
             add(nth < self.last as usize, Reason::Last);
             for period in &mut periods {
-                let is_kept = period.decide_to_keep(candidate.started, nth + 1 == count);
+                let is_kept =
+                    period.keep_archive_if_period_is_free(candidate.started, nth + 1 == count);
                 add(is_kept, period.reason);
             }
             let age = newest.map(|newest| newest.duration_since(candidate.started));
@@ -158,7 +161,7 @@ impl Policy {
 
 /// The state of one daily, weekly, monthly or yearly retention rule, which keeps the last archive of each of a number
 /// of such periods.
-struct PeriodRule {
+struct CalendarRetentionRule {
     reason: Reason,
     /// How many more archives the rule may keep.
     left: u32,
@@ -166,9 +169,9 @@ struct PeriodRule {
     last: Option<(i16, i16)>,
 }
 
-impl PeriodRule {
+impl CalendarRetentionRule {
     fn new(reason: Reason, left: u32) -> Self {
-        PeriodRule {
+        CalendarRetentionRule {
             reason,
             left,
             last: None,
@@ -178,8 +181,8 @@ impl PeriodRule {
     /// True if this rule keeps the archive that started at `started`, which uses up one of its periods. It must be
     /// called for each archive, newest first. While the rule has periods to spare, it also keeps the oldest archive,
     /// which reaches furthest back.
-    fn decide_to_keep(&mut self, started: Timestamp, is_oldest: bool) -> bool {
-        let period = self.period_containing(started);
+    fn keep_archive_if_period_is_free(&mut self, started: Timestamp, is_oldest: bool) -> bool {
+        let period = self.calendar_period_of_timestamp(started);
         if self.left == 0 || self.last == Some(period) && !is_oldest {
             return false;
         }
@@ -190,7 +193,7 @@ impl PeriodRule {
 
     /// The day, week, month or year in which `started` falls, as the year and the number of the period in that year, in
     /// UTC.
-    fn period_containing(&self, started: Timestamp) -> (i16, i16) {
+    fn calendar_period_of_timestamp(&self, started: Timestamp) -> (i16, i16) {
         let date = started.to_zoned(TimeZone::UTC).date();
         match self.reason {
             Reason::Yearly => (date.year(), 0),

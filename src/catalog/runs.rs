@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::entry::{Entry, is_in_future, split_archive_name};
+use super::entry::{Entry, is_over_an_hour_in_future, split_collection_from_archive_name};
 use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
 use crate::storage::Storage;
@@ -104,7 +104,7 @@ impl RunMember {
         let saved = self
             .archive
             .as_ref()
-            .and_then(|it| split_archive_name(&it.file));
+            .and_then(|it| split_collection_from_archive_name(&it.file));
         let saved = saved.map(|it| it.0).filter(|it| *it != self.name);
         [self.name.as_str()].into_iter().chain(saved)
     }
@@ -113,7 +113,7 @@ impl RunMember {
 impl From<Entry> for SavedArchive {
     fn from(entry: Entry) -> Self {
         SavedArchive {
-            lacks_tenants: entry.lacks_tenants(),
+            lacks_tenants: entry.has_left_out_tenants(),
             file: entry.file,
             seal: entry.seal,
             objects: entry.object_count,
@@ -155,7 +155,7 @@ impl RunRecord {
     /// True if this run makes the run `other` unnecessary: it was to save each collection of `other` that `is_wanted`
     /// accepts, under whichever name, or has found that collection gone. Collections that did not exist for `other` are
     /// ignored.
-    pub fn covers_collections_of(
+    pub fn covers_collections_of_other_run(
         &self,
         other: &RunRecord,
         is_wanted: impl Fn(&RunMember) -> bool,
@@ -165,7 +165,7 @@ impl RunRecord {
             .iter()
             .flat_map(RunMember::requested_and_saved_names)
             .collect();
-        let is_later = self.sort_key() > other.sort_key();
+        let is_later = self.chronological_sort_key() > other.chronological_sort_key();
         let is_meant = |name: &str| own.contains(name) || is_later && self.selector.selects(name);
         let mut wanted = other.collections.iter();
         wanted.all(|it| {
@@ -176,10 +176,10 @@ impl RunRecord {
     }
 
     /// A key that sorts runs in the order in which they followed each other, even if a clock was wrong.
-    pub fn sort_key(&self) -> (i64, Timestamp) {
+    pub fn chronological_sort_key(&self) -> (i64, Timestamp) {
         let order = match self.order {
             Some(order) => order,
-            None if is_in_future(self.started, Timestamp::now()) => 0,
+            None if is_over_an_hour_in_future(self.started, Timestamp::now()) => 0,
             None => self.started.as_microsecond(),
         };
         (order, self.started)
@@ -187,15 +187,15 @@ impl RunRecord {
 
     /// Computes the number by which this run is sorted, from the records at the destination. A resumed run keeps its
     /// number. A new run gets a higher one than the run with the latest start.
-    fn compute_order_number(&self, storage: &dyn Storage) -> Result<i64> {
+    fn compute_order_among_stored_runs(&self, storage: &dyn Storage) -> Result<i64> {
         let all = RunFiles::list_all(storage)?;
         let known = all
             .iter()
             .max_by_key(|it| (it.id == self.id, it.files.first().map(|file| &file.name)));
         let own = self.started.as_microsecond();
         match known.map_or(Ok(None), |it| it.read_newest_record(storage, |_| ())) {
-            Ok(Some(run)) if run.id == self.id => Ok(run.sort_key().0),
-            Ok(Some(run)) => Ok(own.max(run.sort_key().0.saturating_add(1))),
+            Ok(Some(run)) if run.id == self.id => Ok(run.chronological_sort_key().0),
+            Ok(Some(run)) => Ok(own.max(run.chronological_sort_key().0.saturating_add(1))),
             Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => Err(error),
             // No command uses a record that it cannot read.
             _ => Ok(own),
@@ -206,10 +206,10 @@ impl RunRecord {
     /// record has an end, and otherwise a `start.json`.
     pub fn save(&mut self, storage: &dyn Storage) -> Result<()> {
         if self.order.is_none() {
-            self.order = Some(self.compute_order_number(storage)?);
+            self.order = Some(self.compute_order_among_stored_runs(storage)?);
         }
         let kind = self.end.map_or(START, |_| END);
-        self.write_next_file(storage, kind, &to_bytes(self)?)
+        self.write_next_numbered_run_file(storage, kind, &to_bytes(self)?)
             .map(drop)
     }
 
@@ -222,7 +222,7 @@ impl RunRecord {
         bytes: &[u8],
     ) -> Result<()> {
         let attachment = Attachment {
-            file: self.write_next_file(storage, kind, bytes)?,
+            file: self.write_next_numbered_run_file(storage, kind, bytes)?,
             blake3: blake3::hash(bytes).to_hex().to_string(),
         };
         self.attachments.insert(kind.to_owned(), attachment);
@@ -244,7 +244,7 @@ impl RunRecord {
         let Some(Attachment { file, blake3: hash }) = self.attachments.get(kind) else {
             return Ok(None);
         };
-        let key = run_file_key(file);
+        let key = storage_key_in_runs_folder(file);
         let bytes = if file.contains('/') {
             None
         } else {
@@ -261,7 +261,12 @@ impl RunRecord {
     }
 
     /// Writes `bytes` as a new file of this run, with the next free number. Returns the name of the file.
-    fn write_next_file(&self, storage: &dyn Storage, kind: &str, bytes: &[u8]) -> Result<String> {
+    fn write_next_numbered_run_file(
+        &self,
+        storage: &dyn Storage,
+        kind: &str,
+        bytes: &[u8],
+    ) -> Result<String> {
         let own = RunFiles::list_all(storage)?.into_iter();
         let own = own
             .filter(|run| run.id == self.id)
@@ -270,7 +275,7 @@ impl RunRecord {
         let start = self.started.strftime("%Y%m%d_%H%M%S");
         let name = format!("{start}_{}.{}.{kind}", self.id, number.saturating_add(1));
         storage.make_folder(FOLDER)?;
-        storage.put(&run_file_key(&name), bytes)?;
+        storage.put(&storage_key_in_runs_folder(&name), bytes)?;
         Ok(name)
     }
 }
@@ -287,7 +292,7 @@ pub(crate) fn runs_not_superseded<'a>(
         let covers = |later: &&RunRecord| {
             later.end.is_some()
                 && later.cluster == run.cluster
-                && later.covers_collections_of(run, &is_wanted)
+                && later.covers_collections_of_other_run(run, &is_wanted)
         };
         let group = (&run.cluster, &run.selector);
         if !ended.contains(&group) && !found.iter().any(covers) {
@@ -299,7 +304,7 @@ pub(crate) fn runs_not_superseded<'a>(
 }
 
 /// The storage key of a file in the `.runs` folder.
-fn run_file_key(file: &str) -> String {
+fn storage_key_in_runs_folder(file: &str) -> String {
     format!("{FOLDER}/{file}")
 }
 
@@ -357,7 +362,7 @@ impl RunFiles {
         ignore: impl Fn(&str),
     ) -> Result<Option<RunRecord>> {
         for file in self.files.iter().rev().filter(|file| file.is_record) {
-            let key = run_file_key(&file.name);
+            let key = storage_key_in_runs_folder(&file.name);
             let Some(bytes) = read_bytes(storage, &key, MAX_FILE_BYTES)? else {
                 continue;
             };
@@ -373,10 +378,10 @@ impl RunFiles {
 
     /// Deletes all files of the runs with these ids. The last file of a run is deleted last, so that a crash cannot
     /// bring back an older version of its record.
-    pub fn remove(storage: &dyn Storage, ids: &[&str]) -> Result<()> {
+    pub fn delete_files_of_runs(storage: &dyn Storage, ids: &[&str]) -> Result<()> {
         let all = RunFiles::list_all(storage)?;
         let chosen = all.iter().filter(|run| ids.contains(&run.id.as_str()));
         let mut files = chosen.flat_map(|run| &run.files);
-        files.try_for_each(|file| storage.remove(&run_file_key(&file.name)))
+        files.try_for_each(|file| storage.remove(&storage_key_in_runs_folder(&file.name)))
     }
 }

@@ -15,7 +15,9 @@ impl ArchivesBySource {
     /// Divides archives into sources: archives that share a trait have the same source. A trait is a shard name, or a
     /// hash for a collection with tenants. `archives` yields rising indexes, each with the traits of that archive. An
     /// archive without traits joins the source of the previous archive, or the first source if it has no predecessor.
-    pub fn from_shared_traits<'a>(archives: impl Iterator<Item = (usize, &'a [String])>) -> Self {
+    pub fn group_by_shared_shard_names<'a>(
+        archives: impl Iterator<Item = (usize, &'a [String])>,
+    ) -> Self {
         let mut sources = vec![Vec::new()];
         let mut last = 0;
         let mut source_of: BTreeMap<&String, usize> = BTreeMap::new();
@@ -58,19 +60,19 @@ impl ArchivesBySource {
     /// Lists the archives that can replace each other, oldest first: one list for each of the sources that exist at the
     /// same time. Sources between which an alias has moved share one list. `by_alias` gives the collection of an
     /// archive that was saved by an alias.
-    pub fn interchangeable_archives<'a>(
+    pub fn lists_of_interchangeable_archives<'a>(
         &self,
         by_alias: impl Fn(usize) -> Option<&'a str>,
     ) -> Vec<Vec<usize>> {
         if self.has_alias_moved_between_sources(by_alias) {
             return vec![Vec::from_iter(BTreeSet::from_iter(self.0.concat()))];
         }
-        self.join_consecutive_sources()
+        self.join_archives_of_successive_sources()
     }
 
     /// Joins the archives of sources that follow each other in time. Sources that overlap in time stay in separate
     /// lists.
-    fn join_consecutive_sources(&self) -> Vec<Vec<usize>> {
+    fn join_archives_of_successive_sources(&self) -> Vec<Vec<usize>> {
         let mut histories: Vec<Vec<usize>> = Vec::new();
         for source in &self.0 {
             let ended = histories.iter_mut().filter(|it| it.last() < source.first());
@@ -84,7 +86,7 @@ impl ArchivesBySource {
 
     /// The archives that retention must keep to show that two sources existed at the same time. For each history that
     /// ends while another source goes on, these are that source's last archive before the end, and its newest one.
-    pub fn archives_proving_overlap(&self) -> Vec<usize> {
+    pub fn archives_proving_sources_coexisted(&self) -> Vec<usize> {
         let around = |history: &Vec<usize>| {
             let end = history.last()?;
             self.0.iter().find_map(|other| {
@@ -92,7 +94,7 @@ impl ArchivesBySource {
                 Some([*other.iter().rfind(|it| *it < end)?, *after])
             })
         };
-        self.join_consecutive_sources()
+        self.join_archives_of_successive_sources()
             .iter()
             .filter_map(around)
             .flatten()

@@ -61,15 +61,15 @@ pub(crate) struct TenantsOfArchive {
 
 impl TenantsOfArchive {
     /// True if the archive has read this tenant, or may have. False only if it is known not to have read it.
-    pub fn may_hold(&self, tenant: &TenantHash) -> bool {
+    pub fn may_hold_tenant(&self, tenant: &TenantHash) -> bool {
         match &self.held {
             Some(held) => held.contains_key(tenant),
-            None => !self.leaves_out(tenant),
+            None => !self.has_left_out_tenant(tenant),
         }
     }
 
     /// True if the archive is known to list this tenant without having read it.
-    pub fn leaves_out(&self, tenant: &TenantHash) -> bool {
+    pub fn has_left_out_tenant(&self, tenant: &TenantHash) -> bool {
         self.left_out.as_ref().is_some_and(|it| it.contains(tenant))
     }
 
@@ -91,7 +91,10 @@ impl TenantsOfArchive {
 
     /// The number of objects that this archive has in the tenants which the `later` archive has left out, if that is
     /// known. Tenants that both archives have left out do not count.
-    pub(super) fn objects_left_out_by(&self, later: &TenantsOfArchive) -> Option<u64> {
+    pub(super) fn objects_in_tenants_left_out_later(
+        &self,
+        later: &TenantsOfArchive,
+    ) -> Option<u64> {
         let mut newly = later.left_out.as_ref()?.difference(self.left_out.as_ref()?);
         newly.try_fold(0_u64, |sum, tenant| {
             let count = self.held.as_ref()?.get(tenant).copied();
@@ -116,26 +119,27 @@ pub(crate) struct TenantSearchResult {
 
 impl TenantSearch {
     /// Adds tenants whose holders are to be searched.
-    pub fn add(&mut self, tenants: impl IntoIterator<Item = TenantHash>) {
+    pub fn add_wanted_tenants(&mut self, tenants: impl IntoIterator<Item = TenantHash>) {
         self.0.extend(tenants);
     }
 
     /// True if the search can skip this archive, because it is known to have left out every tenant that is still
     /// wanted.
     pub fn can_skip_archive(&self, archive: &TenantsOfArchive) -> bool {
-        self.0.iter().all(|it| archive.leaves_out(it))
+        self.0.iter().all(|it| archive.has_left_out_tenant(it))
     }
 
     /// Looks for the wanted tenants in the next older archive, and stops searching for those that did not exist at its
     /// time. The search continues for the tenants in `restored`, which a restore brought back after that archive.
-    pub fn search_in_archive(
+    pub fn look_for_wanted_tenants_in_archive(
         &mut self,
         archive: &TenantsOfArchive,
         restored: &BTreeSet<TenantHash>,
     ) -> TenantSearchResult {
         let met = self.0.difference(restored);
-        let met = met.filter(|it| !archive.leaves_out(it));
-        let (held, unlisted): (Vec<_>, Vec<_>) = met.copied().partition(|it| archive.may_hold(it));
+        let met = met.filter(|it| !archive.has_left_out_tenant(it));
+        let (held, unlisted): (Vec<_>, Vec<_>) =
+            met.copied().partition(|it| archive.may_hold_tenant(it));
         self.stop_searching_for(&unlisted);
         TenantSearchResult { held, unlisted }
     }

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 use jiff::Timestamp;
 
-use super::entry::{Entry, is_in_future};
+use super::entry::{Entry, is_over_an_hour_in_future};
 use super::runs::RunRecord;
 
 /// By how many seconds a run may be dated before its predecessor without its clock counting as wrong. Runs that start
@@ -62,8 +62,8 @@ impl Timeline {
         // If all archives are dated in the future, it is the local clock that is wrong.
         let has_present = archives
             .iter()
-            .any(|it| !is_in_future(it.entry.timestamp, now));
-        let is_ahead = |time| has_present && is_in_future(time, now);
+            .any(|it| !is_over_an_hour_in_future(it.entry.timestamp, now));
+        let is_ahead = |time| has_present && is_over_an_hour_in_future(time, now);
         let mut placed = Vec::from_iter(
             archives
                 .iter()
@@ -120,7 +120,7 @@ impl Timeline {
     }
 
     /// A key that sorts the archives of one collection, oldest first.
-    pub fn sort_key(&self, archive: usize) -> impl Ord + Copy + use<> {
+    pub fn chronological_sort_key_of_archive(&self, archive: usize) -> impl Ord + Copy + use<> {
         let it = &self.archives[archive];
         (it.moment, it.follows, archive)
     }
@@ -133,7 +133,7 @@ impl Timeline {
     }
 
     /// The number of seconds between the starts of the archives `earlier` and `later`, corrected for wrong clocks.
-    pub fn seconds_between(&self, earlier: usize, later: usize) -> i64 {
+    pub fn seconds_between_archive_starts(&self, earlier: usize, later: usize) -> i64 {
         let second = |at: usize| self.archives[at].moment.0;
         second(later).saturating_sub(second(earlier))
     }
@@ -145,7 +145,7 @@ impl Timeline {
     }
 
     /// The index of the run that made the archive, if the record of a run names it.
-    pub fn run_that_made(&self, archive: usize) -> Option<usize> {
+    pub fn run_that_made_archive(&self, archive: usize) -> Option<usize> {
         self.archives[archive].run
     }
 

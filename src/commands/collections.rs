@@ -11,7 +11,8 @@ use crate::commands::inventory::SAME_SERVER;
 use crate::commands::live::obligations::definition;
 use crate::commands::live::{lookup, permissions};
 use crate::commands::receiver::{
-    check_handwritten_schema, find_invalid_reference, find_missing_modules, too_few_nodes_error,
+    check_handwritten_schema, error_if_fewer_nodes_than_replicas, find_missing_modules,
+    find_reference_property_server_refuses,
 };
 use crate::commands::restore::drill::is_scratch;
 use crate::error::{Error, IoContext, Kind, Remedy, Result};
@@ -294,7 +295,8 @@ async fn check_creatable(
     for definition in all {
         check_handwritten_schema(definition)?;
         check_server(session, client, definition, Some(file)).await?;
-        let bad = find_invalid_reference(session, client, definition, &together).await?;
+        let bad =
+            find_reference_property_server_refuses(session, client, definition, &together).await?;
         if let Some((target, message)) = bad {
             let hint =
                 format!("create `{target}` first, or create both from one file without --name");
@@ -321,7 +323,9 @@ async fn check_server(
         let remedy = remedy("--vectorizer none", "remove it from the file");
         Error::new(Kind::TargetRefused, lacking.message)
             .with_hint(format!("enable the module on the server, or {remedy}"))
-    } else if let Some((nodes, error)) = too_few_nodes_error(session, client, definition).await? {
+    } else if let Some((nodes, error)) =
+        error_if_fewer_nodes_than_replicas(session, client, definition).await?
+    {
         let edit = format!("set `replicationConfig.factor` to {nodes} in the file");
         error.with_hint(remedy(&format!("--replication-factor {nodes}"), &edit))
     } else {

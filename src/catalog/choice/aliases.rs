@@ -10,7 +10,7 @@ use super::{Absence, Choice, CollectionChoice};
 impl<'a> Choice<'a> {
     /// Fills `aliases` from the chosen archives: each name goes to the collection whose archive is the newest one to
     /// have that name.
-    pub(super) fn assign_aliases(&mut self) {
+    pub(super) fn assign_aliases_to_their_last_owners(&mut self) {
         let holdings = self.holdings;
         let mut claims = Vec::new();
         for chosen in self.collections.values() {
@@ -46,7 +46,11 @@ impl<'a> Choice<'a> {
             own.chain(self.series.get(name).into_iter().flatten())
                 .copied(),
         );
-        all.sort_by_key(|at| self.holdings.timeline.sort_key(*at));
+        all.sort_by_key(|at| {
+            self.holdings
+                .timeline
+                .chronological_sort_key_of_archive(*at)
+        });
         all
     }
 
@@ -81,7 +85,7 @@ impl<'a> Choice<'a> {
             let mut aliases = newest.into_iter().flat_map(|it| it.aliases());
             let has_lost_alias = aliases.any(|it| other_owner(it).is_some());
             let mut successors = chosen.archives.iter().map(|at| {
-                let alias = holdings.entry(*at).alias();
+                let alias = holdings.entry_of_archive(*at).alias_used_for_backup();
                 alias.and_then(other_owner)
             });
             let is_switched = newest.is_some() && successors.clone().all(|it| it.is_some());
@@ -98,7 +102,7 @@ impl<'a> Choice<'a> {
     /// own name now means another collection.
     pub fn has_name_moved_to_other_collection(&self, chosen: &CollectionChoice<'_>) -> bool {
         let last = chosen.newest.or(chosen.archives.last().copied());
-        let alias = last.and_then(|at| self.holdings.entry(at).alias());
+        let alias = last.and_then(|at| self.holdings.entry_of_archive(at).alias_used_for_backup());
         let mut names = alias.into_iter().chain([chosen.collection]);
         names.any(|name| {
             self.collection_by_name_or_alias(name)
@@ -108,7 +112,7 @@ impl<'a> Choice<'a> {
 
     /// The aliases in the archive with the index `place` that belong to another collection by now, each with the name
     /// of that collection.
-    pub fn moved_aliases(&self, place: usize) -> Vec<(&'a str, &'a str)> {
+    pub fn aliases_moved_since_archive(&self, place: usize) -> Vec<(&'a str, &'a str)> {
         let holding = &self.holdings.archives[place];
         let with_owner = |alias: &'a str| {
             let own = self

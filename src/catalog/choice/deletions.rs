@@ -17,7 +17,10 @@ impl Choice<'_> {
     pub(super) fn mark_deleted_collections(&mut self) {
         let mut by_pattern: BTreeMap<&Selector, Vec<usize>> = BTreeMap::new();
         let mut missed: HashSet<(usize, &str)> = HashSet::new();
-        for (rank, run) in self.full_backup_runs().filter(|it| it.1.end.is_some()) {
+        for (rank, run) in self
+            .unfiltered_backup_runs_of_server()
+            .filter(|it| it.1.end.is_some())
+        {
             if run.selector.has_pattern() {
                 by_pattern.entry(&run.selector).or_default().push(rank);
             }
@@ -59,7 +62,7 @@ impl Choice<'_> {
         for chosen in self.collections.values() {
             if let Some(Absence::Deleted { run, .. }) = chosen.absence {
                 let sum = lost.entry(run).or_default();
-                *sum = sum.saturating_add(self.objects_in_chosen_archive(chosen));
+                *sum = sum.saturating_add(self.object_count_of_chosen_restore_point(chosen));
             }
         }
         lost.retain(|run, lost| {
@@ -71,7 +74,7 @@ impl Choice<'_> {
         for chosen in self.collections.values_mut() {
             let has_objects = chosen
                 .archive
-                .is_some_and(|at| holdings.restore_point_objects(at) > 0);
+                .is_some_and(|at| holdings.object_count_of_restore_point(at) > 0);
             if let Some(Absence::Deleted { run, is_loss }) = &mut chosen.absence {
                 *is_loss = has_objects && lost.contains_key(run);
             }
@@ -125,7 +128,7 @@ impl Choice<'_> {
                 .filter(|at| holdings.timeline.is_archive_older_than_run(*at, rank));
             let saved = member.archive.as_ref().map(|it| it.objects);
             saved
-                .max(intact.map(|at| holdings.restore_point_objects(at)))?
+                .max(intact.map(|at| holdings.object_count_of_restore_point(at)))?
                 .checked_sub(left)
         });
         lost.fold(0, u64::saturating_add)
@@ -141,10 +144,13 @@ impl Choice<'_> {
 
     /// The number of objects in the restore point of the archive that is chosen for this collection, or 0 if none is
     /// chosen.
-    pub(super) fn objects_in_chosen_archive(&self, chosen: &CollectionChoice<'_>) -> u64 {
+    pub(super) fn object_count_of_chosen_restore_point(
+        &self,
+        chosen: &CollectionChoice<'_>,
+    ) -> u64 {
         chosen
             .archive
-            .map_or(0, |at| self.holdings.restore_point_objects(at))
+            .map_or(0, |at| self.holdings.object_count_of_restore_point(at))
     }
 
     /// Estimates the number of objects on the server at the time of the run with the index `rank`: those that the run
@@ -175,10 +181,10 @@ impl Choice<'_> {
             Some(
                 archive
                     .objects
-                    .max(chosen.map_or(0, |it| self.objects_in_chosen_archive(it))),
+                    .max(chosen.map_or(0, |it| self.object_count_of_chosen_restore_point(it))),
             )
         });
-        let all = saved.chain(others.map(|it| self.objects_in_chosen_archive(it)));
+        let all = saved.chain(others.map(|it| self.object_count_of_chosen_restore_point(it)));
         all.fold(0, u64::saturating_add)
     }
 

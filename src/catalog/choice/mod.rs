@@ -101,14 +101,19 @@ pub(crate) enum Obstacle {
 }
 
 /// Decides which archives are restored, separately for each server that has backups at the destination.
-pub(crate) fn choose_for_each_server(holdings: &Holdings) -> Vec<Choice<'_>> {
+pub(crate) fn choose_archives_for_each_server(holdings: &Holdings) -> Vec<Choice<'_>> {
     let servers = holdings.servers().into_iter();
-    servers.map(|server| choose(holdings, server)).collect()
+    servers
+        .map(|server| choose_archives_to_restore(holdings, server))
+        .collect()
 }
 
 /// Decides which archive is restored for each collection of the server with this label or address. Archives of early
 /// releases name no server, and count for every server.
-pub(crate) fn choose<'a>(holdings: &'a Holdings, server: &'a str) -> Choice<'a> {
+pub(crate) fn choose_archives_to_restore<'a>(
+    holdings: &'a Holdings,
+    server: &'a str,
+) -> Choice<'a> {
     let mut choice = Choice {
         holdings,
         server,
@@ -119,14 +124,14 @@ pub(crate) fn choose<'a>(holdings: &'a Holdings, server: &'a str) -> Choice<'a> 
         possible: Vec::new(),
     };
     choice.group_archives_by_collection();
-    choice.assign_aliases();
-    choice.link_runs_to_collections();
+    choice.assign_aliases_to_their_last_owners();
+    choice.note_runs_meant_to_save_collections();
     choice.mark_deleted_collections();
     choice.mark_replaced_collections();
     choice.mark_large_deletions_as_losses();
     choice.include_referenced_collections();
     choice.choose_one_run_per_reference_group();
-    choice.assign_aliases();
+    choice.assign_aliases_to_their_last_owners();
     choice
 }
 
@@ -147,13 +152,13 @@ impl<'a> Choice<'a> {
         } = self.holdings;
         let mut places = Vec::from_iter(0..archives.len());
         places.retain(|at| ["", self.server].contains(&archives[*at].entry.cluster.as_str()));
-        places.sort_by_key(|at| timeline.sort_key(*at));
+        places.sort_by_key(|at| timeline.chronological_sort_key_of_archive(*at));
         for place in places {
             let entry = &archives[place].entry;
             self.get_or_add_collection(&entry.collection)
                 .archives
                 .push(place);
-            if let Some(alias) = entry.alias() {
+            if let Some(alias) = entry.alias_used_for_backup() {
                 self.series.entry(alias).or_default().push(place);
             }
         }
@@ -176,7 +181,7 @@ impl<'a> Choice<'a> {
 
     /// The backup runs of this server with their indexes, oldest first. Runs that save only parts of collections are
     /// left out.
-    pub fn full_backup_runs(
+    pub fn unfiltered_backup_runs_of_server(
         &self,
     ) -> impl DoubleEndedIterator<Item = (usize, &'a RunRecord)> + use<'a> {
         let all = self.holdings.runs.iter().enumerate();
@@ -186,11 +191,14 @@ impl<'a> Choice<'a> {
 
     /// Notes for each collection which runs were to save it. Also adds the collections that a current run was to save,
     /// but that have no archive.
-    fn link_runs_to_collections(&mut self) {
-        let counting = runs_not_superseded(self.full_backup_runs().rev().map(|it| it.1), |_| true);
+    fn note_runs_meant_to_save_collections(&mut self) {
+        let counting = runs_not_superseded(
+            self.unfiltered_backup_runs_of_server().rev().map(|it| it.1),
+            |_| true,
+        );
         let counting = BTreeSet::from_iter(counting.iter().map(|run| &run.id));
         for (rank, run) in self
-            .full_backup_runs()
+            .unfiltered_backup_runs_of_server()
             .filter(|it| counting.contains(&it.1.id))
         {
             for member in &run.collections {
@@ -202,7 +210,7 @@ impl<'a> Choice<'a> {
                 }
             }
         }
-        for (rank, run) in self.full_backup_runs() {
+        for (rank, run) in self.unfiltered_backup_runs_of_server() {
             for member in &run.collections {
                 let behind = member
                     .archive
@@ -232,7 +240,8 @@ impl<'a> Choice<'a> {
         for chosen in self.collections.values() {
             let own = chosen.collection;
             let last = chosen.newest.or(chosen.archives.last().copied());
-            let alias = last.and_then(|at| self.holdings.entry(at).alias());
+            let alias =
+                last.and_then(|at| self.holdings.entry_of_archive(at).alias_used_for_backup());
             let is_excluded = |name: &str| is_among(&selector.exclude, name);
             if is_excluded(own) || alias.is_some_and(is_excluded) {
                 continue;
@@ -292,22 +301,22 @@ impl<'a> Choice<'a> {
         }
         let Some(archive) = chosen.archive else {
             let was_tried = |at: &usize| archives[*at].is_unfiltered_backup();
-            let is_missed =
-                chosen.archives.iter().any(was_tried) || self.should_have_archive(chosen);
+            let is_missed = chosen.archives.iter().any(was_tried)
+                || self.do_runs_expect_archive_of_collection(chosen);
             return is_missed.then_some(Obstacle::NoArchive);
         };
         shrunk(archive)
     }
 
     /// True if the records of the latest runs say that this collection, which has no usable archive, should have one.
-    fn should_have_archive(&self, chosen: &CollectionChoice<'_>) -> bool {
+    fn do_runs_expect_archive_of_collection(&self, chosen: &CollectionChoice<'_>) -> bool {
         let name = chosen.collection;
         let runs = &self.holdings.runs;
         let Some(rank) = chosen.meant_by.last().copied() else {
             return false;
         };
         let mut later = self
-            .full_backup_runs()
+            .unfiltered_backup_runs_of_server()
             .filter(|it| it.0 > rank && it.1.end.is_some());
         let excludes = |run: &RunRecord| run.selector.exclude.iter().any(|it| is_meant(it, name));
         match runs[rank].find_collection(name) {
@@ -328,29 +337,35 @@ impl<'a> Choice<'a> {
     ) -> Vec<usize> {
         let holdings = self.holdings;
         let timeline = &self.holdings.timeline;
-        let alias = taken.and_then(|at| holdings.entry(at).alias());
+        let alias = taken.and_then(|at| holdings.entry_of_archive(at).alias_used_for_backup());
         let series = alias.and_then(|it| self.series.get(it));
         let is_newer = |at: &usize| {
-            let entry = holdings.entry(*at);
+            let entry = holdings.entry_of_archive(*at);
             entry.contents == "full"
                 && taken.is_none_or(|taken| {
-                    let is_copy =
-                        !entry.seal.is_empty() && entry.seal == holdings.entry(taken).seal;
+                    let is_copy = !entry.seal.is_empty()
+                        && entry.seal == holdings.entry_of_archive(taken).seal;
                     let is_ahead =
                         timeline.is_dated_in_future(*at) && !timeline.is_dated_in_future(taken);
-                    !is_copy && (is_ahead || timeline.sort_key(*at) > timeline.sort_key(taken))
+                    !is_copy
+                        && (is_ahead
+                            || timeline.chronological_sort_key_of_archive(*at)
+                                > timeline.chronological_sort_key_of_archive(taken))
                 })
         };
         let all = chosen.archives.iter().chain(series.into_iter().flatten());
         let mut all = Vec::from_iter(all.copied().filter(is_newer));
-        all.sort_by_key(|at| std::cmp::Reverse(timeline.sort_key(*at)));
+        all.sort_by_key(|at| std::cmp::Reverse(timeline.chronological_sort_key_of_archive(*at)));
         all.dedup();
         all
     }
 
     /// The name of the last archive that a run has made of this collection after its newest usable one, but that is not
     /// at the destination.
-    pub fn missing_newer_archive(&self, chosen: &CollectionChoice<'_>) -> Option<&'a str> {
+    pub fn newer_archive_recorded_but_missing(
+        &self,
+        chosen: &CollectionChoice<'_>,
+    ) -> Option<&'a str> {
         let holdings = self.holdings;
         let last = chosen.newest?;
         let later = chosen
@@ -371,12 +386,12 @@ impl<'a> Choice<'a> {
     }
 
     /// The total number of objects that a restore of all collections of this server writes.
-    pub fn object_count(&self) -> u64 {
+    pub fn total_objects_to_restore(&self) -> u64 {
         let all = self
             .collections
             .values()
             .filter(|it| it.is_included_in_restore());
-        all.map(|it| self.objects_in_chosen_archive(it))
+        all.map(|it| self.object_count_of_chosen_restore_point(it))
             .fold(0, u64::saturating_add)
     }
 
@@ -389,7 +404,7 @@ impl<'a> Choice<'a> {
     /// The indexes of the archives that a prune must keep for this server, possibly with repetitions: those that some
     /// form of restore would take, those that decide what it takes, and for each collection the newest good one that
     /// has left out no tenant. A replaced collection counts only if a restored collection refers to it.
-    pub fn archives_to_keep(&self) -> impl Iterator<Item = usize> {
+    pub fn archives_that_prune_must_keep(&self) -> impl Iterator<Item = usize> {
         let is_replaced =
             |it: &&CollectionChoice<'_>| matches!(it.absence, Some(Absence::Replaced { .. }));
         let all = self.collections.values();

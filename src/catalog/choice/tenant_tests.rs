@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use super::choose;
+use super::choose_archives_to_restore;
 use crate::catalog::entry::tests::entry;
 use crate::catalog::{
     Candidate, CatalogArchive, Condition, Holdings, Policy, TenantHash, TenantSearch,
@@ -124,9 +124,9 @@ impl History {
         let group = self.archives.last().unwrap().entry.group();
         let all = 0..self.archives.len();
         let (own, others): (Vec<usize>, Vec<usize>) =
-            all.partition(|at| holdings.entry(*at).group() == group);
+            all.partition(|at| holdings.entry_of_archive(*at).group() == group);
         let candidates = own.iter().map(|at| Candidate {
-            started: holdings.entry(*at).timestamp,
+            started: holdings.entry_of_archive(*at).timestamp,
             tags: Vec::new(),
             is_complete: true,
             is_verified: self.archives[*at].is_verified,
@@ -135,7 +135,7 @@ impl History {
         let by_policy = own.iter().zip(reasons).filter(|it| !it.1.is_empty());
         let by_policy = Vec::from_iter(by_policy.map(|it| *it.0));
         let mut kept = BTreeSet::from_iter(by_policy.iter().copied().chain(others));
-        kept.extend(choose(&holdings, "x").archives_to_keep());
+        kept.extend(choose_archives_to_restore(&holdings, "x").archives_that_prune_must_keep());
         kept.extend(
             holdings
                 .archives_needed_by_restore_points(&kept)
@@ -144,7 +144,7 @@ impl History {
         self.archives = kept.iter().map(|at| self.archives[*at].clone()).collect();
         by_policy
             .iter()
-            .map(|at| holdings.entry(*at).seal.clone())
+            .map(|at| holdings.entry_of_archive(*at).seal.clone())
             .collect()
     }
 
@@ -155,14 +155,16 @@ impl History {
         let place = self.archives.iter().position(|it| it.entry.seal == seal);
         let place = place.unwrap();
         let mut search = TenantSearch::default();
-        search.add(NAMES.map(TenantHash::from_name));
+        search.add_wanted_tenants(NAMES.map(TenantHash::from_name));
         let mut restored = Restored::new();
         for at in [place]
             .into_iter()
-            .chain(holdings.earlier_holder_candidates(place))
+            .chain(holdings.earlier_archives_that_may_hold_tenants(place))
         {
             let CatalogArchive { entry, tenants, .. } = &self.archives[at];
-            let held = search.search_in_archive(tenants, &BTreeSet::new()).held;
+            let held = search
+                .look_for_wanted_tenants_in_archive(tenants, &BTreeSet::new())
+                .held;
             search.stop_searching_for(&held);
             // Only the key shows whether an encrypted archive has read a tenant that it has not left out.
             let read = self.expected[&entry.seal].iter();
@@ -281,7 +283,7 @@ fn a_loss_compares_restore_points_or_else_its_archive_is_kept() {
             "{case}"
         );
         assert_eq!(
-            holdings.restore_point_objects(1),
+            holdings.object_count_of_restore_point(1),
             if is_encrypted { 100 } else { 300 }
         );
     }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use super::{Absence, Obstacle, choose};
+use super::{Absence, Obstacle, choose_archives_to_restore};
 use crate::catalog::entry::tests::entry;
 use crate::catalog::holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};
 use crate::catalog::runs::{RunEnd, RunMember, RunRecord};
@@ -118,11 +118,12 @@ impl History {
         let holdings = self.holdings(|_| true);
         let loss = self
             .dice
-            .choice(holdings.losses.losses_that_keep_archives());
-        for place in loss
-            .into_iter()
-            .flat_map(|it| holdings.losses.archives_to_accept_together(it.before))
-        {
+            .choice(holdings.losses.losses_whose_archives_prune_must_keep());
+        for place in loss.into_iter().flat_map(|it| {
+            holdings
+                .losses
+                .archives_to_mark_when_accepting_loss(it.before)
+        }) {
             self.archives[truly(&holdings, place)].is_accepted = true;
         }
     }
@@ -248,14 +249,16 @@ impl History {
 
 /// Translates the index of an archive in `holdings` to its index in the generated history, which is the true order.
 fn truly(holdings: &Holdings, place: usize) -> usize {
-    holdings.entry(place).seal["seal ".len()..].parse().unwrap()
+    holdings.entry_of_archive(place).seal["seal ".len()..]
+        .parse()
+        .unwrap()
 }
 
 /// Asserts that the choice of archives for the server `number` agrees with the true history. Returns the names of the
 /// special cases that occurred.
 fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
     let (holdings, mut met) = (history.holdings(|_| true), BTreeSet::new());
-    let choice = choose(&holdings, SERVERS[number]);
+    let choice = choose_archives_to_restore(&holdings, SERVERS[number]);
     let taken = |name: &str| Some(truly(&holdings, choice.collections.get(name)?.archive?));
     let mut meet = |case, is_met: bool| met.extend(is_met.then_some(case));
     for name in NAMES
@@ -278,7 +281,10 @@ fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
         match chosen.absence {
             Some(Absence::Replaced { by }) => {
                 let mut all = history.of_collection(number, name).into_iter();
-                assert!(all.all(|at| history.archives[at].entry.alias().is_some()) && by != name);
+                assert!(
+                    all.all(|at| history.archives[at].entry.alias_used_for_backup().is_some())
+                        && by != name
+                );
                 meet("replaced", true);
             }
             // Nobody can tell which collection was behind an alias whose backup has failed.
@@ -341,7 +347,7 @@ fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
 fn outcome(holdings: &Holdings) -> BTreeMap<(&'static str, String), (Option<usize>, bool)> {
     let mut all = BTreeMap::new();
     for server in SERVERS {
-        let choice = choose(holdings, server);
+        let choice = choose_archives_to_restore(holdings, server);
         for chosen in choice
             .collections
             .values()
@@ -384,19 +390,27 @@ fn the_strictest_prune_changes_no_restore() {
     for seed in 0..3_000 {
         let history = History::of(seed);
         let holdings = history.holdings(|_| true);
-        let losses = holdings.losses.losses_that_keep_archives().into_iter();
+        let losses = holdings
+            .losses
+            .losses_whose_archives_prune_must_keep()
+            .into_iter();
         let mut kept = BTreeSet::from_iter(losses.flat_map(|it| [it.before, it.proof]));
         for server in SERVERS {
-            kept.extend(choose(&holdings, server).archives_to_keep());
+            kept.extend(
+                choose_archives_to_restore(&holdings, server).archives_that_prune_must_keep(),
+            );
         }
         // Every policy keeps the newest archive of each group.
         let mut newest = BTreeMap::new();
         for (place, CatalogArchive { entry, .. }) in holdings.archives.iter().enumerate() {
-            let name = entry.alias().unwrap_or(&entry.collection);
+            let name = entry.alias_used_for_backup().unwrap_or(&entry.collection);
             newest.insert((name, &entry.cluster, &entry.selection), place);
         }
         kept.extend(newest.into_values());
-        let kept = BTreeSet::from_iter(kept.into_iter().map(|at| &holdings.entry(at).seal));
+        let kept = BTreeSet::from_iter(
+            kept.into_iter()
+                .map(|at| &holdings.entry_of_archive(at).seal),
+        );
         let pruned = history.holdings(|it| kept.contains(&it.entry.seal));
         assert_eq!(outcome(&holdings), outcome(&pruned), "seed {seed}");
     }
@@ -420,6 +434,6 @@ fn runs_of_one_second_keep_their_order_whatever_the_names_of_their_archives() {
     }
     history.archives.reverse();
     let holdings = history.holdings(|_| true);
-    let newest = choose(&holdings, SERVERS[0]).collections["B"].newest;
+    let newest = choose_archives_to_restore(&holdings, SERVERS[0]).collections["B"].newest;
     assert_eq!(newest.map(|at| truly(&holdings, at)), Some(1));
 }

@@ -44,7 +44,7 @@ impl<'a> Choice<'a> {
     pub(super) fn choose_one_run_per_reference_group(&mut self) {
         for group in self.groups_linked_by_references() {
             let members = Vec::from_iter(group.iter().map(|name| &self.collections[name]));
-            match self.archives_from_common_run(&members) {
+            match self.archives_of_group_from_one_backup_run(&members) {
                 Some(archives) => {
                     for (name, archive) in group.into_iter().zip(archives) {
                         self.get_or_add_collection(name).archive = Some(archive);
@@ -55,10 +55,10 @@ impl<'a> Choice<'a> {
         }
         self.include_referenced_collections();
         self.possible
-            .extend(self.fallbacks_for_unknown_references());
+            .extend(self.older_archives_hidden_references_may_need());
         let mixed = self.mixed.iter().flatten();
-        let barriers =
-            mixed.filter_map(|name| self.archive_blocking_older_fallback(&self.collections[name]));
+        let barriers = mixed
+            .filter_map(|name| self.archive_preventing_use_of_older_run(&self.collections[name]));
         self.possible.extend(Vec::from_iter(barriers));
     }
 
@@ -103,7 +103,10 @@ impl<'a> Choice<'a> {
         };
         let is_near = |at: &usize| {
             holdings.archives[*at].is_usable_for_restore()
-                && holdings.timeline.seconds_between(*at, newest) <= MAX_FALLBACK_SECONDS
+                && holdings
+                    .timeline
+                    .seconds_between_archive_starts(*at, newest)
+                    <= MAX_FALLBACK_SECONDS
         };
         let all = chosen.archives.iter().copied();
         all.take_while(|at| *at != newest).filter(is_near).collect()
@@ -111,44 +114,47 @@ impl<'a> Choice<'a> {
 
     /// The usable archive just before the collection's newest one, if it is recent enough to be restored instead for
     /// the sake of consistent references.
-    fn fallback_archive(&self, chosen: &CollectionChoice<'_>) -> Option<usize> {
+    fn second_newest_archive_if_recent(&self, chosen: &CollectionChoice<'_>) -> Option<usize> {
         self.recent_archives_before_newest(chosen).pop()
     }
 
     /// The usable archive just before the collection's newest one, if deleting it would let the choice fall back to the
     /// archive of a still older run. A prune keeps it, so that pruning does not change what is restored.
-    fn archive_blocking_older_fallback(&self, chosen: &CollectionChoice<'_>) -> Option<usize> {
+    fn archive_preventing_use_of_older_run(&self, chosen: &CollectionChoice<'_>) -> Option<usize> {
         let timeline = &self.holdings.timeline;
         let mut earlier = self.recent_archives_before_newest(chosen);
         let previous = earlier.pop()?;
         let has_run = earlier
             .iter()
-            .any(|at| timeline.run_that_made(*at).is_some());
+            .any(|at| timeline.run_that_made_archive(*at).is_some());
         has_run.then_some(previous)
     }
 
     /// One archive for each of `members`, all from the last backup run that has saved every member. Only the newest
     /// archive of a member and its recent predecessor are considered. Returns `None` if there is no such run, or if a
     /// later run was told to leave a member out.
-    fn archives_from_common_run(&self, members: &[&CollectionChoice<'_>]) -> Option<Vec<usize>> {
+    fn archives_of_group_from_one_backup_run(
+        &self,
+        members: &[&CollectionChoice<'_>],
+    ) -> Option<Vec<usize>> {
         let timeline = &self.holdings.timeline;
         let options = Vec::from_iter(
             members
                 .iter()
-                .map(|it| [it.newest, self.fallback_archive(it)]),
+                .map(|it| [it.newest, self.second_newest_archive_if_recent(it)]),
         );
         let of_run = |run: usize, own: &[Option<usize>; 2]| {
             let mut own = own.iter().flatten().copied();
-            own.find(|at| timeline.run_that_made(*at) == Some(run))
+            own.find(|at| timeline.run_that_made_archive(*at) == Some(run))
         };
         let first = options.first()?.iter().flatten();
         let archives: Vec<usize> = first
-            .filter_map(|at| timeline.run_that_made(*at))
+            .filter_map(|at| timeline.run_that_made_archive(*at))
             .find_map(|run| options.iter().map(|own| of_run(run, own)).collect())?;
         // A later run that was told to leave a member out is the state that the user wants.
         let passed = members.iter().zip(&archives);
         let passed = passed.filter_map(|(it, at)| it.newest.filter(|it| it != at));
-        let later = BTreeSet::from_iter(passed.filter_map(|at| timeline.run_that_made(at)));
+        let later = BTreeSet::from_iter(passed.filter_map(|at| timeline.run_that_made_archive(at)));
         let has_meant_all = |run: &usize| members.iter().all(|it| it.meant_by.contains(run));
         later.iter().all(has_meant_all).then_some(archives)
     }
@@ -157,7 +163,7 @@ impl<'a> Choice<'a> {
     /// archive does not show its references without its key, so any collections of a run might belong together.
     ///
     /// A run's archives are needed if its collections do not all have their newest archives from one and the same run.
-    fn fallbacks_for_unknown_references(&self) -> Vec<usize> {
+    fn older_archives_hidden_references_may_need(&self) -> Vec<usize> {
         let holdings = self.holdings;
         let timeline = &self.holdings.timeline;
         let present = || self.collections.values().filter(|it| it.absence.is_none());
@@ -167,19 +173,23 @@ impl<'a> Choice<'a> {
         }
         let mut states: HashMap<usize, BTreeSet<Option<usize>>> = HashMap::new();
         for chosen in present() {
-            let own = [chosen.newest, self.fallback_archive(chosen)]
+            let own = [chosen.newest, self.second_newest_archive_if_recent(chosen)]
                 .into_iter()
                 .flatten();
-            for run in own.filter_map(|at| timeline.run_that_made(at)) {
-                let state = chosen.newest.and_then(|at| timeline.run_that_made(at));
+            for run in own.filter_map(|at| timeline.run_that_made_archive(at)) {
+                let state = chosen
+                    .newest
+                    .and_then(|at| timeline.run_that_made_archive(at));
                 states.entry(run).or_default().insert(state);
             }
         }
         let is_needed = |at: &usize| {
-            let states = timeline.run_that_made(*at).and_then(|run| states.get(&run));
+            let states = timeline
+                .run_that_made_archive(*at)
+                .and_then(|run| states.get(&run));
             states.is_some_and(|it| it.len() > 1 || it.contains(&None))
         };
-        let steps = present().filter_map(|it| self.fallback_archive(it));
+        let steps = present().filter_map(|it| self.second_newest_archive_if_recent(it));
         steps.filter(is_needed).collect()
     }
 }

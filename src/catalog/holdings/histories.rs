@@ -19,7 +19,7 @@ pub type History = Vec<usize>;
 /// True if the search for the holders of left-out tenants considers this archive. It skips archives that say nothing
 /// about the tenants of their time: those that cannot be opened, have no objects, or were made while a restore was
 /// still filling the collection. Such a restore had neither created all tenants nor completed any.
-pub fn is_searched_for_holders(archive: &CatalogArchive) -> bool {
+pub fn is_candidate_for_tenant_holder(archive: &CatalogArchive) -> bool {
     let entry = &archive.entry;
     archive.could_be_opened()
         && entry.contents == "full"
@@ -41,9 +41,9 @@ pub fn histories_with_left_out_tenants(
     }
     let mut histories = Vec::new();
     for mut group in groups.into_values() {
-        group.sort_by_key(|at| std::cmp::Reverse(timeline.sort_key(*at)));
+        group.sort_by_key(|at| std::cmp::Reverse(timeline.chronological_sort_key_of_archive(*at)));
         let entries = group.iter().map(|at| &archives[*at].entry);
-        let with_gaps = entries.filter(|it| it.lacks_tenants());
+        let with_gaps = entries.filter(|it| it.has_left_out_tenants());
         for cluster in BTreeSet::from_iter(with_gaps.map(|it| it.cluster.as_str())) {
             let is_own = |at: &usize| ["", cluster].contains(&&*archives[*at].entry.cluster);
             histories.push(Vec::from_iter(group.iter().copied().filter(is_own)));
@@ -58,10 +58,11 @@ pub fn count_objects_in_restore_points(
     archives: &[CatalogArchive],
     timeline: &Timeline,
 ) -> Vec<Option<u64>> {
-    let own = |it: &CatalogArchive| (!it.entry.lacks_tenants()).then_some(it.entry.object_count);
+    let own =
+        |it: &CatalogArchive| (!it.entry.has_left_out_tenants()).then_some(it.entry.object_count);
     let mut objects = Vec::from_iter(archives.iter().map(own));
     for history in histories_with_left_out_tenants(archives, timeline) {
-        let mut counter = HolderCounter::default();
+        let mut counter = TenantObjectCounter::default();
         for place in history.into_iter().rev() {
             let archive = &archives[place];
             let older = counter
@@ -69,7 +70,7 @@ pub fn count_objects_in_restore_points(
                 .map(BTreeMap::into_values);
             objects[place] =
                 older.map(|it| it.fold(archive.entry.object_count, u64::saturating_add));
-            counter.record_archive(archive);
+            counter.take_tenant_counts_from_archive(archive);
         }
     }
     objects
@@ -78,7 +79,7 @@ pub fn count_objects_in_restore_points(
 /// Tracks how many objects each tenant had in the last archive that has read it. The archives of one history are fed to
 /// the counter oldest first.
 #[derive(Default)]
-pub struct HolderCounter {
+pub struct TenantObjectCounter {
     /// For each tenant, its number of objects in the last archive that has read it, or `None` if that archive hides its
     /// counts.
     last: BTreeMap<TenantHash, Option<u64>>,
@@ -86,11 +87,11 @@ pub struct HolderCounter {
     has_hidden_holder: bool,
 }
 
-impl HolderCounter {
+impl TenantObjectCounter {
     /// Takes the counts of the tenants that the next archive of the history has read, and forgets the tenants that were
     /// deleted before it. An archive that cannot be a holder, or is not in good condition, changes nothing.
-    pub fn record_archive(&mut self, archive: &CatalogArchive) {
-        if !is_searched_for_holders(archive) || archive.condition != Condition::Good {
+    pub fn take_tenant_counts_from_archive(&mut self, archive: &CatalogArchive) {
+        if !is_candidate_for_tenant_holder(archive) || archive.condition != Condition::Good {
             return;
         }
         let tenants = &archive.tenants;

@@ -8,7 +8,7 @@ use super::super::render::render_table;
 use super::drill::{self, Drills, RequiredDrills};
 use super::{Done, GRACE, Run, keys, runs};
 use crate::archive::Outline;
-use crate::catalog::{Policy, is_differential};
+use crate::catalog::{Policy, is_differential_archive_name};
 use crate::cli::flags::backups::{
     BackupsCheckArgs, BackupsCommand, BackupsLsArgs, BackupsPruneArgs, BackupsRmArgs,
     BackupsShowArgs, ScopeArgs, destination,
@@ -136,7 +136,7 @@ fn cells(archived: &Archived, last: &str) -> Vec<String> {
 
 fn holds(archived: &Archived) -> &str {
     match archived.entry.selection.is_empty() {
-        true if is_differential(&archived.entry.file) => "differential",
+        true if is_differential_archive_name(&archived.entry.file) => "differential",
         true => &archived.entry.contents,
         false => "a selection",
     }

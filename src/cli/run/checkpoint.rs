@@ -44,7 +44,7 @@ impl JobPlace {
         };
         let typed = line.command.place().and_then(|it| it.index_key.as_deref());
         let starts_jobs = !matches!(line.command, Command::Jobs(_) | Command::Status(_));
-        commands::use_index_key(checkpoint, typed.or(of_profile), starts_jobs)
+        commands::set_checkpoint_encryption_key(checkpoint, typed.or(of_profile), starts_jobs)
     }
 
     /// The state directory that has the folders of the jobs.
@@ -62,7 +62,7 @@ impl JobPlace {
         };
         let id = match &line.command {
             Command::Jobs(JobsCommand::Finish(args)) => {
-                checkpoint.fetch(&commands::whole_job_log_name(&args.run_id))?;
+                checkpoint.fetch(&commands::log_name_of_whole_partitioned_job(&args.run_id))?;
                 return Ok(Vec::new());
             }
             Command::Jobs(command) => command.id(),
@@ -72,7 +72,7 @@ impl JobPlace {
         };
         let logs = [
             checkpoint.plain_logs()?,
-            commands::list_whole_job_logs(checkpoint)?,
+            commands::list_logs_of_partitioned_jobs(checkpoint)?,
         ];
         let mut unreadable = commands::fetch_checkpoint_logs(checkpoint, &logs.concat())?;
         let is_missing = |id: &String| Entry::find(&StateDir::look(checkpoint.path()), id).is_err();

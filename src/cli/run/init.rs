@@ -83,7 +83,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
 
     let (session, mut trial) = (run.looking_session()?, BackupTrial::default());
     trial
-        .check_server_access(&session, connection(run, &settings))
+        .check_connection_and_key_permissions(&session, connection(run, &settings))
         .await;
     let place = Path::new(&output);
     let gone = check_destination_is_there(&session.state, place, &run.profile_flags()).err();

@@ -425,7 +425,7 @@ fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {
     let state = run.jobs()?;
     let pruned = commands::prune_jobs(&state, args.older_than, args.dry_run)?;
     if let Some(checkpoint) = state.checkpoint().filter(|_| !args.dry_run) {
-        commands::delete_empty_logs(checkpoint)?;
+        commands::delete_checkpoint_logs_without_jobs(checkpoint)?;
     }
     let word = if args.dry_run {
         "would be deleted"

@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 use std::sync::Arc;
 
 use crate::api::{Limits, Outcomes, Question, Request, RestoreOptions, Risk, Runner};
-use crate::catalog::is_differential;
+use crate::catalog::is_differential_archive_name;
 use crate::cli::config::Purpose;
 use crate::cli::confirm::{Confirmer, Input, Policy as Answers};
 use crate::cli::exit::ExitCode;
@@ -160,7 +160,7 @@ impl Run {
         self.screen.add_results(outcomes.run.as_ref(), results);
         for (name, outcome) in outcomes.finished() {
             let path = outcome.archive.as_ref();
-            let path = path.filter(|it| is_differential(&it.to_string_lossy()));
+            let path = path.filter(|it| is_differential_archive_name(&it.to_string_lossy()));
             if let Some((metrics, path)) = self.screen.metrics().zip(path)
                 && let Ok(outline) = outline_at(path)
             {

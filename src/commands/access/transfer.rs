@@ -14,7 +14,9 @@ use crate::commands::access::key_file::KeyFile;
 use crate::commands::access::{of_server, of_source, refuse_nameless, stored};
 use crate::commands::request::{AccessOptions, Request, Work};
 use crate::commands::session::server::{Server, Servers};
-use crate::commands::session::{Outcome, Running, Session, is_forbidden, is_permanent_refusal};
+use crate::commands::session::{
+    Outcome, Running, Session, is_missing_permission_error, is_permanent_refusal,
+};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
@@ -214,7 +216,9 @@ impl<'a> Transfer<'a> {
         for item in &items {
             session.stop.check()?;
             match self.add(item, keys.as_mut()).await {
-                Err(error) if is_permanent_refusal(&error) || is_forbidden(&error) => {
+                Err(error)
+                    if is_permanent_refusal(&error) || is_missing_permission_error(&error) =>
+                {
                     session.warn(&format!("{item} is not added: {error}"));
                     refused.push(item);
                 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::archive::encryption::Recipients;
 use crate::archive::{Archive, Base, BaseIndex, Format, Workspace, tenants_hash};
-use crate::catalog::is_differential;
+use crate::catalog::is_differential_archive_name;
 use crate::commands::inventory::{Archived, Listing};
 use crate::commands::live::lookup;
 use crate::commands::request::{BackupOptions, Differential, EncryptTo};
@@ -262,11 +262,9 @@ fn last_base<'a>(
     let mut related = earlier.archives.iter().filter(is_related);
     let is_base = |it: &&Archived| it.entry.is_complete && earlier.outline(it).features.is_base();
     let base = related.clone().rfind(is_base);
-    if let Some((file, error)) = earlier
-        .unreadable
-        .last()
-        .filter(|it| !is_differential(&it.0) && base.is_none_or(|base| it.0 > base.entry.file))
-    {
+    if let Some((file, error)) = earlier.unreadable.last().filter(|it| {
+        !is_differential_archive_name(&it.0) && base.is_none_or(|base| it.0 > base.entry.file)
+    }) {
         return Err(match error.kind() {
             Kind::Difference => format!("`{file}` is damaged"),
             _ => format!("`{file}` cannot be read"),

@@ -17,7 +17,7 @@ use crate::commands::live::obligations::blocked_writes::WriteBlock;
 use crate::commands::live::source::SourceState;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{
-    add_write_block_to_plan, check_write_block_within_limit, estimate_read_time,
+    add_write_block_duration_to_plan, check_write_block_within_limit, estimate_read_time,
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
@@ -203,7 +203,7 @@ pub(super) async fn describe(
         Some(BlockedUntil::Cleared) => "from the backup until the collection is cleared",
         _ => "while the collection is read",
     };
-    add_write_block_to_plan(plan, time, when);
+    add_write_block_duration_to_plan(plan, time, when);
     request.block_limit().map_or(Ok(()), |limit| {
         check_write_block_within_limit(&request.collection, time, limit)
     })

@@ -43,7 +43,7 @@ impl Backup<'_> {
         self.check_identity(&found.definition).await?;
         let presence = &self.seen.presence;
         let counted = presence
-            .object_counts_of_active(&self.seen.chosen)
+            .object_counts_of_active_tenants(&self.seen.chosen)
             .await?
             .iter()
             .map(|it| it.1)
@@ -51,7 +51,7 @@ impl Backup<'_> {
         let uncounted = TENANTS_WITH_COUNT_MISMATCH
             .of(&self.folder.state()?)?
             .unwrap_or(0)
-            + presence.change_count();
+            + presence.number_of_state_changes_seen();
         let is_still = uncounted == 0 && facts.created()?.counted == counted;
         self.judge_reading(is_still.then_some(counted), self.objects_read(job)?)
             .await?;
@@ -59,7 +59,7 @@ impl Backup<'_> {
         let now = self
             .request
             .subset
-            .keep_selected_properties(found.definition)?;
+            .schema_with_only_selected_properties(found.definition)?;
         self.warn_of_misfits(job, &now)?;
         let is_changed = !definitions_match(&at_start, &now)?.is_empty();
         let (aliases, unlisted_aliases) = self.client.visible_aliases(name).await?;
@@ -238,7 +238,10 @@ impl Backup<'_> {
             return Ok(None);
         }
         Ok(Some(BTreeMap::from_iter(
-            self.seen.presence.object_counts_of_active(tenants).await?,
+            self.seen
+                .presence
+                .object_counts_of_active_tenants(tenants)
+                .await?,
         )))
     }
 
@@ -251,13 +254,17 @@ impl Backup<'_> {
         let Some(mut before) = before else {
             return Ok(Shortfalls::new());
         };
-        before.retain(|tenant, count| *count > listing.objects_read_in(tenant));
+        before.retain(|tenant, count| *count > listing.objects_read_in_tenant(tenant));
         let short = Vec::from_iter(before.keys().cloned());
-        let mut counts = self.seen.presence.object_counts_of_active(&short).await?;
+        let mut counts = self
+            .seen
+            .presence
+            .object_counts_of_active_tenants(&short)
+            .await?;
         counts.retain(|(tenant, count)| before.get(tenant) == Some(count));
-        counts.extend(listing.counts_of_activated_tenants());
+        counts.extend(listing.server_counts_of_activated_tenants());
         let shortfall = |(tenant, count)| {
-            let listed = listing.objects_read_in(&tenant);
+            let listed = listing.objects_read_in_tenant(&tenant);
             (listed < count).then_some((tenant, (count, listed)))
         };
         Ok(counts.into_iter().filter_map(shortfall).collect())
@@ -293,7 +300,9 @@ impl Backup<'_> {
 
     /// The number of selected ids that were found in any tenant; `None` without ids or tenants.
     pub(super) async fn distinct_ids(&self, job: &Job, facts: &BackupFacts) -> Result<Option<u64>> {
-        if self.request.subset.required_ids().is_none() || self.seen.tenants.is_empty() {
+        if self.request.subset.selected_ids_that_must_exist().is_none()
+            || self.seen.tenants.is_empty()
+        {
             return Ok(None);
         }
         let mut ids = if self.lineage.is_version_2() {

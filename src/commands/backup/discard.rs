@@ -12,7 +12,7 @@ use crate::commands::request::BackupOptions;
 use crate::commands::session::cancel::drop_obligations_and_delete_job;
 use crate::commands::session::notes::ARCHIVE;
 use crate::commands::session::server::Server;
-use crate::commands::session::{Session, is_archive_published};
+use crate::commands::session::{Session, has_archive_got_its_final_name};
 use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::journal::{Flag, JobFolder, State};
@@ -35,7 +35,7 @@ pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
         }
         Staging::of(&*storage, &name).discard()?;
         if storage.is_append_only() {
-            catalog::mark_unfinished_for_deletion(&*storage, &name)?;
+            catalog::mark_unfinished_archive_for_deletion(&*storage, &name)?;
         }
     }
     if let Some(base) = BASE.of(state)? {
@@ -49,7 +49,9 @@ pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
 pub(super) fn discard_loudly(session: &Session, folder: JobFolder, state: &State) -> Result<()> {
     discard(folder, state)?;
     let what = match ARCHIVE.is_in(state) {
-        true if is_archive_published(state) => " is deleted; its finished archive is kept",
+        true if has_archive_got_its_final_name(state) => {
+            " is deleted; its finished archive is kept"
+        }
         true if is_append_only(&state.spec.identity) => {
             " is deleted; `backups prune` deletes its unfinished archive"
         }

@@ -21,7 +21,7 @@ use crate::commands::live::tenants::activation::{
 };
 use crate::commands::session::report;
 use crate::commands::session::report::ArchiveDetails;
-use crate::commands::session::{Session, is_archive_published};
+use crate::commands::session::{Session, has_archive_got_its_final_name};
 use crate::error::{IoContext, Kind, Result};
 use crate::job::{Summary, Verdict};
 use crate::journal::{Encoding, JobFolder, JobRecord, OnDamage, OnRestart, OneFile, State};
@@ -89,7 +89,7 @@ pub(in crate::commands) fn complete_if_killed(
             return Ok(());
         }
         let folder = &session.state.open_job(id)?;
-        if is_archive_published(job) && storage.exists(&archive_name(folder)?)? {
+        if has_archive_got_its_final_name(job) && storage.exists(&archive_name(folder)?)? {
             let finished = FinishedBackup {
                 session,
                 storage,
@@ -191,7 +191,7 @@ impl FinishedBackup<'_> {
         if let Some((base, changes)) = features.base.zip(changes) {
             report::add_to_report(self.folder, "differential", base.members(&changes))?;
         }
-        report::add_archive_details(self.folder, &account)
+        report::add_archive_details_to_report(self.folder, &account)
     }
 }
 
@@ -217,7 +217,7 @@ impl Backup<'_> {
             &[]
         };
         self.source(tenants, Fields::KeysOverRest, counts)
-            .if_unreadable(IfUnreadable::Ignore)
+            .with_unreadable_tenant_handling(IfUnreadable::Ignore)
     }
 
     /// The selected part of these tenants, which must be active when they are read.
@@ -247,7 +247,7 @@ impl Backup<'_> {
         )
         .with_identity_guard(Some(self.guard.clone()))
         .tracking_tenant_changes(&self.seen.presence)
-        .if_unreadable(match self.request.inactive {
+        .with_unreadable_tenant_handling(match self.request.inactive {
             Inactive::Refuse => IfUnreadable::Fail,
             Inactive::Skip | Inactive::Activate => IfUnreadable::LeaveOut,
         })

@@ -92,7 +92,7 @@ pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity>
             .collect(),
         ..Identity::of(JobKind::Backup, collection.as_str(), &destination)
     };
-    Ok(subset.add_to_job_identity(identity))
+    Ok(subset.add_selection_to_job_identity(identity))
 }
 
 /// The destination of a job, for work during which the user sees no progress.

@@ -46,8 +46,10 @@ use super::live::source::{Inactive, ReadScope, SourceState};
 use super::request::{BackupOptions, BlockedUntil, Work};
 use super::session::notes::{ARCHIVE, RESUME_COUNT, SERVER_START_TIME};
 use super::session::server::Server;
-use super::session::shares::{JobPart, SHARE};
-use super::session::{ClaimedJob, Outcome, Running, Session, Unfinished, is_archive_published};
+use super::session::shares::{PartOfPartitionedJob, SHARE};
+use super::session::{
+    ClaimedJob, Outcome, Running, Session, Unfinished, has_archive_got_its_final_name,
+};
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::job::{Bounds, Identity, JobKind};
@@ -292,7 +294,9 @@ impl Operation for BackupOperation<'_> {
         let found =
             lookup::find_collection_and_connect_grpc(session, client, &request.collection).await?;
         let filler = warn_of_unfinished_writers(session, client, &request.collection).await?;
-        let selection = request.subset.to_checked_selection(&found.definition)?;
+        let selection = request
+            .subset
+            .check_against_schema_and_build_selection(&found.definition)?;
         let (mut activated, mut reads_again) = (BTreeSet::new(), self.is_repeated);
         let mut roster = None;
         if let Some(earlier) = earlier.filter(|it| !it.is_refused() && !session.is_dry_run) {
@@ -324,7 +328,9 @@ impl Operation for BackupOperation<'_> {
             seen,
             lineage,
             found: LiveCollection {
-                definition: request.subset.keep_selected_properties(found.definition)?,
+                definition: request
+                    .subset
+                    .schema_with_only_selected_properties(found.definition)?,
                 ..found
             },
             selection,
@@ -407,7 +413,7 @@ impl Operation for BackupOperation<'_> {
             ))));
         }
         header::check_passphrase(&earlier.folder)?;
-        if !is_archive_published(state) {
+        if !has_archive_got_its_final_name(state) {
             plan.seen.check_tenant_selection_unchanged(state)?;
         }
         let note = |state: &mut State| job_settings::note_wishes(self.request, state);
@@ -513,7 +519,7 @@ impl Operation for BackupOperation<'_> {
             session,
         };
         let outcome = session
-            .run_whole_or_part(&verb, claimed, alias::typed_name(&before))
+            .run_job_or_its_partition_part(&verb, claimed, alias::typed_name(&before))
             .await;
         let is_done = matches!(outcome, Ok(Some(_)));
         in_use.is_kept = !is_done;
@@ -551,13 +557,15 @@ impl Operation for BackupOperation<'_> {
             Ok(Some(summary)) => summary,
             Ok(None) => return ended.map(|()| Outcome::default()),
             Err(error) if is_lacking(&folder, &error)? => {
-                let archive = (is_replaceable && is_archive_published(&folder.state()?))
+                let archive = (is_replaceable && has_archive_got_its_final_name(&folder.state()?))
                     .then(|| archive_name(&folder));
                 self.sequel = Some(Sequel::ReadAgain(archive.transpose()?));
                 return Err(error);
             }
             Err(error) if request.delivery.is_some() => return Err(close_failed(&folder, error)?),
-            Err(error) => return Err(session.delete_job_if_refused(folder, error, discard)),
+            Err(error) => {
+                return Err(session.delete_job_if_refused_before_any_change(folder, error, discard));
+            }
         };
         ended?;
         next_backup::say(session, &before, is_followed);
@@ -598,7 +606,9 @@ fn archive_name(folder: &JobFolder) -> Result<String> {
 
 /// The ranges of its lanes, if the job is a share.
 fn ranges_of_share(earlier: &Earlier) -> Result<Option<Vec<Bounds>>> {
-    let Some(share @ JobPart::Share { .. }) = JobPart::from_state(&earlier.state)? else {
+    let Some(share @ PartOfPartitionedJob::Share { .. }) =
+        PartOfPartitionedJob::from_job_state(&earlier.state)?
+    else {
         return Ok(None);
     };
     let lanes = earlier.folder.open_store()?.job.lanes.into_iter();

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use crate::commands::session::notes::time_since;
-use crate::commands::session::{Outcome, Session, is_archive_published};
+use crate::commands::session::{Outcome, Session, has_archive_got_its_final_name};
 use crate::error::Result;
 use crate::event::Event;
 use crate::journal::State;
@@ -28,7 +28,7 @@ impl Follow {
         Ok(match self {
             Follow::Never => false,
             Follow::IfOld => !is_recent(session, time_since(state.started_at()?)),
-            Follow::Always => is_archive_published(state),
+            Follow::Always => has_archive_got_its_final_name(state),
         })
     }
 }
@@ -43,7 +43,7 @@ pub(in crate::commands) fn is_recent(session: &Session, age: Duration) -> bool {
 
 /// Reports the earlier archive, and whether a new backup follows.
 pub(super) fn say(session: &Session, state: &State, is_followed: bool) {
-    if !is_archive_published(state) {
+    if !has_archive_got_its_final_name(state) {
         if is_followed {
             let note = format!(
                 "job {} began too long ago to stand for this backup; now a new backup starts",

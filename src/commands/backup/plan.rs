@@ -39,7 +39,7 @@ pub(super) fn plan(
     }
     .field("format", request.format.name());
     plan.field("compression", request.codec.name());
-    request.subset.add_to_plan_with_inactive_tenants(
+    request.subset.add_selection_to_plan_with_inactive_tenants(
         &mut plan,
         seen.count,
         selected,

@@ -11,7 +11,7 @@ use crate::commands::backup::job::Backup;
 use crate::commands::live::identity::witnesses_across_tenants;
 use crate::commands::live::source::{Inactive, SourceState};
 use crate::commands::live::tenants::activation::TENANT_CUT_SHORT;
-use crate::commands::live::tenants::presence::Obstacle;
+use crate::commands::live::tenants::presence::TenantObstacle;
 use crate::commands::live::tenants::temporary_activation;
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Restart, Result};
@@ -75,10 +75,16 @@ impl Backup<'_> {
             &self.request.collection,
             Vec::from_iter(some.iter().map(Tenant::to_string)),
         );
-        temporary_activation::activate(&self.folder, &self.client, name, &names).await?;
-        let witnesses = witnesses_across_tenants(&self.seen.live, &some).await?;
-        temporary_activation::deactivate_own_activations(&self.folder, &self.client, name, &names)
+        temporary_activation::record_and_activate_tenants(&self.folder, &self.client, name, &names)
             .await?;
+        let witnesses = witnesses_across_tenants(&self.seen.live, &some).await?;
+        temporary_activation::undo_tenant_activations_of_job(
+            &self.folder,
+            &self.client,
+            name,
+            &names,
+        )
+        .await?;
         // The witnesses may be from a collection that has just replaced this one.
         self.guard.check().await?;
         self.guard
@@ -94,7 +100,7 @@ impl Backup<'_> {
         )?;
         self.seen
             .presence
-            .refresh_states_and_activations(&own)
+            .refresh_states_including_activations(&own)
             .await
     }
 
@@ -140,11 +146,11 @@ impl Backup<'_> {
                     TenantStatus::Cold
                 },
             );
-            match self.seen.presence.obstacle(&tenant) {
+            match self.seen.presence.obstacle_to_reading_tenant(&tenant) {
                 _ if self.seen.chosen.binary_search(&tenant).is_err() => {
                     state = self.unread(name, *status)
                 }
-                Some(Obstacle::Deleted) => {
+                Some(TenantObstacle::Deleted) => {
                     self.check_not_named(name)?;
                     deleted.push(name.as_str());
                     // The header has a hash of the names that --tenant has selected.
@@ -152,7 +158,9 @@ impl Backup<'_> {
                         continue;
                     }
                 }
-                Some(Obstacle::Unreadable(why)) if objects < expected || objects > 0 && is_cut => {
+                Some(TenantObstacle::Unreadable(why))
+                    if objects < expected || objects > 0 && is_cut =>
+                {
                     match (objects, why) {
                         (0, TenantStatus::Cold) if self.request.inactive == Inactive::Skip => {
                             SKIPPED.clone_into(&mut state.status)

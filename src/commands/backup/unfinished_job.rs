@@ -1,6 +1,6 @@
 //! Decides whether an unfinished backup continues, before the collection is inspected.
 
-use crate::catalog::is_differential;
+use crate::catalog::is_differential_archive_name;
 use crate::commands::backup::base_and_keys::{Lineage, open_base};
 use crate::commands::backup::blocked_writes::{is_still_blocked, needs_block};
 use crate::commands::backup::discard::DISCARDED;
@@ -15,7 +15,7 @@ use crate::commands::live::identity::{
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::mark_blocks_as_temporary;
 use crate::commands::live::source::Inactive;
-use crate::commands::session::is_archive_published;
+use crate::commands::session::has_archive_got_its_final_name;
 use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST, time_since};
 use crate::commands::session::shares::PLANNED;
 use crate::error::Result;
@@ -44,14 +44,14 @@ impl BackupOperation<'_> {
         };
         if let Same::Unknown(why) = &same
             && earlier.continues()
-            && !is_archive_published(state)
+            && !has_archive_got_its_final_name(state)
             && !session.is_moved
             && self.follow.is_due(session, state)?
         {
             // A new backup would follow anyway.
             earlier.fate = Fate::Replaced(Some(format!("{why}; the backup starts over")));
         }
-        if earlier.continues() && !is_archive_published(state) {
+        if earlier.continues() && !has_archive_got_its_final_name(state) {
             let (job, replaced) = (&state.job, |why: String| Fate::Replaced(Some(why)));
             let next = match &same {
                 // No active tenant had an object when the shares were planned.
@@ -79,7 +79,7 @@ impl BackupOperation<'_> {
         self.undo_changes(earlier, &same).await?;
         let is_known =
             same.is_yes() || is_vouched_for_at_job_address(session, &earlier.state, client, &same);
-        let starts_anew = !earlier.continues() || is_archive_published(&earlier.state);
+        let starts_anew = !earlier.continues() || has_archive_got_its_final_name(&earlier.state);
         if self.is_confirmed_step && starts_anew && !is_known {
             let may_activate = request.inactive == Inactive::Activate;
             let look = || {
@@ -108,7 +108,7 @@ impl BackupOperation<'_> {
                 state.job
             )));
         }
-        if DISCARDED.is_in(state) && !is_archive_published(state) {
+        if DISCARDED.is_in(state) && !has_archive_got_its_final_name(state) {
             return Ok(Some(format!(
                 "job {} was interrupted while it was cancelled; the backup starts over",
                 state.job
@@ -122,16 +122,16 @@ impl BackupOperation<'_> {
         }
         if let Some(base) = Lineage::of(&earlier.folder)?
             .base
-            .filter(|_| !is_archive_published(state))
+            .filter(|_| !has_archive_got_its_final_name(state))
             && ARCHIVE
                 .of(state)?
-                .is_some_and(|name| is_differential(&name))
+                .is_some_and(|name| is_differential_archive_name(&name))
             && let Err(why) = open_base(&self.storage, &base)?
         {
             return Ok(Some(format!("{why}; the backup starts over")));
         }
         if self.request.inactive == Inactive::Skip
-            && !is_archive_published(state)
+            && !has_archive_got_its_final_name(state)
             && !PLANNED.is_in(state)
             && Roster::of(&earlier.folder)?.is_none()
             && let Some(text) = earlier.folder.definition()?
@@ -180,7 +180,9 @@ impl BackupOperation<'_> {
             return record_move(session, folder, state, client, name, same).await;
         }
         match same {
-            Same::No(why) if owes && !(earlier.continues() && is_archive_published(state)) => {
+            Same::No(why)
+                if owes && !(earlier.continues() && has_archive_got_its_final_name(state)) =>
+            {
                 Err(obligations::cannot_undo_error(state, folder, why))
             }
             _ => Ok(()),
@@ -190,7 +192,10 @@ impl BackupOperation<'_> {
 
 /// True if the unfinished archive was deleted together with its lease, by another run or with the whole folder.
 pub(super) fn was_swept(storage: &dyn Storage, state: &State) -> Result<bool> {
-    let Some(archive) = ARCHIVE.of(state)?.filter(|_| !is_archive_published(state)) else {
+    let Some(archive) = ARCHIVE
+        .of(state)?
+        .filter(|_| !has_archive_got_its_final_name(state))
+    else {
         return Ok(false);
     };
     let lease = lease::key(&state.spec.identity.source, &state.job);

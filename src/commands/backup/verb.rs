@@ -105,8 +105,9 @@ impl Verb for Backup<'_> {
             Vec::new()
         };
         let source = self.source(tenants, self.seen.fields, &self.seen.counts);
-        let source = source.counting_unselected(self.unselected.clone());
-        let source = source.continuing_from_receipts(&job.receipts_in_order(), &self.selection);
+        let source = source.with_counter_of_unselected_objects(self.unselected.clone());
+        let source =
+            source.with_read_counts_from_receipts(&job.receipts_in_order(), &self.selection);
         let source = self.watching_block(source);
         let unfinished = self.unfinished_archive(facts)?;
         let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
@@ -135,7 +136,11 @@ impl Verb for Backup<'_> {
             accepted: job.tally.accepted + self.differences()?.map_or(0, |it| it.unchanged),
             ..job.tally
         };
-        notes.extend(self.request.subset.report_sentences(whole.accepted));
+        notes.extend(
+            self.request
+                .subset
+                .describe_selection_for_report(whole.accepted),
+        );
 
         let mut left_out = self.doubts(facts)?;
         left_out.extend(

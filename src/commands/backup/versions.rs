@@ -10,7 +10,7 @@ use crate::commands::listing::key_merge::{KeyStream, Next};
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable};
-use crate::commands::session::is_archive_published;
+use crate::commands::session::has_archive_got_its_final_name;
 use crate::error::{Error, Result};
 use crate::format::{Digester, Shape};
 use crate::job::Bounds;
@@ -56,8 +56,8 @@ impl Backup<'_> {
         let keys = self.collection_source(Vec::new(), fields).keys_at_once();
         let most = Budget::of(keys.unwrap_or(PAGE.objects), PAGE.bytes);
         let mut source = self.source(self.seen.chosen.clone(), fields, &self.seen.counts);
-        if is_archive_published(&self.folder.state()?) {
-            source = source.if_unreadable(IfUnreadable::Ignore);
+        if has_archive_got_its_final_name(&self.folder.state()?) {
+            source = source.with_unreadable_tenant_handling(IfUnreadable::Ignore);
         }
         let (source, all) = (self.watching_block(source), vec![Bounds::ALL_KEYS]);
 

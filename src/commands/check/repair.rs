@@ -16,7 +16,8 @@ use crate::commands::driver::{Driver, NewJob, Operation};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::check_address;
 use crate::commands::live::indexes::{
-    CheckGaps, RepairRounds, UNSTABLE_INDEX_MESSAGE, has_nudges, open_mender, undo_nudges,
+    CheckGaps, RepairRounds, UNSTABLE_INDEX_MESSAGE, has_nudged_vectors_to_undo, open_mender,
+    undo_nudges,
 };
 use crate::commands::live::obligations;
 use crate::commands::live::permissions::{self, Step};
@@ -78,7 +79,7 @@ pub(in crate::commands) async fn cancel(
     let (client, state) = (server.new_client(Role::Target)?, folder.state()?);
     check_address(session, &state, &client)?;
     undo(session, &client, &folder).await?;
-    session::cancel::delete_job_and_report(session, folder, &state)
+    session::cancel::delete_job_folder_and_tell_user(session, folder, &state)
 }
 
 /// Puts true values back, and deactivates the tenants that the job has activated.
@@ -226,7 +227,9 @@ impl Operation for RepairOperation<'_> {
         let outcome = session
             .run_job(&verb, claimed, verb.plan.name.as_str())
             .await;
-        if outcome.is_err() && (has_nudges(&folder)? || !folder.obligations()?.is_empty()) {
+        if outcome.is_err()
+            && (has_nudged_vectors_to_undo(&folder)? || !folder.obligations()?.is_empty())
+        {
             let is_undone = self.client.is_ready().await
                 && undo(&session.with_short_retries(), &self.client, &folder)
                     .await
@@ -288,7 +291,7 @@ impl Verb for Repair<'_> {
             let report = scan.await?;
             mended += report.mended;
             self.mending.is_first_scan.store(false, Ordering::Relaxed);
-            if report.mended == 0 || !rounds.is_another_round_worthwhile(report.mended) {
+            if report.mended == 0 || !rounds.record_round_and_decide_to_continue(report.mended) {
                 break report;
             }
         };

@@ -25,7 +25,7 @@ impl Mending<'_> {
     /// Finishes what earlier runs have begun in these tenants.
     pub async fn resolve(&self, check: &IndexCheck<'_>, tenants: &BTreeSet<Tenant>) -> Result<()> {
         if self.resolve_doubts(check, tenants).await? || self.follows_another {
-            check.drain_queue_and_flush(tenants).await?;
+            check.await_indexing_queue_and_flush(tenants).await?;
         }
         Ok(())
     }
@@ -40,8 +40,8 @@ impl Mending<'_> {
             .reindex_until_found(&self.mender, misses, is_first)
             .await?;
         self.resolve_doubts(check, &tenants).await?;
-        check.drain_queue_and_flush(&tenants).await?;
-        check.search_again(&keys).await
+        check.await_indexing_queue_and_flush(&tenants).await?;
+        check.await_indexing_and_search_again(&keys).await
     }
 
     /// True if there were any.

@@ -137,7 +137,7 @@ impl<'a> Scan<'a> {
             scope.activate_tenants(names).await?;
             let window = names.iter().map(|it| Tenant::named(it)).collect();
             self.scan_window(window).await?;
-            scope.deactivate_tenants(names).await?;
+            scope.deactivate_tenants_activated_by_job(names).await?;
         }
         Ok(self.report)
     }
@@ -184,18 +184,27 @@ impl<'a> Scan<'a> {
         let source = self.check.live.source(Fields::Keys, window.clone());
         let mut keys = Keys::of(&session.context().policy, &source);
         loop {
-            let found = Box::pin(self.check.next_findings(&mut keys, &mut |_| Ok(()))).await?;
+            let found = Box::pin(
+                self.check
+                    .check_next_portion_of_keys(&mut keys, &mut |_| Ok(())),
+            )
+            .await?;
             let is_last = found.is_none();
             let mut misses = found.unwrap_or_default().misses;
             misses.retain(|it| Some(&it.key) > self.reported.as_ref());
-            misses = Box::pin(self.check.confirm_misses(misses, GRACE)).await?;
+            misses = Box::pin(self.check.confirm_misses_by_searching_again(misses, GRACE)).await?;
             if let Some(mending) = self.mending.filter(|_| !misses.is_empty()) {
                 let missed = keys_of_misses(&misses).len();
                 let left = Box::pin(mending.mend(&self.check, misses)).await?;
-                misses = Box::pin(self.check.confirm_misses(left, GRACE)).await?;
+                misses =
+                    Box::pin(self.check.confirm_misses_by_searching_again(left, GRACE)).await?;
                 self.report.mended += missed.saturating_sub(keys_of_misses(&misses).len()) as u64;
             }
-            let has_failures = !self.check.gaps().failures.is_empty();
+            let has_failures = !self
+                .check
+                .notes_on_what_was_not_checked()
+                .failures
+                .is_empty();
             if has_failures && self.remove_closed(window).await? {
                 return Ok(false);
             }
@@ -211,7 +220,8 @@ impl<'a> Scan<'a> {
         // The listing skips a tenant that was deleted.
         self.remove_closed(window).await?;
         self.report.objects += self.check.checked_key_count() - before;
-        self.report.add_gaps(self.check.gaps());
+        self.report
+            .add_gaps(self.check.notes_on_what_was_not_checked());
         Ok(true)
     }
 

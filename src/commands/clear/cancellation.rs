@@ -6,7 +6,9 @@ use crate::commands::clear::recreate::{Recreation, Undone};
 use crate::commands::live::identity::check_address;
 use crate::commands::live::obligations;
 use crate::commands::session::Session;
-use crate::commands::session::cancel::{delete_job_and_report, drop_obligations_and_delete_job};
+use crate::commands::session::cancel::{
+    delete_job_folder_and_tell_user, drop_obligations_and_delete_job,
+};
 use crate::commands::session::server::Server;
 use crate::error::{Kind, Result};
 use crate::event::Event;
@@ -30,7 +32,7 @@ pub(super) async fn undo_deletion(
         is_vouched_for: session.is_moved,
     };
     let undone = recreation
-        .discharge(&session.first_contact_policy())
+        .discharge(&session.retry_policy_for_first_server_contact())
         .await?;
     if undone == Undone::Deletion {
         session.reporter.event(&Event::Note(&format!(
@@ -74,6 +76,6 @@ pub(in crate::commands) async fn cancel(
     }
     let state = &folder.state()?;
     drop_obligations_and_delete_job(folder, state, |folder| {
-        delete_job_and_report(session, folder, state)
+        delete_job_folder_and_tell_user(session, folder, state)
     })
 }

@@ -30,7 +30,7 @@ use super::live::identity::{Guard, check_address};
 use super::live::obligations::blocked_writes::{self, backups_blocking_until_clear};
 use super::live::obligations::definition::SavedSchema;
 use super::request::{ClearInactive, ClearMethod, ClearOptions, Work};
-use super::session::cancel::delete_job_and_report;
+use super::session::cancel::delete_job_folder_and_tell_user;
 use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
@@ -113,7 +113,7 @@ pub(super) fn identity(request: &ClearOptions, method: ClearMethod) -> Identity 
     if *block_writes {
         settings.push((WRITES.to_owned(), "blocked".to_owned()));
     }
-    subset.add_to_job_identity(Identity {
+    subset.add_selection_to_job_identity(Identity {
         tenants: tenants.clone(),
         settings,
         ..Identity::of(JobKind::Clear, collection.as_str(), "")
@@ -300,7 +300,7 @@ impl Operation for ClearOperation<'_> {
         if folder.state()?.is_done {
             return Ok(());
         }
-        delete_job_and_report(self.session, folder, state)
+        delete_job_folder_and_tell_user(self.session, folder, state)
     }
 
     fn options_to_record(&self) -> Work {
@@ -403,7 +403,9 @@ fn without_job(
     if !is_over {
         return match may_have_deleted {
             true => error,
-            false => session.delete_job_if_refused(folder, error, |folder, _| folder.remove()),
+            false => session.delete_job_if_refused_before_any_change(folder, error, |folder, _| {
+                folder.remove()
+            }),
         };
     }
     match Arc::into_inner(folder).map(JobFolder::remove) {

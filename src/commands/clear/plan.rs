@@ -244,7 +244,7 @@ fn describe(
     };
     request
         .subset
-        .add_to_plan_with_inactive_tenants(&mut plan, all, selected, uncounted);
+        .add_selection_to_plan_with_inactive_tenants(&mut plan, all, selected, uncounted);
     lookup::describe_definition(&mut plan, &found.definition);
     plan.typed(
         "tenants",

@@ -23,7 +23,9 @@ impl Selected {
     /// The selection, of which no object was read.
     pub fn unread(request: &ClearOptions, found: &LiveCollection) -> Result<Self> {
         Ok(Selected {
-            selection: request.subset.to_checked_selection(&found.definition)?,
+            selection: request
+                .subset
+                .check_against_schema_and_build_selection(&found.definition)?,
             count: None,
             first: Vec::new(),
         })

@@ -268,11 +268,22 @@ impl Clear<'_> {
 
     async fn count_activated(&self, tenants: &[String]) -> Result<u64> {
         let name = &self.request.collection;
-        temporary_activation::activate(&self.folder, &self.client, name, tenants).await?;
+        temporary_activation::record_and_activate_tenants(
+            &self.folder,
+            &self.client,
+            name,
+            tenants,
+        )
+        .await?;
         let named: Vec<Tenant> = tenants.iter().map(|name| Tenant::named(name)).collect();
         let count = self.client.count_in(name, &named).await?;
-        temporary_activation::deactivate_own_activations(&self.folder, &self.client, name, tenants)
-            .await?;
+        temporary_activation::undo_tenant_activations_of_job(
+            &self.folder,
+            &self.client,
+            name,
+            tenants,
+        )
+        .await?;
         Ok(count)
     }
 
@@ -283,8 +294,14 @@ impl Clear<'_> {
         }
         let tenants: Vec<String> = self.to_activate.iter().map(Tenant::to_string).collect();
         let name = &self.request.collection;
-        let activate =
-            || temporary_activation::activate(&self.folder, &self.client, name, &tenants);
+        let activate = || {
+            temporary_activation::record_and_activate_tenants(
+                &self.folder,
+                &self.client,
+                name,
+                &tenants,
+            )
+        };
         self.activated.get_or_try_init(activate).await?;
         Ok(true)
     }
@@ -450,7 +467,11 @@ impl Verb for Clear<'_> {
                 }
             }
         }
-        notes.extend(self.request.subset.report_sentences(tally.accepted));
+        notes.extend(
+            self.request
+                .subset
+                .describe_selection_for_report(tally.accepted),
+        );
         if self.is_unloaded {
             notes.push("its objects could not be counted, because it was not loaded".to_owned());
         }

@@ -4,7 +4,9 @@ use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::job_settings::vectors_left_out;
 use crate::commands::live::identity::{as_source, check_address};
-use crate::commands::receiver::{Expiry, is_finished_job_still_valid, report_job_already_done};
+use crate::commands::receiver::{
+    TimeToLiveRule, are_targets_as_finished_job_left_them, report_job_already_done,
+};
 use crate::commands::session::notes::job_start_millis;
 use crate::commands::session::{Outcome, Session, outcome_of_finished_job};
 use crate::count::counted;
@@ -22,7 +24,7 @@ pub(super) async fn answer_again(
     let identity = &state.spec.identity;
     if session.is_dry_run
         || identity.merge
-        || !is_finished_job_still_valid(session, &super::targets(group), state).await?
+        || !are_targets_as_finished_job_left_them(session, &super::targets(group), state).await?
     {
         return Ok(None);
     }
@@ -98,8 +100,11 @@ async fn count_differences(
         (&active, planned.target.renames.clone()),
     )?;
     let began = job_start_millis(state)?;
-    let selection =
-        Expiry::select_unexpired(planned.selection.clone(), &ends.found.definition, began)?;
+    let selection = TimeToLiveRule::narrow_selection_to_unexpired(
+        planned.selection.clone(),
+        &ends.found.definition,
+        began,
+    )?;
     // Objects of the target may have changed, too. That is expected once applications use it, and of computed vectors.
     let compares_all = request.verify && request.switch_alias.is_none() && !request.revectorize;
     let comparison = Comparison {

@@ -26,5 +26,5 @@ pub(in crate::commands) async fn cancel(
         receiver::check_cancel_is_safe(session, target, &folder, remove_target).await?;
         obligations::undo_all_changes(session, (&folder, &state), &source).await?;
     }
-    receiver::cancel(session, target, folder, remove_target).await
+    receiver::cancel_restore_or_copy(session, target, folder, remove_target).await
 }

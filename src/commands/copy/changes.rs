@@ -228,7 +228,9 @@ impl Comparison {
             true => references.clone(),
             false => BTreeSet::new(),
         };
-        let selection = request.subset.to_checked_selection(definition)?;
+        let selection = request
+            .subset
+            .check_against_schema_and_build_selection(definition)?;
         let shape = written_shape(made, &renames)?;
         let target = Handle::new(session, target, &request.name, made);
         // Each object counts once, at the source.
@@ -286,7 +288,7 @@ impl Comparison {
         let (ours, theirs) = self.both(keys).await?;
         for key in keys {
             match (ours.get(key), theirs.get(key)) {
-                (Some(ours), Some(theirs)) if ours.equals(theirs) => {}
+                (Some(ours), Some(theirs)) if ours.is_matched_by_existing_object(theirs) => {}
                 (Some(_), Some(_)) => changes.count(Change::Changed),
                 (Some(ours), None) => changes.count(self.judge(ours.times)),
                 (None, Some(_)) => changes.count(Change::Removed),
@@ -343,7 +345,10 @@ impl Comparison {
                 found.equal.push((key.clone(), i64::MAX));
                 continue;
             };
-            if theirs.get(key).is_some_and(|theirs| content.equals(theirs)) {
+            if theirs
+                .get(key)
+                .is_some_and(|theirs| content.is_matched_by_existing_object(theirs))
+            {
                 found.equal.push((key.clone(), content.times.updated));
             } else {
                 found.changed.push((key.clone(), Change::Changed));
@@ -386,7 +391,7 @@ impl Comparison {
         let ours = self.hasher(&self.source).hash_objects(&*page.objects)?;
         let theirs = self.contents(&self.target, written).await?;
         let is_altered = |key: &&Key| match (ours.get(key), theirs.get(key)) {
-            (Some(ours), Some(theirs)) => !ours.equals(theirs),
+            (Some(ours), Some(theirs)) => !ours.is_matched_by_existing_object(theirs),
             _ => !may_expire,
         };
         Ok(written.iter().filter(is_altered).cloned().collect())

@@ -16,9 +16,9 @@ use crate::commands::live::assurance::ReplicaCheck;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::live::tenants::inactive::divide_into_windows;
+use crate::commands::live::tenants::inactive::group_tenants_to_activate_together;
 use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::receiver::{FoundConflicts, TargetFacts, conflict_error};
+use crate::commands::receiver::{MergeOutcomeCounts, TargetFacts, conflict_error};
 use crate::commands::session::notes::CATCH_UP;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -32,7 +32,8 @@ const MAX_LOOKED_UP: usize = 1_000;
 impl CollectionCopy<'_> {
     /// True if ids are selected that several tenants may have.
     pub fn may_repeat_ids(&self) -> bool {
-        self.request.subset.required_ids().is_some() && !self.seen.tenants.is_empty()
+        self.request.subset.selected_ids_that_must_exist().is_some()
+            && !self.seen.tenants.is_empty()
     }
 
     /// The number of selected ids that any copied tenant has.
@@ -59,7 +60,7 @@ impl CollectionCopy<'_> {
             let mut comparison = self.comparison(&now, tenants)?;
             comparison
                 .hidden
-                .extend(self.target.properties_not_written(made)?);
+                .extend(self.target.target_properties_job_does_not_write(made)?);
             // Every object is compared, whatever its time.
             comparison.began = 0;
             Ok(comparison)
@@ -67,7 +68,7 @@ impl CollectionCopy<'_> {
         let (live, mut changed) = (&self.seen.live, 0);
         let scope = TenantScope::new(&live.policy, &self.target.folder, &live.client, &live.name);
         let is_inactive = |it: &Tenant| self.seen.to_activate.contains(it);
-        for window in divide_into_windows(tenants.iter(), is_inactive) {
+        for window in group_tenants_to_activate_together(tenants.iter(), is_inactive) {
             let inactive = Vec::from_iter(
                 window
                     .iter()
@@ -89,7 +90,7 @@ impl CollectionCopy<'_> {
     /// Divides tenants of the source so that few of each window are borrowed in the target, and adds their names there.
     fn windows(&self, tenants: &[Tenant]) -> Vec<(Vec<Tenant>, Vec<Tenant>)> {
         let is_borrowed = |it: &Tenant| self.target.inactive.is_borrowed(it);
-        let windows = divide_into_windows(tenants.iter(), is_borrowed).into_iter();
+        let windows = group_tenants_to_activate_together(tenants.iter(), is_borrowed).into_iter();
         windows
             .map(|it| (it.clone(), Vec::from_iter(self.request.in_target(&it))))
             .collect()
@@ -156,7 +157,7 @@ impl CollectionCopy<'_> {
             changes.removed = 0;
         }
         // Some of them were kept on request.
-        let kept = FoundConflicts::from_receipts(job, self.number).kept;
+        let kept = MergeOutcomeCounts::from_receipts(job, self.number).kept;
         changes.changed = changes.changed.saturating_sub(kept);
         changes.uncounted = self.uncounted()?;
         if self.source_guard.renewal_count() > 0 {
@@ -196,13 +197,13 @@ impl CollectionCopy<'_> {
             let mut comparison = self.comparison(now, tenants)?;
             comparison.hidden.extend(
                 self.target
-                    .properties_not_written(facts.creation_result()?)?,
+                    .target_properties_job_does_not_write(facts.creation_result()?)?,
             );
             Ok::<_, Error>(Comparison {
                 rejected: self.rejected(facts)?,
                 copied: Some(versions.clone()),
                 vanished: is_in_use
-                    .then(|| self.target.open_absent_keys())
+                    .then(|| self.target.open_key_file_of_missing_objects())
                     .transpose()?,
                 ..comparison
             })
@@ -266,13 +267,13 @@ impl CollectionCopy<'_> {
     pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
         let (presence, mut copied) = (&self.seen.presence, self.copied(facts)?);
         presence.track_tenants(&copied);
-        presence.refresh_states().await?;
+        presence.refresh_deactivations_and_deletions().await?;
         copied.retain(|it| !presence.is_deleted(it) && !facts.shared.deleted_tenants.contains(it));
         let has_tenants = self.source_definition.has_tenants()?;
         let tenants = has_tenants.then(|| copied.into_iter().collect());
         let mut skipped = self
             .target
-            .properties_not_written(facts.creation_result()?)?;
+            .target_properties_job_does_not_write(facts.creation_result()?)?;
         if self.request.skip_references {
             skipped.extend(self.source_definition.reference_names()?);
         }
@@ -302,7 +303,10 @@ impl CollectionCopy<'_> {
             cut_over: facts
                 .cut_over_done()
                 .map(|done| (done.target_time, done.source_time)),
-            to_activate_in_target: self.target.tenants_to_activate().await?,
+            to_activate_in_target: self
+                .target
+                .inactive_tenants_for_reader_to_activate()
+                .await?,
             to_activate: TenantsToActivate {
                 tenants: self.seen.to_activate.clone(),
                 folder: self.target.folder.clone(),

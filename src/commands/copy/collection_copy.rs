@@ -19,8 +19,9 @@ use crate::commands::live::tenants::activation::{
 };
 use crate::commands::live::{lookup, obligations};
 use crate::commands::receiver::{
-    COPY_SWITCH_ALIAS, ConflictSink, ContentHasher, Expiry, MissingProperties, PreparedCollection,
-    SinkFactory, Target, TargetFacts, blob_hash_warning, inherit_vectorizer_settings,
+    COPY_SWITCH_ALIAS, ConflictSink, ContentHasher, MissingProperties, PreparedCollection,
+    SinkFactory, Target, TargetFacts, TimeToLiveRule, inherit_vectorizer_settings,
+    warning_that_blob_hashes_stay_empty,
 };
 use crate::commands::session::Session;
 use crate::commands::session::notes::CATCH_UP;
@@ -52,7 +53,7 @@ impl Definitions {
     ) -> Result<MissingProperties> {
         let source = request
             .subset
-            .keep_selected_properties(with_names(&self.source, renames)?)?;
+            .schema_with_only_selected_properties(with_names(&self.source, renames)?)?;
         let mut wanted = source.properties()?;
         wanted.retain(|it| {
             !(removed.contains(&it.name) || request.skip_references && it.is_reference())
@@ -66,7 +67,7 @@ impl Definitions {
         // The target may have another vectorizer.
         let whole = inherit_vectorizer_settings(
             &request.reshape.schema_with_new_property_names(&source)?,
-            &new.added_to_schema(&self.target)?,
+            &new.schema_with_these_properties_added(&self.target)?,
         )?;
         MissingProperties::between_schemas(&whole, &self.target)
     }
@@ -154,7 +155,7 @@ impl CollectionCopy<'_> {
                 self.target.add_properties_while_running(new)
             })
             .await?;
-        let (name, words) = (&self.target.name, new.describe());
+        let (name, words) = (&self.target.name, new.describe_names_and_types());
         let note = format!("new in the source and added to `{name}`: {words}");
         self.session.reporter.event(&Event::Note(&note));
         Ok(made)
@@ -193,7 +194,8 @@ impl CollectionCopy<'_> {
             ));
         }
         left_out.extend(
-            blob_hash_warning(&self.target.definition)?.filter(|_| self.expected() != Some(0)),
+            warning_that_blob_hashes_stay_empty(&self.target.definition)?
+                .filter(|_| self.expected() != Some(0)),
         );
         let tally = job.tally_of(self.number);
         left_out.extend(
@@ -268,7 +270,7 @@ impl CollectionCopy<'_> {
             &self.seen.to_activate,
         )
         .tracking_tenant_changes(&self.seen.presence)
-        .if_unreadable(match self.request.inactive {
+        .with_unreadable_tenant_handling(match self.request.inactive {
             Inactive::Skip => IfUnreadable::LeaveOut,
             _ => IfUnreadable::Fail,
         })
@@ -318,7 +320,7 @@ impl CollectionCopy<'_> {
         let is_own = |lane: &Lane| lane.member == self.number;
         let mut receipts = job.receipts_in_order();
         receipts.retain(|receipt| job.lane(receipt.lane).is_some_and(is_own));
-        let source = source.continuing_from_receipts(&receipts, &self.selection);
+        let source = source.with_read_counts_from_receipts(&receipts, &self.selection);
         let versions = self.recorder()?;
         let sink = self.first_pass(job, facts, versions.file.clone())?;
         let now = Definitions {
@@ -354,9 +356,9 @@ impl CollectionCopy<'_> {
         obligations::undo_changes(self.session, &target.folder, &target.client, &target.name)
             .await?;
         target.deactivate_and_list_inactive_tenants().await?;
-        target.inactive.clear_record()?;
+        target.inactive.clear_record_of_created_tenants()?;
         (facts.shared.is_released, facts.is_source_deleted) = (true, true);
-        target.discharge_obligations()
+        target.forget_obligations_for_collection()
     }
 
     /// The versions of the source's objects that the target has.
@@ -408,13 +410,15 @@ impl CollectionCopy<'_> {
 
     /// The number of selected objects in active tenants that were left out because they had expired.
     async fn count_expired(&self, facts: &MemberFacts) -> Result<u64> {
-        let Some(expiry) = Expiry::evaluated_at(self.began, &self.source_definition)? else {
+        let Some(expiry) =
+            TimeToLiveRule::from_schema_at_time(self.began, &self.source_definition)?
+        else {
             return Ok(0);
         };
-        let selection = expiry.select_expired(
+        let selection = expiry.narrow_selection_to_expired(
             self.request
                 .subset
-                .to_checked_selection(&self.source_definition)?,
+                .check_against_schema_and_build_selection(&self.source_definition)?,
         )?;
         let tenants = self
             .compare_tenants(facts, &facts.followed_tenants())

@@ -143,7 +143,7 @@ impl CollectionPlan {
         let request = &request.with_move(&ends.found.definition)?;
         let selection = request
             .subset
-            .to_checked_selection(&ends.found.definition)?;
+            .check_against_schema_and_build_selection(&ends.found.definition)?;
         let activated = &earlier.activated;
         let reads = request.reads();
         let seen =
@@ -232,7 +232,7 @@ impl CollectionPlan {
     ) -> Result<Vec<Tenant>> {
         let mut tenants = self
             .target
-            .collection_handle(session, found)
+            .handle_for_existing_collection(session, found)
             .active_tenants()
             .await?;
         if let Some(own) = self.request.added_tenant().filter(|_| self.request.merge) {
@@ -381,7 +381,7 @@ impl CollectionPlan {
                 .source(Fields::Keys, active)
                 .only(self.selection.clone());
             let keys = (!follows).then(|| keys.shown_in(request.moved.clone()));
-            Box::pin(self.target.check_partial_merge_erases_nothing(
+            Box::pin(self.target.check_merge_keeps_unselected_properties(
                 session,
                 keys,
                 self.selection.left_out.clone(),
@@ -402,17 +402,22 @@ fn wanted(request: &CopyOptions, source: &Definition, renames: &Renames) -> Resu
     // A list of properties replaces the selected ones. Changes by name may concern any property.
     let is_by_name = !reshape.property_patches().is_empty();
     if !is_by_name {
-        definition = request.subset.keep_selected_properties(definition)?;
+        definition = request
+            .subset
+            .schema_with_only_selected_properties(definition)?;
     }
     if request.tenant_for_all.is_some() {
         definition = with_tenants(definition)?;
     }
     let mut wanted = reshape.derive_target_schema(&definition, &request.name, renames)?;
     if is_by_name {
-        wanted.definition =
-            reshape.keep_selected_properties(&request.subset, source, wanted.definition)?;
+        wanted.definition = reshape.reduce_schema_to_selected_properties(
+            &request.subset,
+            source,
+            wanted.definition,
+        )?;
     }
-    reshape.apply_implied_changes(source, &mut wanted)?;
+    reshape.complete_and_validate_wanted_schema(source, &mut wanted)?;
     if request.skip_references {
         wanted.definition = without_references(&wanted.definition)?;
     }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::live::handle::Fields;
 use crate::commands::receiver::{
-    Caution, equivalent_vector_names, implicitly_dropped_properties, incompatible_error,
+    Caution, implicitly_dropped_properties, incompatible_error, possible_source_names_of_vector,
     vector_names,
 };
 use crate::commands::request::CopyOptions;
@@ -104,7 +104,8 @@ impl CollectionPlan {
                 HINT_FOR_TYPES,
             ));
         }
-        let mut cautions = reshape.describe_conversion(source, conversion.as_deref())?;
+        let mut cautions =
+            reshape.plan_cautions_about_object_conversion(source, conversion.as_deref())?;
         if session.is_dry_run && !misfits.is_empty() {
             let text = format!("objects will be rejected: {misfits}");
             cautions.push(Caution::new("rejected", text));
@@ -118,7 +119,7 @@ impl CollectionPlan {
         let (source, target) = (&self.ends.found.definition, &self.target.wanted.definition);
         let mut known = Vec::from_iter(conversion.iter().flat_map(|it| it.vectors.keys().cloned()));
         for vector in vector_names(target)? {
-            known.extend(equivalent_vector_names(target, &vector)?);
+            known.extend(possible_source_names_of_vector(target, &vector)?);
         }
         let mut names = vector_names(source)?
             .into_iter()

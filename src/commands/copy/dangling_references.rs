@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use crate::commands::copy::changes::{Comparison, End};
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::live::tenants::presence::Obstacle;
-use crate::commands::live::tenants::temporary_activation::{activate, deactivate_own_activations};
+use crate::commands::live::tenants::presence::TenantObstacle;
+use crate::commands::live::tenants::temporary_activation::{
+    record_and_activate_tenants, undo_tenant_activations_of_job,
+};
 use crate::commands::receiver::{ContentHasher, DanglingReferenceFinder, Supplier};
 use crate::error::Result;
 use crate::model::{Key, Renames};
@@ -26,7 +28,10 @@ impl CollectionCopy<'_> {
         if rejected.is_empty() || self.request.moved_tenant().is_some() {
             return Ok(found);
         }
-        self.seen.presence.refresh_states().await?;
+        self.seen
+            .presence
+            .refresh_deactivations_and_deletions()
+            .await?;
         let deleted = &facts.shared.deleted_tenants;
         rejected.retain(|key| {
             !self.seen.presence.is_deleted_or_unreadable(&key.tenant)
@@ -40,9 +45,11 @@ impl CollectionCopy<'_> {
             let names = [tenant[0].to_string()];
             for other in group {
                 let is_needed = other.number == self.number || target.refers_to(&other.target.name);
-                if is_needed && other.seen.presence.obstacle(&tenant[0]) == Some(Obstacle::Inactive)
+                if is_needed
+                    && other.seen.presence.obstacle_to_reading_tenant(&tenant[0])
+                        == Some(TenantObstacle::Inactive)
                 {
-                    activate(
+                    record_and_activate_tenants(
                         &target.folder,
                         &self.source,
                         &other.request.collection,
@@ -54,7 +61,7 @@ impl CollectionCopy<'_> {
             }
             // On one server, the source refers to the same collections outside of the job as the target.
             let _in_use = target
-                .activate_tenants_in(&target.referred, &tenant)
+                .activate_tenants_in_collections(&target.referred, &tenant)
                 .await?;
             found.extend(
                 target
@@ -62,7 +69,7 @@ impl CollectionCopy<'_> {
                     .await?,
             );
             for name in inactive {
-                deactivate_own_activations(&target.folder, &self.source, name, &names).await?;
+                undo_tenant_activations_of_job(&target.folder, &self.source, name, &names).await?;
             }
         }
         Ok(found)

@@ -87,8 +87,9 @@ impl Sent {
 /// Sorted by key.
 fn fingerprints(hasher: &ContentHasher, page: &Page) -> Result<Vec<(Key, Version)>> {
     let contents = hasher.hash_objects(&*page.objects)?.into_iter();
-    let mut all =
-        Vec::from_iter(contents.map(|(key, it)| (key, Version::Updated(it.fingerprint()))));
+    let mut all = Vec::from_iter(
+        contents.map(|(key, it)| (key, Version::Updated(it.hash_without_references_as_i64()))),
+    );
     all.sort_by(|one, two| one.0.cmp(&two.0));
     Ok(all)
 }

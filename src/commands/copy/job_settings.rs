@@ -94,7 +94,7 @@ pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
     if sync.is_some() {
         settings.push((SYNC.to_owned(), "yes".to_owned()));
     }
-    Ok(subset.add_to_job_identity(Identity {
+    Ok(subset.add_selection_to_job_identity(Identity {
         collections: if sources.len() > 1 {
             sources
         } else {

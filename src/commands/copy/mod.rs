@@ -35,14 +35,15 @@ use super::earlier::{Earlier, Fate};
 use super::live::identity::{Guard, Renewal, as_source, check_address, record_source_address};
 use super::live::source::ReadScope;
 use super::receiver::{
-    self, CreatedCollection, Target, TargetRules, Wording, display_names_of_group,
+    self, CreatedCollection, RestoreOrCopyWording, Target, TargetRules,
+    join_collection_names_for_display,
 };
 use super::request::{BlockWrites, CopyOptions, Work};
 use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
 use super::session::{self, ClaimedJob, Outcome, Running, Session, Unfinished};
-use crate::commands::receiver::{Expiry, Receiver, TargetPlan};
+use crate::commands::receiver::{Receiver, TargetPlan, TimeToLiveRule};
 use crate::commands::session::notes::is_sync_job;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -86,7 +87,7 @@ impl CopyOptions {
     /// What is allowed in the target collection.
     fn rules(&self) -> TargetRules {
         TargetRules {
-            words: Wording::COPY,
+            words: RestoreOrCopyWording::COPY,
             merge: self.merge,
             on_conflict: self.on_conflict,
             force_schema: self.force_schema,
@@ -210,7 +211,7 @@ impl<'a> CopyOperation<'a> {
                 .iter()
                 .try_for_each(CollectionPlan::check_not_in_use)?;
         }
-        receiver::check_referenced_collections(self.session, &targets(group)).await
+        receiver::check_reference_properties_of_targets(self.session, &targets(group)).await
     }
 }
 
@@ -250,7 +251,12 @@ impl Operation for CopyOperation<'_> {
             self.recognise_one_source(member, request, ends, earlier)
                 .await?;
         }
-        receiver::undo_temporary_changes(self.session, &self.servers()?.target, earlier).await
+        receiver::undo_earlier_nudges_and_activations(
+            self.session,
+            &self.servers()?.target,
+            earlier,
+        )
+        .await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<CollectionPlan>> {
@@ -266,7 +272,7 @@ impl Operation for CopyOperation<'_> {
             let lacking = planned.choose_vectors(recorded.transpose()?)?;
             planned
                 .target
-                .warn_of_data_lost_by_overwriting(self.session, lacking)
+                .add_cautions_for_data_lost_by_overwrite(self.session, lacking)
                 .await?;
             if continued.is_none() {
                 planned.find_expired(self.session).await?;
@@ -275,7 +281,11 @@ impl Operation for CopyOperation<'_> {
         }
         if continued.is_none() {
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
-            Box::pin(receiver::plan_tenant_activations(self.session, targets)).await?;
+            Box::pin(receiver::plan_tenant_activation_for_all_targets(
+                self.session,
+                targets,
+            ))
+            .await?;
         }
         plan::blocked_writes::estimate(self.session, &mut group).await?;
         Ok(group)
@@ -376,7 +386,7 @@ impl Operation for CopyOperation<'_> {
     ) -> Result<Vec<Obligation>> {
         let new = group.iter_mut().filter(|planned| !planned.is_standby);
         let targets = new.map(|planned| &mut planned.target).collect();
-        receiver::prepare_targets_for_writing(
+        receiver::delete_targets_on_restart_and_check_writable(
             self.session,
             &self.servers()?.target,
             targets,
@@ -437,7 +447,8 @@ impl Operation for CopyOperation<'_> {
         group: Vec<CollectionPlan>,
         claimed: ClaimedJob,
     ) -> Result<Outcome> {
-        let subject = display_names_of_group(&self.identity.targets().collect::<Vec<&str>>());
+        let subject =
+            join_collection_names_for_display(&self.identity.targets().collect::<Vec<&str>>());
         let verb = verb(self, group, &claimed)?;
         // The last stage may still refuse the sync of standbys, so they get roles and users after the job.
         let only_syncs = verb.receiver.members.iter().all(|it| it.is_standby);
@@ -460,7 +471,10 @@ impl Operation for CopyOperation<'_> {
                 let _ = sync::stopped_job::close_refused(&verb.receiver.folder, &error);
                 Err(error)
             }
-            Err(error) => Err(verb.receiver.end_failed_attempt(error).await),
+            Err(error) => Err(verb
+                .receiver
+                .clean_up_and_explain_failed_attempt(error)
+                .await),
         }
     }
 }
@@ -518,8 +532,11 @@ fn member<'a>(
     });
     source_guard.mark_as_just_checked()?;
     let began = session::notes::job_start_millis(state)?;
-    let selection =
-        Expiry::select_unexpired(planned.selection, &planned.ends.found.definition, began)?;
+    let selection = TimeToLiveRule::narrow_selection_to_unexpired(
+        planned.selection,
+        &planned.ends.found.definition,
+        began,
+    )?;
     Ok(CollectionCopy {
         number: target.member,
         session: target.session,

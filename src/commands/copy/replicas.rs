@@ -29,7 +29,7 @@ impl CollectionCopy<'_> {
         let versions = self.versions()?;
         // Unlike a listing, the versions include objects that were deleted from the source since.
         self.target
-            .replicate_all_written(versions.between(None, None))
+            .ensure_replicas_have_all_written_objects(versions.between(None, None))
             .await?;
         if versions.count().await? >= job.tally_of(self.number).accepted {
             return Ok(());
@@ -40,7 +40,7 @@ impl CollectionCopy<'_> {
             .without_count_checks();
         let policy = self.session.context().policy;
         self.target
-            .replicate_all_written(Keys::of(&policy, &source))
+            .ensure_replicas_have_all_written_objects(Keys::of(&policy, &source))
             .await
     }
 

@@ -11,7 +11,7 @@ use crate::commands::copy::job_settings::block_writes;
 use crate::commands::copy::migration::{DAMAGE, left_blocked};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::drain;
-use crate::commands::receiver::{FoundConflicts, dangling_references_note};
+use crate::commands::receiver::{MergeOutcomeCounts, dangling_references_note};
 use crate::commands::session::notes::CATCH_UP;
 use crate::commands::session::rejects::{self, RejectGroup};
 use crate::count::{counted, grouped};
@@ -40,7 +40,7 @@ impl CollectionCopy<'_> {
             summary.verdict = summary.verdict.max(Verdict::Different);
         }
         let tally = summary.tally;
-        let digests = facts.shared.verified_digests();
+        let digests = facts.shared.source_and_target_digests_from_verify();
         let left_blocked = left_blocked::total(&self.target.folder)?;
         let mut report = json!({
             "source": self.request.collection.as_str(),
@@ -159,7 +159,11 @@ impl CollectionCopy<'_> {
         let mut notes = Vec::from_iter(dangling_references_note(facts.dangling.len() as u64));
         let mut verdict = judge_rejects(rejects, facts.changes()?.gone, &mut notes);
         verdict = verdict.max(judge_changes(facts.changes()?, self.is_move()?, &mut notes));
-        notes.extend(self.request.subset.report_sentences(tally.accepted));
+        notes.extend(
+            self.request
+                .subset
+                .describe_selection_for_report(tally.accepted),
+        );
         let left_out = self.left_out(job, facts)?;
         if !left_out.is_empty() {
             verdict = verdict.max(Verdict::Incomplete);
@@ -174,17 +178,17 @@ impl CollectionCopy<'_> {
         if let expired @ 1.. = facts.settled()?.expired {
             notes.push(format!("left out: {}", counted(expired, "expired object")));
         }
-        notes.extend(self.target.remarks_for_report()?);
-        notes.extend(FoundConflicts::from_receipts(job, self.number).summary_sentence());
+        notes.extend(self.target.notes_on_expiry_and_skipped_references()?);
+        notes.extend(MergeOutcomeCounts::from_receipts(job, self.number).summary_sentence());
         verdict = verdict.max(self.judge_migration(job, facts, &mut notes)?);
         verdict = verdict.max(self.judge_replicas(&mut notes)?);
         verdict = verdict.max(
             facts
                 .shared
-                .verdict_with_notes(self.is_to_be_verified()?, &mut notes)?,
+                .verdict_from_verify_and_deleted_tenants(self.is_to_be_verified()?, &mut notes)?,
         );
         if facts.is_switched() == Some(true) {
-            notes.extend(self.target.new_alias_warning()?);
+            notes.extend(self.target.warning_that_old_aliases_stay_on_source()?);
         }
         Ok(Summary {
             verdict,
@@ -235,7 +239,7 @@ impl CollectionCopy<'_> {
         }
         if facts.is_switched() == Some(false) {
             let remedy = match facts.changes()?.removed {
-                _ if !self.target.is_searchable()? => "copy to a new collection",
+                _ if !self.target.has_passed_search_check()? => "copy to a new collection",
                 _ if !self.lost_anyway(job, facts)?.is_empty() => {
                     "check what was left out, then copy again or switch the alias yourself"
                 }

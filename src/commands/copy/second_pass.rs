@@ -46,7 +46,7 @@ impl<'a> CollectionCopy<'a> {
             target.rules.may_overwrite_existing(),
         );
         JobFolder::sync_names(&path)?;
-        Ok(sink.reporting_unwritten_to(move |keys| {
+        Ok(sink.with_callback_for_unwritten_keys(move |keys| {
             if overwrites {
                 // The target has the version of the source only once the second pass has read the object, too.
                 versions.set(keys, Version::Uncertain)?;
@@ -95,7 +95,10 @@ impl<'a> CollectionCopy<'a> {
                 let left = left.transpose()?.unwrap_or_default();
                 let outcome = |key| {
                     let is_rejected = rejected.contains(key);
-                    FirstPassOutcome::from_flags(!is_rejected && !left.contains(key), is_rejected)
+                    FirstPassOutcome::from_written_and_rejected_flags(
+                        !is_rejected && !left.contains(key),
+                        is_rejected,
+                    )
                 };
                 Ok(page.keys.iter().map(outcome).collect())
             }),

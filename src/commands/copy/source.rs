@@ -7,7 +7,7 @@ use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::Handle;
 use crate::commands::live::tenants::activation::ActivatingSource;
 use crate::commands::live::tenants::inactive::InactiveTenants;
-use crate::commands::receiver::ExistingObjects;
+use crate::commands::receiver::TargetObjectReader;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane};
 use crate::model::{Key, Times};
@@ -74,7 +74,7 @@ pub(super) enum OnRead {
     RecordLeft(VersionRecorder, Arc<Versions>),
     /// An earlier release has kept existing objects without a record, so the target tells which ones. They appear without
     /// properties. An object that lacks only its references was either written or rejected.
-    HideKept(Box<ExistingObjects>, Arc<InactiveTenants>),
+    HideKept(Box<TargetObjectReader>, Arc<InactiveTenants>),
     Nothing,
 }
 
@@ -98,7 +98,7 @@ impl PassSource {
             }
             OnRead::HideKept(existing, inactive) => {
                 let tenants = Vec::from_iter(page.keys.iter().map(|key| key.tenant.clone()));
-                let _in_use = Box::pin(inactive.activate(&tenants))
+                let _in_use = Box::pin(inactive.activate_and_hold_tenants(&tenants))
                     .await
                     .map_err(of_target)?;
                 let lacking = Box::pin(existing.keys_lacking_references(&page)).await;

@@ -68,7 +68,9 @@ impl CollectionCopy<'_> {
         );
         let (mut needed, is_move) = (self.request.in_target(&found.active), self.is_move()?);
         needed.retain(|it| is_move || !inactive.is_borrowed(it));
-        inactive.keep_active(&Vec::from_iter(needed)).await?;
+        inactive
+            .activate_for_rest_of_job(&Vec::from_iter(needed))
+            .await?;
         Ok(found)
     }
 

@@ -7,7 +7,7 @@ use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::live::indexes::{FillProgress, SourceTraining};
 use crate::commands::live::quantizers;
-use crate::commands::receiver::TrainingLikeness;
+use crate::commands::receiver::QuantizerLikenessToSource;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::Job;
@@ -29,14 +29,14 @@ impl CollectionCopy<'_> {
         Ok(Box::new(move || {
             let states = quantizers::recorded_training_states(&folder, &name, &tenants)?;
             let states = in_target.iter().cloned().zip(states.into_values());
-            Ok(meaning.adapt_source_training(Training::of(states.collect())))
+            Ok(meaning.part_of_source_training_that_applies(Training::of(states.collect())))
         }))
     }
 
-    fn training_in_target(&self) -> Result<TrainingLikeness> {
+    fn training_in_target(&self) -> Result<QuantizerLikenessToSource> {
         let is_selection = self.request.subset.selects_objects();
         self.target
-            .training_likeness_to_source(&self.source_definition, is_selection)
+            .compare_quantizers_with_source(&self.source_definition, is_selection)
     }
 
     /// Makes the sink of the first pass train.
@@ -54,7 +54,7 @@ impl CollectionCopy<'_> {
             self.source_training(facts)?,
         );
         self.target
-            .wrap_sink_with_training(sink, job, made, source, &totals)
+            .wrap_sink_to_train_and_activate_tenants(sink, job, made, source, &totals)
     }
 
     /// Trains those of these tenants of a standby that the source has trained since. They must be active at both ends.
@@ -72,8 +72,9 @@ impl CollectionCopy<'_> {
         let states: BTreeMap<Tenant, Option<bool>> = states.await?;
         let source = self
             .training_in_target()?
-            .adapt_source_training(Training::of(states));
-        let outcome = trainer.train(&source, Some(&tenants), FillProgress::Earlier);
+            .part_of_source_training_that_applies(Training::of(states));
+        let outcome =
+            trainer.train_tenants_that_are_due(&source, Some(&tenants), FillProgress::Earlier);
         for note in Box::pin(outcome).await?.notes {
             self.session.reporter.event(&Event::Note(&note));
         }

@@ -27,7 +27,7 @@ pub(super) fn known(earlier: &Earlier, requests: &[CopyOptions]) -> Result<Vec<R
     let owed = earlier.folder.obligations()?;
     let known = |request: &CopyOptions| {
         Ok(RecordedEnds {
-            is_claimed: CreatedCollection::creation_obligation(&owed, &request.name).is_some(),
+            is_claimed: CreatedCollection::find_record_of_creation(&owed, &request.name).is_some(),
             activated: earlier.activated(&request.collection)?,
             definition: definitions.next().map(Definition::parse).transpose()?,
         })
@@ -146,7 +146,9 @@ pub(super) async fn recognise_targets(
     // The record of a standby identifies it.
     for planned in group.iter().filter(|it| !it.is_standby) {
         let holds_nothing_of_others = async |found: &Definition| {
-            let live = planned.target.collection_handle(session, found);
+            let live = planned
+                .target
+                .handle_for_existing_collection(session, found);
             holds_only_unfinished_batches(&live, &earlier.folder, planned.target.member).await
         };
 

@@ -46,7 +46,7 @@ impl Copy<'_> {
     async fn run_stage(&self, stage: Stage, job: &Job, facts: &mut CopyFacts) -> Result<()> {
         let mut group = self
             .receiver
-            .begin_stage(stage, job, &mut facts.members)
+            .prepare_stage_and_list_its_collections(stage, job, &mut facts.members)
             .await?;
         group.retain(|(_, facts)| !facts.is_source_deleted);
         match stage {
@@ -80,7 +80,7 @@ impl Copy<'_> {
             | Stage::Release
             | Stage::Switch => {
                 self.receiver
-                    .run_stage_for_each_member(stage, job, group)
+                    .run_stage_for_each_collection(stage, job, group)
                     .await?
             }
         }
@@ -168,7 +168,7 @@ impl Verb for Copy<'_> {
     }
 
     fn passes(&self) -> Vec<Pass> {
-        self.receiver.passes()
+        self.receiver.passes_that_job_needs()
     }
 
     fn members(&self) -> u32 {
@@ -179,7 +179,7 @@ impl Verb for Copy<'_> {
         if self.moves_together {
             return (0..self.members()).filter(|it| *it != member).collect();
         }
-        self.receiver.members_referring_to(member)
+        self.receiver.collections_that_refer_to_member(member)
     }
 
     async fn run(&self, stage: Stage, job: &Job, mut facts: CopyFacts) -> Result<CopyFacts> {
@@ -205,7 +205,10 @@ impl Verb for Copy<'_> {
     }
 
     async fn ends(&self, pass: Pass, job: &Job, facts: &CopyFacts) -> Result<Ends> {
-        let open = self.receiver.begin_pass(pass, job, &facts.members).await?;
+        let open = self
+            .receiver
+            .prepare_pass_and_list_its_collections(pass, job, &facts.members)
+            .await?;
         if pass == Pass::Objects {
             let mut ends = Vec::new();
             for (member, facts) in &open {
@@ -239,7 +242,7 @@ impl Verb for Copy<'_> {
         };
         // The result is the same each time it is computed.
         let _ = self.judged.set(all);
-        Ok(self.receiver.summary(tally))
+        Ok(self.receiver.job_summary_from_finished_collections(tally))
     }
 }
 

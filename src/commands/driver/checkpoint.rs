@@ -53,7 +53,7 @@ impl Cipher for IndexKeyCipher {
 /// Lets the checkpoint decrypt encrypted jobs, and makes it encrypt all that it writes with the `--index-key` in
 /// `file`, if there is one. `starts_jobs` is true for a process that starts jobs, which can do without the finished
 /// jobs of a key that was replaced.
-pub(crate) fn use_index_key(
+pub(crate) fn set_checkpoint_encryption_key(
     checkpoint: &Checkpoint,
     file: Option<&Path>,
     starts_jobs: bool,
@@ -78,7 +78,10 @@ pub(crate) fn use_index_key(
 /// Gives the checkpoint the protection that the request asks for its archives, as far as possible. The checkpoint
 /// becomes append-only if it lies at an append-only destination, and the user is warned if the archives are encrypted
 /// but the checkpoint is not.
-pub(crate) fn protect_like_archives(session: &Session, request: &Request) -> Result<()> {
+pub(crate) fn set_append_only_and_warn_if_unencrypted(
+    session: &Session,
+    request: &Request,
+) -> Result<()> {
     let Some(checkpoint) = session.state.checkpoint() else {
         return Ok(());
     };
@@ -136,7 +139,10 @@ pub(crate) fn fetch_checkpoint_logs(
 /// Returns `server` with a check before each write that this process still holds its leases at the checkpoint. Also
 /// gives the checkpoint this process's retry policy, its write timeout and a way to stop it. Without a checkpoint, the
 /// server is returned unchanged.
-pub(crate) fn server_with_lease_check(session: &Session, server: &Server) -> Result<Server> {
+pub(crate) fn server_checking_lease_before_writes(
+    session: &Session,
+    server: &Server,
+) -> Result<Server> {
     let Some(checkpoint) = session.state.checkpoint().cloned() else {
         return Ok(server.clone());
     };
@@ -159,7 +165,7 @@ pub(crate) fn server_with_lease_check(session: &Session, server: &Server) -> Res
         Err(error) if error.kind() == Kind::Exhausted => Err(Error::transient(error.message())),
         checked => checked,
     };
-    Ok(server.with_write_gate(Arc::new(gate)))
+    Ok(server.with_check_before_each_write(Arc::new(gate)))
 }
 
 /// Takes ownership of a checkpoint log from whichever process holds it, and waits until that process can no longer
@@ -227,7 +233,7 @@ pub(crate) fn job_in_use_error(what: &str, holder: &Holder) -> Error {
 
 /// Replaces `error` by its real cause, if another process has taken the job over or the checkpoint's store is lost.
 /// Both show up as other errors, such as an interruption. Any other error is returned unchanged.
-pub(crate) fn replace_error_by_takeover(session: &Session, error: Error) -> Error {
+pub(crate) fn replace_error_if_job_ownership_lost(session: &Session, error: Error) -> Error {
     // A process that was suspended may fail on its successor's changes before it notices the takeover, so the store is
     // asked.
     let is_stop = matches!(error.kind(), Kind::Interrupted | Kind::Exhausted);

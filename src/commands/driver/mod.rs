@@ -187,8 +187,8 @@ impl<'a> Driver<'a> {
     /// Locks and plans the operation, and then runs it as a new job or resumes its unfinished job.
     pub async fn plan_and_run<O: Operation>(&self, operation: &mut O) -> Result<Outcome> {
         let _claim = self.session.lock_source_and_target(operation.job_key())?;
-        let _hold = self.acquire_job_at_checkpoint(operation).await?;
-        let earlier = self.find_earlier_job(operation);
+        let _hold = self.take_ownership_of_checkpoint_log(operation).await?;
+        let earlier = self.find_and_lock_unfinished_job(operation);
         let unfinished = earlier.iter().flatten().find(|it| it.may_have_written());
         let unfinished = unfinished.map(|it| it.state.job.clone());
         let mut attempted = Vec::new();
@@ -207,7 +207,7 @@ impl<'a> Driver<'a> {
                 }
                 _ => error,
             };
-            checkpoint::replace_error_by_takeover(self.session, error)
+            checkpoint::replace_error_if_job_ownership_lost(self.session, error)
         })
     }
 
@@ -215,7 +215,7 @@ impl<'a> Driver<'a> {
     /// command that would be refused anyway fails first, so that it takes the job from nobody.
     ///
     /// Returns `None` without a checkpoint, in a dry run, and if this process already holds the log.
-    async fn acquire_job_at_checkpoint<O: Operation>(
+    async fn take_ownership_of_checkpoint_log<O: Operation>(
         &self,
         operation: &mut O,
     ) -> Result<Option<Hold>> {
@@ -299,7 +299,7 @@ impl<'a> Driver<'a> {
             && let Some(outcome) =
                 Box::pin(operation.outcome_if_already_done(&plan, &finished)).await?
         {
-            return self.add_roles_and_users().await.map(|()| outcome);
+            return self.add_roles_and_users_to_target().await.map(|()| outcome);
         }
         if session.is_dry_run {
             Box::pin(operation.dry_run(&plan, earlier.as_ref())).await?;
@@ -317,9 +317,12 @@ impl<'a> Driver<'a> {
         }
         let claimed = match earlier {
             Some(earlier) if earlier.continues() => {
-                self.resume_earlier_job(operation.options_to_record(), earlier)?
+                self.reopen_unfinished_job_for_resume(operation.options_to_record(), earlier)?
             }
-            earlier => Box::pin(self.start_new_job(operation, &mut plan, earlier)).await?,
+            earlier => {
+                Box::pin(self.create_job_replacing_unfinished_one(operation, &mut plan, earlier))
+                    .await?
+            }
         };
         attempted.push(claimed.state.job.clone());
         match (
@@ -329,13 +332,13 @@ impl<'a> Driver<'a> {
             (Err(error), Some(access)) => Err(access.explain(error)),
             (Err(error), None) => Err(error),
             // Most jobs have already added the roles and users before their first object.
-            (Ok(outcome), _) => self.add_roles_and_users().await.map(|()| outcome),
+            (Ok(outcome), _) => self.add_roles_and_users_to_target().await.map(|()| outcome),
         }
     }
 
     /// Finds and locks the unfinished job with the operation's source and target. If a restart was interrupted after it
     /// had created its new job, two such jobs exist, and the replaced one is deleted first.
-    fn find_earlier_job(&self, operation: &impl Operation) -> Result<Option<Earlier>> {
+    fn find_and_lock_unfinished_job(&self, operation: &impl Operation) -> Result<Option<Earlier>> {
         let session = self.session;
         let key = operation.job_key();
         let found = Earlier::find(session, key, self.unfinished)?;
@@ -361,7 +364,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Adds the requested roles and users to the target server. Does nothing in a dry run.
-    async fn add_roles_and_users(&self) -> Result<()> {
+    async fn add_roles_and_users_to_target(&self) -> Result<()> {
         match self.access.filter(|_| !self.session.is_dry_run) {
             Some(access) => access.apply().await,
             None => Ok(()),
@@ -432,10 +435,10 @@ impl<'a> Driver<'a> {
 
     /// Opens the journal of the unfinished job, and counts the resume in the job's state. The request of the current
     /// command replaces the one that the job had recorded.
-    fn resume_earlier_job(&self, work: Work, earlier: Earlier) -> Result<ClaimedJob> {
+    fn reopen_unfinished_job_for_resume(&self, work: Work, earlier: Earlier) -> Result<ClaimedJob> {
         let folder = earlier.folder;
         let opened = folder.open_store()?;
-        self.save_request(work, &folder)?;
+        self.save_request_in_job_folder(work, &folder)?;
         if JOURNAL_LOST.is_in(&earlier.state) && opened.store.last_number() == 0 {
             self.session.warn(&format!(
                 "the journal of job {} is from an earlier release; its work is repeated",
@@ -445,7 +448,7 @@ impl<'a> Driver<'a> {
         let runs = RESUME_COUNT.of(&folder.state()?)?.unwrap_or(0) + 1;
         let state = folder.update_state(|state| {
             RESUME_COUNT.set(state, &runs);
-            self.note_run_and_index_wait(state);
+            self.record_run_id_and_no_index_wait_flag(state);
         })?;
         Ok(ClaimedJob {
             folder,
@@ -458,7 +461,7 @@ impl<'a> Driver<'a> {
     /// Creates a new job. An earlier, unfinished job is undone and deleted. The new job inherits its doubts, its record
     /// of inactive tenants, and those of its obligations that the operation takes over. Fails if the earlier job is
     /// partitioned and its shares are planned.
-    async fn start_new_job<O: Operation>(
+    async fn create_job_replacing_unfinished_one<O: Operation>(
         &self,
         operation: &O,
         plan: &mut O::Plan,
@@ -475,7 +478,7 @@ impl<'a> Driver<'a> {
             .await?;
         let inherited = earlier
             .as_ref()
-            .map(inheritance::inherited_files)
+            .map(inheritance::read_files_inherited_from_earlier_job)
             .transpose()?;
         let discard = |earlier: Earlier| {
             for owed in earlier.folder.obligations()? {
@@ -483,7 +486,8 @@ impl<'a> Driver<'a> {
                     earlier.folder.discharge(&owed)?;
                 }
             }
-            operation.delete_earlier_job(into_unshared_folder(earlier.folder)?, &earlier.state)
+            operation
+                .delete_earlier_job(take_job_folder_out_of_arc(earlier.folder)?, &earlier.state)
         };
         // What the new job inherits must be recorded in one of the two jobs at all times, so a job with such records is
         // deleted only after the new one exists. Any other job is deleted first, because its files may fill the disk.
@@ -504,7 +508,7 @@ impl<'a> Driver<'a> {
             taken_over: &taken_over,
             replaced: earlier.as_ref().map(|it| it.state.job.to_string()),
             inherited,
-            ..self.new_job(operation.options_to_record())
+            ..self.describe_job_to_create(operation.options_to_record())
         };
         let claimed = operation.create_job(plan, new).await?;
         earlier.map_or(Ok(()), discard)?;
@@ -513,7 +517,7 @@ impl<'a> Driver<'a> {
 
     /// Describes a job that is about to be created with the options `work`, and that inherits nothing from an earlier
     /// job.
-    pub fn new_job(&self, work: Work) -> NewJob<'_> {
+    pub fn describe_job_to_create(&self, work: Work) -> NewJob<'_> {
         NewJob {
             driver: self,
             work,
@@ -525,7 +529,7 @@ impl<'a> Driver<'a> {
 
     /// Saves the request in the job's folder, with `work` as its options. A job that is a step of a larger operation
     /// saves the options of that operation instead.
-    fn save_request(&self, work: Work, folder: &JobFolder) -> Result<()> {
+    fn save_request_in_job_folder(&self, work: Work, folder: &JobFolder) -> Result<()> {
         let work = self.enclosing_work.clone().unwrap_or(work);
         self.request
             .save(work, |name, bytes| folder.save(name, bytes))
@@ -533,7 +537,7 @@ impl<'a> Driver<'a> {
 
     /// Records in a job's state which run the job belongs to, and whether the current command has
     /// `--no-wait-for-index`.
-    fn note_run_and_index_wait(&self, state: &mut State) {
+    fn record_run_id_and_no_index_wait_flag(&self, state: &mut State) {
         SKIPS_INDEX_WAIT.remove(state);
         if self.request.limits.skips_index_wait && self.request.work.may_skip_index_wait() {
             SKIPS_INDEX_WAIT.set(state, &true);
@@ -575,7 +579,7 @@ impl NewJob<'_> {
         let note = |state: &mut State| {
             state.reached.clone_from(&session.reached);
             LOCAL_START_TIME.set(state, &jiff::Timestamp::now().as_millisecond());
-            self.driver.note_run_and_index_wait(state);
+            self.driver.record_run_id_and_no_index_wait_flag(state);
             if let Some(partition) = &self.driver.request.partition {
                 RUN_ID.set(state, &partition.run_id);
                 SHARES.set(state, &partition.count);
@@ -591,7 +595,7 @@ impl NewJob<'_> {
         let folder = session
             .state
             .create_noting(&spec, session.store, note, |folder| {
-                self.driver.save_request(self.work, folder)?;
+                self.driver.save_request_in_job_folder(self.work, folder)?;
                 for owed in self.taken_over {
                     folder.save_obligation(owed)?;
                 }
@@ -618,7 +622,7 @@ pub(crate) fn starting_over_message(job: &State) -> String {
 
 /// Takes a job's folder out of its `Arc`, so that the job can be deleted. Fails if another part of this process still
 /// uses the folder.
-pub(super) fn into_unshared_folder(folder: Arc<JobFolder>) -> Result<JobFolder> {
+pub(super) fn take_job_folder_out_of_arc(folder: Arc<JobFolder>) -> Result<JobFolder> {
     Arc::try_unwrap(folder)
         .map_err(|folder| Error::new(Kind::Locked, format!("job {} is still in use", folder.id())))
 }

@@ -20,7 +20,7 @@ use crate::commands::session::Session;
 use crate::commands::session::notes::RESUME_COUNT;
 use crate::commands::session::server::Server;
 use crate::commands::session::shares::{
-    JOINED, JobPart, PLANNED, RUN_ID, SHARE, SHARE_DONE, SHARES,
+    JOINED, PLANNED, PartOfPartitionedJob, RUN_ID, SHARE, SHARE_DONE, SHARES,
 };
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind, Lane, Tally};
@@ -34,22 +34,22 @@ const PARTITIONED_FOLDER: &str = "partitioned";
 
 /// The name of the checkpoint log that holds the whole partitioned job with this `--run-id`, as opposed to the logs of
 /// its shares.
-pub(crate) fn whole_job_log_name(run_id: &str) -> String {
+pub(crate) fn log_name_of_whole_partitioned_job(run_id: &str) -> String {
     format!("{PARTITIONED_FOLDER}/{run_id}/whole")
 }
 
 /// The names of the logs of all partitioned jobs at the checkpoint, without the logs of their shares.
-pub(crate) fn list_whole_job_logs(checkpoint: &Checkpoint) -> Result<Vec<String>> {
+pub(crate) fn list_logs_of_partitioned_jobs(checkpoint: &Checkpoint) -> Result<Vec<String>> {
     let listed = checkpoint.storage().list(PARTITIONED_FOLDER)?;
     Ok(listed
         .iter()
-        .map(|(name, _)| whole_job_log_name(name))
+        .map(|(name, _)| log_name_of_whole_partitioned_job(name))
         .collect())
 }
 
 /// Deletes the fetched checkpoint logs that no longer hold a job. For a partitioned job, the logs of its shares are
 /// deleted too.
-pub(crate) fn delete_empty_logs(checkpoint: &Checkpoint) -> Result<()> {
+pub(crate) fn delete_checkpoint_logs_without_jobs(checkpoint: &Checkpoint) -> Result<()> {
     let delete = |log: &String| {
         let folder = log.strip_suffix("/whole").unwrap_or(log);
         checkpoint.storage().remove(folder)
@@ -59,7 +59,7 @@ pub(crate) fn delete_empty_logs(checkpoint: &Checkpoint) -> Result<()> {
 
 /// The shares of one partitioned job, as they are stored at its checkpoint. A share is the part of the job that one
 /// process carries out.
-pub(crate) struct Shares<'a> {
+pub(crate) struct PartitionedJobShares<'a> {
     checkpoint: &'a Checkpoint,
     /// The value of `--run-id`, which all processes of the job have in common.
     pub run_id: String,
@@ -68,11 +68,11 @@ pub(crate) struct Shares<'a> {
     job: JobId,
 }
 
-impl<'a> Shares<'a> {
+impl<'a> PartitionedJobShares<'a> {
     /// The shares of `job` at the checkpoint; `None` if the job is not partitioned.
     pub fn of_job(checkpoint: &'a Checkpoint, job: &State) -> Result<Option<Self>> {
         let noted = RUN_ID.of(job)?.zip(SHARES.of(job)?);
-        Ok(noted.map(|(run_id, count)| Shares {
+        Ok(noted.map(|(run_id, count)| PartitionedJobShares {
             checkpoint,
             run_id,
             count,
@@ -81,48 +81,49 @@ impl<'a> Shares<'a> {
     }
 
     /// The storage key of `name` in the checkpoint folder that holds the shares of this job.
-    fn storage_key(&self, name: &str) -> String {
+    fn path_in_checkpoint_shares_folder(&self, name: &str) -> String {
         format!("{PARTITIONED_FOLDER}/{}/{}/{name}", self.run_id, self.job)
     }
 
     /// The name of the checkpoint log of the share with the number `index`.
-    pub fn log_name(&self, index: u32) -> String {
-        self.storage_key(&format!("share-{index}"))
+    pub fn checkpoint_log_name_of_share(&self, index: u32) -> String {
+        self.path_in_checkpoint_shares_folder(&format!("share-{index}"))
     }
 
     /// Lists a subfolder of the job's folder at the checkpoint, and returns the share numbers in the names that consist
     /// of `prefix` and a number. An empty `folder` means the job's folder itself.
-    fn list_share_numbers(&self, folder: &str, prefix: &str) -> Result<BTreeSet<u32>> {
-        let key = self.storage_key(folder);
+    fn list_share_numbers_in_folder(&self, folder: &str, prefix: &str) -> Result<BTreeSet<u32>> {
+        let key = self.path_in_checkpoint_shares_folder(folder);
         let listed = self.checkpoint.storage().list(key.trim_end_matches('/'))?;
         let number = |(name, _): &(String, u64)| name.strip_prefix(prefix)?.parse().ok();
         Ok(listed.iter().filter_map(number).collect())
     }
 
     /// The numbers of the shares that are not yet marked as done at the checkpoint.
-    pub fn unfinished_indexes(&self) -> Result<Vec<u32>> {
-        let done = self.list_share_numbers("done", "")?;
+    pub fn numbers_of_unfinished_shares(&self) -> Result<Vec<u32>> {
+        let done = self.list_share_numbers_in_folder("done", "")?;
         Ok((0..self.count).filter(|it| !done.contains(it)).collect())
     }
 
     /// Marks a share as committed, by creating the object `done/<index>` at the checkpoint. The mark is only a summary:
     /// the share's own log has the proof.
-    pub fn mark_done(&self, index: u32) -> Result<()> {
+    pub fn mark_share_done_at_checkpoint(&self, index: u32) -> Result<()> {
         let storage = self.checkpoint.storage();
-        storage.make_folder(&self.storage_key("done"))?;
-        let key = self.storage_key(&format!("done/{index}"));
+        storage.make_folder(&self.path_in_checkpoint_shares_folder("done"))?;
+        let key = self.path_in_checkpoint_shares_folder(&format!("done/{index}"));
         storage.create(&key, b"").map(drop)
     }
 
     /// Reads what the log of the share with the number `index` records about that share; `None` if the share has not
     /// begun.
     pub fn read_share_record(&self, index: u32) -> Result<Option<ShareRecord<'a>>> {
-        self.checkpoint.share(&self.log_name(index))
+        self.checkpoint
+            .share(&self.checkpoint_log_name_of_share(index))
     }
 
     /// Takes a snapshot of the whole job, from which each share starts. It omits the archive's working files that only
     /// the end of the job reads. The log of the whole job must be in focus.
-    pub fn snapshot_whole_job(&self) -> Seed {
+    pub fn snapshot_job_as_seed_for_shares(&self) -> Seed {
         let skipped = Workspace::lists_for_the_end().map(|name| format!("archive/{name}"));
         self.checkpoint.seed(&skipped)
     }
@@ -130,36 +131,37 @@ impl<'a> Shares<'a> {
     /// Starts the share with the number `index` as a copy of `seed`, the snapshot of the whole job. The share's log
     /// must be in focus, and held by this process.
     pub fn begin_share(&self, index: u32, seed: &Seed) -> Result<()> {
-        self.checkpoint.branch(&self.log_name(index), seed, || {
-            let folder = &StateDir::look(self.checkpoint.path()).open_job(&self.job)?;
-            // The obligations stay with the whole job, so the share drops its copies of them.
-            for owed in folder.obligations()? {
-                folder.discharge(&owed)?;
-            }
-            let state = folder.update_state(|state| {
-                SHARE.set(state, &index);
-                (state.total, state.stopped) = (None, None);
-            })?;
-            // Other shares may overwrite the witness objects, which gives them new times.
-            for name in restore_target_collections(&state)? {
-                let mut marks = Marks::read(folder, &state, &name)?;
-                marks.witnesses.clear();
-                marks.save(folder)?;
-            }
-            Ok(())
-        })
+        self.checkpoint
+            .branch(&self.checkpoint_log_name_of_share(index), seed, || {
+                let folder = &StateDir::look(self.checkpoint.path()).open_job(&self.job)?;
+                // The obligations stay with the whole job, so the share drops its copies of them.
+                for owed in folder.obligations()? {
+                    folder.discharge(&owed)?;
+                }
+                let state = folder.update_state(|state| {
+                    SHARE.set(state, &index);
+                    (state.total, state.stopped) = (None, None);
+                })?;
+                // Other shares may overwrite the witness objects, which gives them new times.
+                for name in target_collections_of_restore_job(&state)? {
+                    let mut marks = Marks::read(folder, &state, &name)?;
+                    marks.witnesses.clear();
+                    marks.save(folder)?;
+                }
+                Ok(())
+            })
     }
 
     /// Adds the batches, notes and witnesses of all shares to the whole job, whose log must be in focus and held by
     /// this process. Fails if a share is not finished. Safe to repeat.
-    pub fn join_into_whole_job(&self, session: &Session) -> Result<()> {
+    pub fn merge_share_results_into_whole_job(&self, session: &Session) -> Result<()> {
         let folder = session.state.open_job(&self.job)?;
         let before = folder.state()?;
         if JOINED.is_in(&before) {
             return Ok(());
         }
         let opened = folder.open_store()?;
-        let names = restore_target_collections(&before)?;
+        let names = target_collections_of_restore_job(&before)?;
         let mut store = opened.store;
         let mut job = opened.job;
         let mut after = before.clone();
@@ -169,12 +171,14 @@ impl<'a> Shares<'a> {
             let share = self
                 .read_share_record(index)?
                 .filter(|it| SHARE_DONE.is_in(&it.state));
-            let share = share.ok_or_else(|| self.lost_share_error(index))?;
-            let part = JobPart::from_state(&share.state)?;
+            let share = share.ok_or_else(|| self.done_share_missing_from_log_error(index))?;
+            let part = PartOfPartitionedJob::from_job_state(&share.state)?;
             let count = self.count;
-            let is_in_share = |lane: &Lane| JobPart::Share { index, count }.owns_lane(lane.id);
-            if !matches!(part, Some(JobPart::Share { index: own, .. }) if own == index) {
-                return Err(self.lost_share_error(index));
+            let is_in_share =
+                |lane: &Lane| PartOfPartitionedJob::Share { index, count }.owns_lane(lane.id);
+            if !matches!(part, Some(PartOfPartitionedJob::Share { index: own, .. }) if own == index)
+            {
+                return Err(self.done_share_missing_from_log_error(index));
             }
             if job.open_lanes().any(is_in_share) {
                 job = share.add_to(&folder, &mut *store, job)?;
@@ -190,7 +194,7 @@ impl<'a> Shares<'a> {
             }
         }
         if let Some(lane) = job.open_lanes().next() {
-            return Err(self.lost_share_error(lane.id % self.count));
+            return Err(self.done_share_missing_from_log_error(lane.id % self.count));
         }
         for (name, all) in names.iter().zip(witnesses).filter(|it| !it.1.is_empty()) {
             let mut marks = Marks::read(&folder, &before, name)?;
@@ -208,14 +212,14 @@ impl<'a> Shares<'a> {
 
     /// The error for a share that is marked as done, although its log at the checkpoint does not hold the finished
     /// share.
-    fn lost_share_error(&self, index: u32) -> Error {
+    fn done_share_missing_from_log_error(&self, index: u32) -> Error {
         let storage = self.checkpoint.storage();
-        let log = self.log_name(index);
+        let log = self.checkpoint_log_name_of_share(index);
         let message = format!(
             "share {index} is marked as done, but `{}` does not hold it",
             storage.path(&log).display()
         );
-        let mark = storage.path(&self.storage_key(&format!("done/{index}")));
+        let mark = storage.path(&self.path_in_checkpoint_shares_folder(&format!("done/{index}")));
         Error::new(Kind::JournalDamaged, message).with_hint(format!(
             "delete that folder and `{}`, then run the task of that share again",
             mark.display()
@@ -224,25 +228,32 @@ impl<'a> Shares<'a> {
 
     /// Deletes the data files of all shares from the checkpoint, after the partitioned job has ended. The last record
     /// of each share's log stays, because it stops processes that start late.
-    pub fn delete_data_files(&self) {
-        for index in self.list_share_numbers("", "share-").unwrap_or_default() {
+    pub fn delete_share_data_from_checkpoint(&self) {
+        for index in self
+            .list_share_numbers_in_folder("", "share-")
+            .unwrap_or_default()
+        {
             // A failure is ignored: the files only take up space until `jobs prune`.
-            let data = format!("{}/data", self.log_name(index));
+            let data = format!("{}/data", self.checkpoint_log_name_of_share(index));
             let _ = self.checkpoint.discard(&data);
         }
     }
 
     /// Takes over the shares that have begun and are not done, which stops their processes, and undoes their temporary
     /// changes on the server. Afterwards the log of the whole job is in focus again.
-    pub async fn cancel_unfinished(&self, session: &Session, server: &Server) -> Result<()> {
-        let begun = self.list_share_numbers("", "share-")?;
+    pub async fn stop_unfinished_shares_and_undo_changes(
+        &self,
+        session: &Session,
+        server: &Server,
+    ) -> Result<()> {
+        let begun = self.list_share_numbers_in_folder("", "share-")?;
         let checkpoint = self.checkpoint;
         for index in self
-            .unfinished_indexes()?
+            .numbers_of_unfinished_shares()?
             .into_iter()
             .filter(|it| begun.contains(it))
         {
-            let log = self.log_name(index);
+            let log = self.checkpoint_log_name_of_share(index);
             checkpoint.focus(&log)?;
             let _hold = take_over_log(session, checkpoint, &log).await?;
             // A share that was killed as it began has no folder.
@@ -257,12 +268,12 @@ impl<'a> Shares<'a> {
                     .await?;
             }
         }
-        checkpoint.focus(&whole_job_log_name(&self.run_id))
+        checkpoint.focus(&log_name_of_whole_partitioned_job(&self.run_id))
     }
 }
 
 /// The collections that a restore job writes to. Empty for every other kind of job.
-fn restore_target_collections(state: &State) -> Result<Vec<CollectionName>> {
+fn target_collections_of_restore_job(state: &State) -> Result<Vec<CollectionName>> {
     let identity = &state.spec.identity;
     let names = identity
         .targets()
@@ -282,7 +293,9 @@ pub(crate) fn sum_up_share_progress(
     let states = local.jobs()?.into_iter().filter_map(|it| it.state.ok());
     for whole in states.filter(|it| only.is_none_or(|id| *id == it.job)) {
         let is_in_shares = PLANNED.is_in(&whole) && !JOINED.is_in(&whole);
-        let Some(shares) = Shares::of_job(checkpoint, &whole)?.filter(|_| is_in_shares) else {
+        let Some(shares) =
+            PartitionedJobShares::of_job(checkpoint, &whole)?.filter(|_| is_in_shares)
+        else {
             checkpoint.note_sharer(&whole.job, None);
             continue;
         };
@@ -291,7 +304,7 @@ pub(crate) fn sum_up_share_progress(
         let mut done = 0;
         let mut running = 0;
         let mut holder = None;
-        for index in shares.list_share_numbers("", "share-")? {
+        for index in shares.list_share_numbers_in_folder("", "share-")? {
             let Some(share) = shares.read_share_record(index)? else {
                 continue;
             };

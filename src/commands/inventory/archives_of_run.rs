@@ -116,7 +116,7 @@ impl<'a> Chooser<'a> {
         }
         let has_most = |run: &&&RunRecord| {
             last.iter()
-                .all(|other| run.covers_collections_of(other, is_wanted))
+                .all(|other| run.covers_collections_of_other_run(other, is_wanted))
         };
         let chosen = last.iter().find(has_most);
         let chosen = chosen.or_else(|| last.iter().find(|it| it.selector.all));
@@ -128,7 +128,10 @@ impl<'a> Chooser<'a> {
                 newest.selector
             ));
         }
-        if let Some(run) = open.first().filter(|it| it.sort_key() > chosen.sort_key()) {
+        if let Some(run) = open
+            .first()
+            .filter(|it| it.chronological_sort_key() > chosen.chronological_sort_key())
+        {
             let why = self.until.map_or("has not ended".to_owned(), |it| {
                 format!("had not ended at {it}")
             });
@@ -150,8 +153,8 @@ impl<'a> Chooser<'a> {
             .map(|it| it.selected_collections(&self.selector));
         let last = selected.and_then(|it| it.first()?.1.newest);
         last.is_some_and(|at| {
-            self.holdings.timeline.run_that_made(at).is_none()
-                && self.holdings.entry(at).timestamp > run.started
+            self.holdings.timeline.run_that_made_archive(at).is_none()
+                && self.holdings.entry_of_archive(at).timestamp > run.started
         })
     }
 
@@ -242,7 +245,7 @@ impl<'a> Chooser<'a> {
     ) -> Error {
         let (mut reasons, mut remedies, mut flags) = (Vec::new(), Vec::new(), String::new());
         // The nearest archive may be later than the time that was asked for.
-        let choice = catalog::choose(&self.stock.holdings, &run.cluster);
+        let choice = catalog::choose_archives_to_restore(&self.stock.holdings, &run.cluster);
         let mut can_be_filled = has_others;
         for (member, remains) in gaps {
             let (name, code) = (&member.name, member.exit_code.filter(|code| *code != 0));
@@ -252,7 +255,7 @@ impl<'a> Chooser<'a> {
                 remains.name(),
                 code.unwrap_or_default()
             ));
-            match nearest(&choice, run, name).map(|at| choice.holdings.entry(at)) {
+            match nearest(&choice, run, name).map(|at| choice.holdings.entry_of_archive(at)) {
                 Some(entry) => {
                     remedies.push(format!("`{name}` as of {}", minute(entry.timestamp)));
                     flags += &use_archive(&self.stock.storage.path(&entry.file));
@@ -293,7 +296,7 @@ fn nearest(choice: &Choice<'_>, run: &RunRecord, name: &str) -> Option<usize> {
         .position(|it| it.started > run.started && it.find_collection(name).is_some());
     let is_in_time = |at: &usize| {
         run.end
-            .is_none_or(|end| holdings.entry(*at).timestamp <= end.time)
+            .is_none_or(|end| holdings.entry_of_archive(*at).timestamp <= end.time)
             && next.is_none_or(|next| holdings.timeline.is_archive_older_than_run(*at, next))
     };
     let all = choice.archives_by_name_or_alias(name);

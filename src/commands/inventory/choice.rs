@@ -56,13 +56,16 @@ pub(crate) fn choose_archives(
         .listing
         .check_cluster(wanted.scope.cluster.as_deref())?;
     stock.open_links(until, |it| {
-        let mut names = it.alias().into_iter().chain([it.collection.as_str()]);
+        let mut names = it
+            .alias_used_for_backup()
+            .into_iter()
+            .chain([it.collection.as_str()]);
         names.any(|name| selector.selects(name))
     });
     let own = wanted.own_server.as_deref();
     let own = own.filter(|it| stock.holdings.servers().contains(it));
     let server = wanted.scope.cluster.as_deref().or(own);
-    let then = until.map(|time| stock.holdings.as_of(time));
+    let then = until.map(|time| stock.holdings.snapshot_at_earlier_time(time));
     let holdings = then.as_ref().unwrap_or(&stock.holdings);
     let chooser = Chooser {
         session,
@@ -70,8 +73,8 @@ pub(crate) fn choose_archives(
         holdings,
         until,
         choices: match server {
-            Some(server) => vec![catalog::choose(holdings, server)],
-            None => catalog::choose_for_each_server(holdings),
+            Some(server) => vec![catalog::choose_archives_to_restore(holdings, server)],
+            None => catalog::choose_archives_for_each_server(holdings),
         },
         server,
         selector,
@@ -116,7 +119,12 @@ impl Chooser<'_> {
         let members = holdings.runs.iter().flat_map(|run| &run.collections);
         let mut known = BTreeSet::from_iter(members.flat_map(RunMember::requested_and_saved_names));
         for entry in holdings.archives.iter().map(|it| &it.entry) {
-            known.extend(entry.alias().into_iter().chain([entry.collection.as_str()]));
+            known.extend(
+                entry
+                    .alias_used_for_backup()
+                    .into_iter()
+                    .chain([entry.collection.as_str()]),
+            );
         }
         for pattern in &self.selector.exclude {
             if !known.iter().any(|name| is_meant(pattern, name)) {
@@ -230,7 +238,10 @@ impl Chooser<'_> {
 
     /// Says so if the archive is older than the last run.
     fn note_age(&self, choice: &Choice<'_>, chosen: &CollectionChoice<'_>, place: usize) {
-        let (name, file) = (chosen.collection, &self.holdings.entry(place).file);
+        let (name, file) = (
+            chosen.collection,
+            &self.holdings.entry_of_archive(place).file,
+        );
         if let Some(Absence::Deleted { run, .. }) = chosen.absence {
             return self.note(&format!(
                 "`{file}` is older than the last run: `{name}` was not on the server during {}; pass --exclude {name} if it was deleted on purpose",
@@ -239,7 +250,12 @@ impl Chooser<'_> {
         }
         let has_ended = |at: &usize| self.holdings.runs[*at].end.is_some();
         let last = chosen.meant_by.iter().copied().rfind(has_ended);
-        let last = last.or_else(|| choice.full_backup_runs().map(|it| it.0).rfind(has_ended));
+        let last = last.or_else(|| {
+            choice
+                .unfiltered_backup_runs_of_server()
+                .map(|it| it.0)
+                .rfind(has_ended)
+        });
         if let Some(run) = last.filter(|run| {
             self.holdings
                 .timeline
@@ -254,8 +270,12 @@ impl Chooser<'_> {
     fn with_remedy(&self, error: Error, name: &str) -> Error {
         let with_last = |it: &Choice<'_>| it.collection_by_name_or_alias(name)?.newest;
         let mut last = Vec::from_iter(self.choices.iter().filter_map(with_last));
-        last.sort_by_key(|at| self.holdings.timeline.sort_key(*at));
-        let cluster = |at: usize| &self.holdings.entry(at).cluster;
+        last.sort_by_key(|at| {
+            self.holdings
+                .timeline
+                .chronological_sort_key_of_archive(*at)
+        });
+        let cluster = |at: usize| &self.holdings.entry_of_archive(at).cluster;
         match (error.kind(), &last[..]) {
             (Kind::NotFound, _) => error.with_hint(format!(
                 "name the collections that you want, or pass --exclude {name}"

@@ -84,7 +84,9 @@ impl Chooser<'_> {
     }
 
     pub fn path(&self, place: usize) -> PathBuf {
-        self.stock.storage.path(&self.holdings.entry(place).file)
+        self.stock
+            .storage
+            .path(&self.holdings.entry_of_archive(place).file)
     }
 
     /// The archive of `--use-archive` for a collection with one of these names.

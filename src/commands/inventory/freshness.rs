@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::catalog::{self, Absence, Choice, CollectionChoice, is_in_future, runs_not_superseded};
+use crate::catalog::{
+    self, Absence, Choice, CollectionChoice, is_over_an_hour_in_future, runs_not_superseded,
+};
 use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::listing::none_at;
 use crate::commands::inventory::loss::Shrinkage;
@@ -97,7 +99,11 @@ pub(crate) fn check_collections(
     if let Some(server) = scope.cluster.as_deref().or(own) {
         servers = BTreeSet::from([server]);
     }
-    let choices = Vec::from_iter(servers.iter().map(|it| catalog::choose(holdings, it)));
+    let choices = Vec::from_iter(
+        servers
+            .iter()
+            .map(|it| catalog::choose_archives_to_restore(holdings, it)),
+    );
     // A collection that was never backed up has no fresh archive.
     let as_stale = |error: Error| match error.kind() {
         Kind::NotFound => error.with_kind(Kind::Difference),
@@ -117,7 +123,7 @@ pub(crate) fn check_collections(
         for (name, chosen) in &selected {
             stock.check_readable(holdings, chosen)?;
             let archives = choice.archives_by_name_or_alias(name).into_iter();
-            files.extend(archives.map(|at| &holdings.entry(at).file));
+            files.extend(archives.map(|at| &holdings.entry_of_archive(at).file));
             if let Some(Absence::Deleted { run, .. }) = chosen.absence {
                 let run = describe(&holdings.runs[run]);
                 session.warn(&format!("`{name}` was not on the server during {run}"));
@@ -141,7 +147,7 @@ pub(crate) fn check_collections(
             group.warn_of_sources(session);
         }
     }
-    let mut losses = Vec::from_iter(holdings.losses.losses_that_keep_archives());
+    let mut losses = Vec::from_iter(holdings.losses.losses_whose_archives_prune_must_keep());
     losses.dedup_by_key(|it| it.before);
     for shrinkage in losses.into_iter().map(|it| Shrinkage::of(holdings, it)) {
         if files.contains(&shrinkage.later.file) {
@@ -162,7 +168,7 @@ pub(crate) fn check_collections(
 
 pub(in crate::commands) fn is_recent(start: Timestamp, max_age: Duration, now: Timestamp) -> bool {
     let age = now.duration_since(start);
-    !is_in_future(start, now) && (age.is_negative() || age.unsigned_abs() <= max_age)
+    !is_over_an_hour_in_future(start, now) && (age.is_negative() || age.unsigned_abs() <= max_age)
 }
 
 /// Judges the archives that are chosen for these collections.
@@ -201,7 +207,7 @@ pub(super) fn judge_collections(
             archives
                 .iter()
                 .chain(&chosen.archives)
-                .map(|at| holdings.entry(*at))
+                .map(|at| holdings.entry_of_archive(*at))
         };
         let meant = chosen.meant_by.iter().rfind(|it| over.contains(it));
         let missed = meant.filter(|run| {
@@ -243,7 +249,7 @@ fn runs_that_are_over(
         own.is_some_and(|id| matches!(session.state.is_run_locked(&id), Ok(false)))
     };
     let (mut over, mut later) = (BTreeSet::new(), BTreeSet::new());
-    for (rank, run) in choice.full_backup_runs().rev() {
+    for (rank, run) in choice.unfiltered_backup_runs_of_server().rev() {
         let is_last = later.insert(&run.selector);
         if run.end.is_some() || !is_last || !is_recent(run.started) || was_killed_here(&run.id) {
             over.insert(rank);

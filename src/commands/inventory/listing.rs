@@ -135,12 +135,13 @@ impl Listing {
         let stamps = BTreeSet::from_iter(
             shown
                 .iter()
-                .filter_map(|it| catalog::split_archive_name(it.0)),
+                .filter_map(|it| catalog::split_collection_from_archive_name(it.0)),
         );
         let (last, is_store) = (BTreeMap::from_iter(stamps), !storage.can_rename());
         let stays_open = |name: &str| {
             is_store
-                && catalog::split_archive_name(name).is_some_and(|it| last.get(it.0) == Some(&it.1))
+                && catalog::split_collection_from_archive_name(name)
+                    .is_some_and(|it| last.get(it.0) == Some(&it.1))
         };
         let look =
             |(name, length): (&str, u64)| -> Result<Option<(Archived, Outline, Option<Origin>)>> {
@@ -202,7 +203,7 @@ impl Listing {
         listing
             .archives
             .sort_by_cached_key(|Archived { entry, .. }| {
-                let as_full = match catalog::is_differential(&entry.file) {
+                let as_full = match catalog::is_differential_archive_name(&entry.file) {
                     true => catalog::swap_full_and_diff_in_name(&entry.file),
                     false => entry.file.clone(),
                 };
@@ -229,7 +230,7 @@ impl Listing {
     pub(super) fn file_under_aliases(&mut self, names: &[String]) {
         let is_named = |name: &str| names.iter().any(|it| is_meant(it, name));
         for entry in self.archives.iter_mut().map(|it| &mut it.entry) {
-            let alias = entry.alias();
+            let alias = entry.alias_used_for_backup();
             if let Some(alias) = alias.filter(|it| is_named(it) || !is_named(&entry.collection)) {
                 entry.collection = alias.to_owned();
             }
@@ -419,7 +420,10 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
         session.warn(&format!("the catalogue is not updated: {error}"));
     }
     listing.warn(session);
-    listing.drills = DrillMark::read_listed(&*storage, listing.names.keys().map(String::as_str))?;
+    listing.drills = DrillMark::read_marks_among_file_names(
+        &*storage,
+        listing.names.keys().map(String::as_str),
+    )?;
     listing.warn_if_empty(session, &*storage);
     if !scope.collections.is_empty() {
         listing.file_under_aliases(&scope.collections);

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use crate::catalog::{
     self, Entry, Holdings, OpenLoss, accepted_loss_file_name, is_half_or_more_lost,
-    split_archive_name,
+    split_collection_from_archive_name,
 };
 use crate::commands::inventory::folder_of;
 use crate::commands::inventory::listing::Listing;
@@ -30,16 +30,16 @@ pub(crate) struct Shrinkage {
 impl Shrinkage {
     pub(in crate::commands) fn of(holdings: &Holdings, loss: OpenLoss) -> Self {
         Shrinkage {
-            later: holdings.entry_with_restore_point_count(loss.proof),
-            earlier: holdings.entry_with_restore_point_count(loss.before),
+            later: holdings.entry_with_restore_point_object_count(loss.proof),
+            earlier: holdings.entry_with_restore_point_object_count(loss.before),
         }
     }
 
     /// Shown by the archive `taken`, unless the collection has grown again.
     pub(super) fn before(holdings: &Holdings, mut loss: OpenLoss, taken: usize) -> Self {
         if is_half_or_more_lost(
-            holdings.restore_point_objects(loss.before),
-            holdings.restore_point_objects(taken),
+            holdings.object_count_of_restore_point(loss.before),
+            holdings.object_count_of_restore_point(taken),
         ) {
             loss.proof = taken;
         }
@@ -53,7 +53,7 @@ impl fmt::Display for Shrinkage {
         write!(
             f,
             "`{}` has shrunk: `{}` holds {}, and the earlier `{}` holds {}",
-            later.alias().unwrap_or(&later.collection),
+            later.alias_used_for_backup().unwrap_or(&later.collection),
             later.file,
             counted(later.object_count, "object"),
             earlier.file,
@@ -69,7 +69,7 @@ pub(super) fn warn_before(
     holdings: &Holdings,
     taken: usize,
 ) {
-    for loss in holdings.losses.open_losses_before_archive(taken) {
+    for loss in holdings.losses.main_unaccepted_losses_up_to_archive(taken) {
         let shrinkage = Shrinkage::before(holdings, loss, taken);
         let flag = use_archive(&storage.path(&shrinkage.earlier.file));
         session.warn(&format!(
@@ -89,10 +89,11 @@ pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
         let collections = BTreeSet::from_iter(
             files
                 .iter()
-                .filter_map(|it| Some(split_archive_name(it)?.0)),
+                .filter_map(|it| Some(split_collection_from_archive_name(it)?.0)),
         );
-        let is_related =
-            |name: &str| split_archive_name(name).is_some_and(|it| collections.contains(it.0));
+        let is_related = |name: &str| {
+            split_collection_from_archive_name(name).is_some_and(|it| collections.contains(it.0))
+        };
         // A warning is not worth a long wait.
         let Ok(storage) = storage::open(folder, &session.with_short_retries().context().policy)
         else {
@@ -112,7 +113,7 @@ pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
             continue;
         };
         for place in 0..holdings.archives.len() {
-            if files.contains(holdings.entry(place).file.as_str()) {
+            if files.contains(holdings.entry_of_archive(place).file.as_str()) {
                 warn_before(session, &*storage, &holdings, place);
             }
         }
@@ -141,14 +142,14 @@ pub(crate) fn accept_losses(
         now,
     ) = (&stock, Timestamp::now());
     let groups = GroupHistory::all(listing, &**storage, now);
-    let choices = catalog::choose_for_each_server(holdings);
+    let choices = catalog::choose_archives_for_each_server(holdings);
     for file in &files {
-        let named = catalog::find_archive_index(holdings, file)?;
-        let mut places = holdings.losses.archives_to_accept_together(named);
+        let named = catalog::find_archive_named_by_user(holdings, file)?;
+        let mut places = holdings.losses.archives_to_mark_when_accepting_loss(named);
         places.extend(
             holdings
                 .losses_in_read_tenants
-                .archives_to_accept_together(named),
+                .archives_to_mark_when_accepting_loss(named),
         );
         places.extend(
             choices
@@ -159,7 +160,11 @@ pub(crate) fn accept_losses(
         if all.any(|it| it.newest == Some(named) && it.absence.is_none()) {
             session.warn(&format!("no backup has followed `{file}`; if the next one shows a loss, that counts as accepted, and this archive may be deleted"));
         }
-        let mut others = BTreeSet::from_iter(places.into_iter().map(|at| &holdings.entry(at).file));
+        let mut others = BTreeSet::from_iter(
+            places
+                .into_iter()
+                .map(|at| &holdings.entry_of_archive(at).file),
+        );
         let of_source = groups.iter().flat_map(|it| it.ending_with(file));
         others.extend(of_source.map(|at| &listing.archives[at].entry.file));
         others.remove(file);

@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::archive::{Archive, short_name};
-use crate::catalog::{self, Entry, Verification, is_half_or_more_lost, split_archive_name};
+use crate::catalog::{
+    self, Entry, Verification, is_half_or_more_lost, split_collection_from_archive_name,
+};
 use crate::commands::inventory::archived::{Archived, entry, entry_at, stamp, stamp_of};
 use crate::commands::inventory::folder_of;
 use crate::commands::inventory::loss::Shrinkage;
@@ -159,7 +161,7 @@ pub(in crate::commands) fn next_older(session: &Session, path: &Path) -> Option<
         // Only its name tells what it has held, and perhaps its header where that came from.
         Err(_) => {
             let name = path.file_name()?.to_str()?;
-            let (collection, _) = split_archive_name(name)?;
+            let (collection, _) = split_collection_from_archive_name(name)?;
             let earlier = folder.before(collection, stamp_of(name, collection)?, usize::MAX);
             let mut earlier =
                 earlier.filter(|it| it.contents == "full" && it.selection_by_user().is_empty());

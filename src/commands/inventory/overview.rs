@@ -39,9 +39,12 @@ impl Overview {
         let is_new = !stock.holdings.servers().contains(&cluster);
         stock.open_links(None, |it| is_new || it.cluster == cluster);
         let names = stock.listing.names.keys().map(String::as_str);
-        let mut drills = DrillMark::read_listed(&*stock.storage, names)?;
+        let mut drills = DrillMark::read_marks_among_file_names(&*stock.storage, names)?;
         drills.retain(|it| ["", cluster].contains(&it.cluster.as_str()));
-        let (choice, now) = (catalog::choose(&stock.holdings, cluster), Timestamp::now());
+        let (choice, now) = (
+            catalog::choose_archives_to_restore(&stock.holdings, cluster),
+            Timestamp::now(),
+        );
         let selected = choice.selected_collections(selector);
         Ok(Some(Overview {
             collections: judge_collections(session, &stock, &choice, &selected, max_age, now)?,

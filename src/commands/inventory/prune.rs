@@ -290,7 +290,7 @@ fn keep_restore_points(holdings: &Holdings, listing: &Listing, fates: &mut [Fate
     let deleted = judged.filter(|it| *it.1 == Fate::Deleted);
     let mut deleted = BTreeMap::from_iter(deleted.map(|(it, fate)| (&it.entry.file, fate)));
     let all = 0..holdings.archives.len();
-    let kept = all.filter(|at| !deleted.contains_key(&holdings.entry(*at).file));
+    let kept = all.filter(|at| !deleted.contains_key(&holdings.entry_of_archive(*at).file));
     for (place, role) in holdings.archives_needed_by_restore_points(&kept.collect()) {
         let why = match role {
             RestorePointRole::Holder => "newer archives have left out some of its tenants",
@@ -298,7 +298,7 @@ fn keep_restore_points(holdings: &Holdings, listing: &Listing, fates: &mut [Fate
                 "it shows that a tenant of an older archive was deleted"
             }
         };
-        if let Some(fate) = deleted.get_mut(&holdings.entry(place).file) {
+        if let Some(fate) = deleted.get_mut(&holdings.entry_of_archive(place).file) {
             **fate = Fate::Needed(why.to_owned());
         }
     }
@@ -398,7 +398,7 @@ fn keep_locked(
 ) -> Result<()> {
     let deleted = (0..fates.len()).filter(|at| fates[*at] == Fate::Deleted);
     let deleted: Vec<usize> = deleted.collect();
-    let look = |at: usize| catalog::locked_until(storage, &archives[at].entry.file);
+    let look = |at: usize| catalog::archive_object_lock_expiry(storage, &archives[at].entry.file);
     for (place, until) in in_parallel(storage, &deleted, look) {
         let why = match until?.filter(|until| *until > now) {
             None => continue,
@@ -482,7 +482,7 @@ pub fn prune(
     }
     let mut pruned = PrunedArchives::default();
     let is_unchanged = |it: &&Archived| !changed.contains(&it.entry.group());
-    let is_differential = |it: &&Archived| catalog::is_differential(&it.entry.file);
+    let is_differential = |it: &&Archived| catalog::is_differential_archive_name(&it.entry.file);
     let (differentials, others): (Vec<&Archived>, Vec<&Archived>) = plan
         .deleted()
         .filter(is_unchanged)
@@ -513,7 +513,7 @@ pub fn prune(
     let mut outcome = remove_all(&differentials, BTreeMap::new());
     if !others.is_empty() {
         // A differential may have stayed, or may have been made since the plan.
-        let left = Listing::with(&storage, &[], catalog::is_differential);
+        let left = Listing::with(&storage, &[], catalog::is_differential_archive_name);
         let removed = left.and_then(|it| {
             remove_all(
                 &others,

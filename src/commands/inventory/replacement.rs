@@ -43,7 +43,7 @@ impl Replacement {
 
     /// True if it is an archive of this collection, or was saved by this alias.
     pub fn is_of(&self, name: &str) -> bool {
-        self.entry.collection == name || self.entry.alias() == Some(name)
+        self.entry.collection == name || self.entry.alias_used_for_backup() == Some(name)
     }
 
     pub fn not_restored(&self) -> Error {

@@ -29,7 +29,7 @@ impl Chooser<'_> {
         }
         let mut passed = Vec::new();
         for (&name, &place) in &taken {
-            let (entry, path) = (holdings.entry(place), self.path(place));
+            let (entry, path) = (holdings.entry_of_archive(place), self.path(place));
             let own = self
                 .choices
                 .iter()
@@ -47,14 +47,14 @@ impl Chooser<'_> {
             if let Some(intact) = holdings
                 .losses
                 .last_archive_before_loss(place)
-                .filter(|_| holdings.restore_point_objects(place) == 0)
+                .filter(|_| holdings.object_count_of_restore_point(place) == 0)
             {
                 result.emptied.push(Shrinkage {
                     later: entry.clone(),
-                    earlier: holdings.entry_with_restore_point_count(intact),
+                    earlier: holdings.entry_with_restore_point_object_count(intact),
                 });
             }
-            let mut moved = choice.moved_aliases(place);
+            let mut moved = choice.aliases_moved_since_archive(place);
             let is_outdated = !is_typed && (is_everything || chosen.absence.is_some());
             moved.retain(|it| is_outdated || taken.contains_key(it.1));
             for (alias, owner) in &moved {
@@ -86,8 +86,11 @@ impl Chooser<'_> {
     fn warn_of_old(&self, taken: &BTreeMap<&str, usize>) {
         let last = self.choices.first().and_then(Choice::newest_chosen_archive);
         let old = Vec::from_iter(taken.iter().filter_map(|(name, place)| {
-            let behind = self.holdings.timeline.seconds_between(*place, last?);
-            let time = self.holdings.entry(*place).timestamp;
+            let behind = self
+                .holdings
+                .timeline
+                .seconds_between_archive_starts(*place, last?);
+            let time = self.holdings.entry_of_archive(*place).timestamp;
             let hours = u64::try_from(Timestamp::now().duration_since(time).as_hours()).ok()?;
             let age = counted((hours + 12) / 24, "day");
             (behind > MAX_FALLBACK_SECONDS)
@@ -106,7 +109,7 @@ impl Chooser<'_> {
         let origins = &self.stock.listing.origins;
         let mut origins = taken
             .values()
-            .filter_map(|at| origins.get(&self.holdings.entry(*at).file));
+            .filter_map(|at| origins.get(&self.holdings.entry_of_archive(*at).file));
         if self.stock.holdings.runs.is_empty() && origins.any(|it| it.is_of_run) {
             self.session.warn(&format!("`{}` has no records of runs, so collections that were deleted come back, too; if it is a copy, also copy the hidden files and the folder `.runs`", self.stock.storage.path("").display()));
         }
@@ -115,14 +118,14 @@ impl Chooser<'_> {
     fn warn_of_mixed(&self, taken: &BTreeMap<&str, usize>) {
         let (holdings, mut mixed) = (self.holdings, BTreeSet::new());
         for (&name, &place) in taken {
-            let run = holdings.timeline.run_that_made(place);
+            let run = holdings.timeline.run_that_made_archive(place);
             for target in holdings.archives[place]
                 .references()
                 .filter(|it| *it != name)
             {
                 let other = taken
                     .get(target)
-                    .map(|at| holdings.timeline.run_that_made(*at));
+                    .map(|at| holdings.timeline.run_that_made_archive(*at));
                 if other.is_some_and(|other| run.is_none() || other != run) {
                     mixed.extend([name, target]);
                 }
@@ -145,7 +148,7 @@ impl Chooser<'_> {
     ) -> Option<String> {
         let all = Vec::from_iter(all.iter().filter_map(|it| Some((*it, it.archive?))));
         let described = Vec::from_iter(all.iter().map(|(chosen, at)| {
-            let objects = counted(self.holdings.restore_point_objects(*at), "object");
+            let objects = counted(self.holdings.object_count_of_restore_point(*at), "object");
             format!("`{}` ({objects})", chosen.collection)
         }));
         let is_latest = |(chosen, at): &(&CollectionChoice<'_>, usize)| {
@@ -166,7 +169,7 @@ impl Chooser<'_> {
             )
         } else if all
             .iter()
-            .any(|it| self.holdings.entry(it.1).lacks_tenants())
+            .any(|it| self.holdings.entry_of_archive(it.1).has_left_out_tenants())
         {
             let paths = Vec::from_iter(all.iter().map(|it| self.path(it.1)));
             let points = all.iter().zip(&paths);

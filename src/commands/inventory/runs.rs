@@ -48,7 +48,7 @@ impl Runs {
             }
         }
         all.retain(|run| cluster.is_none_or(|cluster| run.cluster == cluster));
-        all.sort_by_key(RunRecord::sort_key);
+        all.sort_by_key(RunRecord::chronological_sort_key);
         Ok(Runs(all))
     }
 }
@@ -228,7 +228,7 @@ pub(super) fn prune_runs(session: &Session, storage: &dyn Storage) -> Result<()>
     });
     let holdings = Holdings::new(attributed(by_name.collect(), &runs), runs, Timestamp::now());
     let (runs, mut witnesses) = (&holdings.runs, BTreeSet::new());
-    for choice in catalog::choose_for_each_server(&holdings) {
+    for choice in catalog::choose_archives_for_each_server(&holdings) {
         for chosen in choice.collections.values() {
             if let Some(Absence::Deleted { run, .. }) = chosen.absence {
                 witnesses.insert(&runs[run].id);
@@ -252,5 +252,5 @@ pub(super) fn prune_runs(session: &Session, storage: &dyn Storage) -> Result<()>
     if ids.is_empty() {
         return Ok(());
     }
-    RunFiles::remove(storage, &ids)
+    RunFiles::delete_files_of_runs(storage, &ids)
 }

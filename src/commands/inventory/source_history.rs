@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::catalog::{ArchivesBySource, Entry, Group, accepted_loss_file_name, is_in_future};
+use crate::catalog::{
+    ArchivesBySource, Entry, Group, accepted_loss_file_name, is_over_an_hour_in_future,
+};
 use crate::commands::inventory::accept_command;
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::protected::Reasons;
@@ -43,14 +45,14 @@ impl<'a> GroupHistory<'a> {
             groups.entry(entry(at).group()).or_default().push(at);
         }
         let history = |places: Vec<usize>| {
-            let is_misdated = |at: &usize| is_in_future(entry(*at).timestamp, now);
+            let is_misdated = |at: &usize| is_over_an_hour_in_future(entry(*at).timestamp, now);
             let (misdated, dated): (Vec<usize>, Vec<usize>) =
                 places.into_iter().partition(is_misdated);
             let with_traits = dated.iter().map(|&at| {
                 let traits = (!is_accepted(listing, at)).then(|| listing.traits(entry(at)));
                 (at, traits.unwrap_or_default())
             });
-            let sources = ArchivesBySource::from_shared_traits(with_traits);
+            let sources = ArchivesBySource::group_by_shared_shard_names(with_traits);
             GroupHistory {
                 listing,
                 storage,
@@ -73,7 +75,7 @@ impl<'a> GroupHistory<'a> {
     /// The lists of archives that can replace each other, each with the oldest one first.
     pub fn of_each_source(&self) -> Vec<Vec<usize>> {
         self.sources
-            .interchangeable_archives(|at| self.by_alias(at))
+            .lists_of_interchangeable_archives(|at| self.by_alias(at))
     }
 
     fn is_switched(&self) -> bool {
@@ -84,7 +86,9 @@ impl<'a> GroupHistory<'a> {
     /// The collection of an archive that was saved by an alias.
     fn by_alias(&self, place: usize) -> Option<&'a str> {
         let entry = self.entry(place);
-        let origin = entry.alias().and(self.listing.origins.get(&entry.file));
+        let origin = entry
+            .alias_used_for_backup()
+            .and(self.listing.origins.get(&entry.file));
         origin.map(|it| it.collection.as_str())
     }
 
@@ -130,7 +134,7 @@ impl<'a> GroupHistory<'a> {
         let mut held = Reasons::new();
         for at in self
             .sources
-            .archives_proving_overlap()
+            .archives_proving_sources_coexisted()
             .into_iter()
             .filter(|_| !self.is_switched())
         {

@@ -10,7 +10,7 @@ use crate::archive::encryption::keyring;
 use crate::archive::{Archive, short_name};
 use crate::catalog::{
     self, AwaitedTenantsMark, CatalogArchive, Choice, CollectionChoice, Condition, Entry, Holdings,
-    RunRecord, accepted_loss_file_name, split_archive_name,
+    RunRecord, accepted_loss_file_name, split_collection_from_archive_name,
 };
 use crate::commands::inventory::archived::{Archived, Status, links, stamp_of};
 use crate::commands::inventory::listing::{Listing, in_parallel, no_archive_of, none_at};
@@ -52,7 +52,8 @@ impl Stock {
         let collections = BTreeSet::from_iter(collections);
         let is_related = |name: &str| {
             files.contains(name)
-                || split_archive_name(name).is_none_or(|it| collections.contains(it.0))
+                || split_collection_from_archive_name(name)
+                    .is_none_or(|it| collections.contains(it.0))
         };
         let Runs(runs) = Runs::read(session, &*storage, None)?;
         let listing = Listing::with(&storage, &[], is_related)?;
@@ -97,12 +98,13 @@ impl Stock {
         let mut tried = BTreeSet::new();
         // References can lead the choice to another archive.
         for _ in 0..2 {
-            let then = until.map(|time| self.holdings.as_of(time));
-            let choices = catalog::choose_for_each_server(then.as_ref().unwrap_or(&self.holdings));
+            let then = until.map(|time| self.holdings.snapshot_at_earlier_time(time));
+            let choices =
+                catalog::choose_archives_for_each_server(then.as_ref().unwrap_or(&self.holdings));
             let mut files = BTreeSet::new();
             for choice in &choices {
                 let chosen = choice.collections.values().filter_map(|it| it.archive);
-                files.extend(chosen.map(|at| &choice.holdings.entry(at).file));
+                files.extend(chosen.map(|at| &choice.holdings.entry_of_archive(at).file));
             }
             let holdings = &self.holdings;
             let mut places = Vec::from_iter(0..holdings.archives.len());
@@ -120,7 +122,8 @@ impl Stock {
                 return;
             }
             let look = |at: usize| {
-                let archive = Archive::open_in(self.storage.clone(), &holdings.entry(at).file);
+                let archive =
+                    Archive::open_in(self.storage.clone(), &holdings.entry_of_archive(at).file);
                 archive.ok().map(|it| (links(&it), Arc::new(tenants(&it))))
             };
             for (nth, found) in in_parallel(&*self.storage, &places, look) {
@@ -159,11 +162,11 @@ impl Stock {
         taken: usize,
     ) -> Option<String> {
         let recorded = choice
-            .missing_newer_archive(chosen)
+            .newer_archive_recorded_but_missing(chosen)
             .filter(|it| !self.listing.names.contains_key(*it));
-        let missing =
-            recorded.or_else(|| self.reported_after(choice.holdings.entry(chosen.newest?)))?;
-        let file = &choice.holdings.entry(taken).file;
+        let missing = recorded
+            .or_else(|| self.reported_after(choice.holdings.entry_of_archive(chosen.newest?)))?;
+        let file = &choice.holdings.entry_of_archive(taken).file;
         Some(format!(
             "`{file}` is used, because the newer `{missing}` is missing"
         ))
@@ -193,24 +196,26 @@ impl Stock {
                 .trim_end_matches(".age")
                 .strip_suffix(".report.json")
         });
-        reported.filter(|it| !names.contains_key(*it) && split_archive_name(it).is_some())
+        reported.filter(|it| {
+            !names.contains_key(*it) && split_collection_from_archive_name(it).is_some()
+        })
     }
 
     /// The archives that a restore needs, each with the reason: what it would take, what shows a loss, and what has tenants
     /// that a server still awaits. Their restore points are not included.
     pub(super) fn needed(&self, session: &Session) -> Result<BTreeMap<String, String>> {
         let (holdings, mut needed) = (&self.holdings, BTreeMap::new());
-        let file = |at: usize| holdings.entry(at).file.clone();
-        for choice in catalog::choose_for_each_server(holdings) {
+        let file = |at: usize| holdings.entry_of_archive(at).file.clone();
+        for choice in catalog::choose_archives_for_each_server(holdings) {
             let why = "a restore needs it";
             needed.extend(
                 choice
-                    .archives_to_keep()
+                    .archives_that_prune_must_keep()
                     .map(|at| (file(at), why.to_owned())),
             );
         }
         let until_accepted = |at: usize, why: &str| {
-            let accept = accept_command(&*self.storage, [holdings.entry(at)]);
+            let accept = accept_command(&*self.storage, [holdings.entry_of_archive(at)]);
             (file(at), format!("{why}; to let it go, run `{accept}`"))
         };
         let why =
@@ -221,7 +226,7 @@ impl Stock {
             let why = "a restore has left some of its tenants missing";
             needed.extend([until_accepted(awaited.place, why)]);
         }
-        let losses = holdings.losses.losses_that_keep_archives();
+        let losses = holdings.losses.losses_whose_archives_prune_must_keep();
         for loss in &losses {
             let why = format!("it shows the loss since `{}`", file(loss.before));
             needed.insert(file(loss.proof), why);
@@ -248,10 +253,10 @@ impl Stock {
 
     /// The archive that a user names. Warns if `latest` passes over a newer one.
     pub(super) fn find(&self, session: &Session, wanted: &str) -> Result<&Archived> {
-        let place = catalog::find_archive_index(&self.holdings, wanted)?;
-        let entry = self.holdings.entry(place);
+        let place = catalog::find_archive_named_by_user(&self.holdings, wanted)?;
+        let entry = self.holdings.entry_of_archive(place);
         if wanted.starts_with("latest") && wanted != entry.file {
-            let choice = catalog::choose(&self.holdings, &entry.cluster);
+            let choice = catalog::choose_archives_to_restore(&self.holdings, &entry.cluster);
             if let Some(chosen) = choice.collections.get(entry.collection.as_str()) {
                 self.check_newer(&choice, chosen, place)?;
                 let missing = self.warning_of_missing(&choice, chosen, place);
@@ -281,10 +286,11 @@ impl Stock {
                 .into_iter(),
         );
         let refused = newer.find(|at| holdings.archives[*at].condition == Condition::Refused);
-        let Some(error) = refused.and_then(|at| self.error_of(holdings.entry(at))) else {
+        let Some(error) = refused.and_then(|at| self.error_of(holdings.entry_of_archive(at)))
+        else {
             return Ok(());
         };
-        let Entry { file, id, .. } = holdings.entry(taken);
+        let Entry { file, id, .. } = holdings.entry_of_archive(taken);
         let older = format!(
             "to use the older `{file}`, name its id {id}, or pass --use-archive {id} with --latest or --all"
         );
@@ -402,7 +408,7 @@ pub(super) fn passed_over(
         choice.newer_archives_passed_over(chosen, Some(taken)),
     );
     all.retain(|at| {
-        let collection = &holdings.entry(*at).collection;
+        let collection = &holdings.entry_of_archive(*at).collection;
         collection == chosen.collection || !is_restored(collection)
     });
     let (whole, parts): (Vec<usize>, Vec<usize>) = all
@@ -421,7 +427,10 @@ pub(super) fn passed_over(
 }
 
 fn why_passed_over(holdings: &Holdings, taken: usize, place: usize) -> String {
-    let (file, newer) = (&holdings.entry(taken).file, &holdings.archives[place]);
+    let (file, newer) = (
+        &holdings.entry_of_archive(taken).file,
+        &holdings.archives[place],
+    );
     let why = match (newer.condition, newer.entry.job_still_filling_collection()) {
         (Condition::Damaged | Condition::Unreadable, _) => "is damaged".to_owned(),
         (Condition::Refused, _) => "cannot be read".to_owned(),

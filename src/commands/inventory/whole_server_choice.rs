@@ -99,7 +99,7 @@ impl<'a> Chooser<'a> {
 
     fn last_backup(&self, choice: &Choice<'_>) -> Option<String> {
         let last = choice.newest_chosen_archive()?;
-        Some(minute(self.holdings.entry(last).timestamp))
+        Some(minute(self.holdings.entry_of_archive(last).timestamp))
     }
 
     /// One source needs no flag. Among several, neither the latest backup nor the address of the target shows which one
@@ -108,7 +108,11 @@ impl<'a> Chooser<'a> {
         if let [only] = &self.choices[..] {
             return Ok(only);
         }
-        let mut all = Vec::from_iter(self.choices.iter().map(|it| (it.object_count(), it)));
+        let mut all = Vec::from_iter(
+            self.choices
+                .iter()
+                .map(|it| (it.total_objects_to_restore(), it)),
+        );
         all.sort_by_key(|it| std::cmp::Reverse(it.0));
         let offers = Vec::from_iter(all.iter().map(|(objects, choice)| {
             let time = self
@@ -140,7 +144,9 @@ impl<'a> Chooser<'a> {
         obstacle: Option<Obstacle>,
     ) -> Option<(String, PathBuf)> {
         let offered = match obstacle {
-            Some(Obstacle::Shrunk { intact, .. }) => Some(&self.holdings.entry(intact).seal),
+            Some(Obstacle::Shrunk { intact, .. }) => {
+                Some(&self.holdings.entry_of_archive(intact).seal)
+            }
             _ => None,
         };
         let mut all = self.replacements.iter();
@@ -167,17 +173,17 @@ impl<'a> Chooser<'a> {
         }
         let error = match obstacle {
             Obstacle::Shrunk { intact, chosen } => {
-                let losses = holdings.losses.open_losses_before_archive(chosen);
+                let losses = holdings.losses.main_unaccepted_losses_up_to_archive(chosen);
                 let loss = losses
                     .iter()
                     .find(|it| it.before == intact)
                     .or(losses.last());
                 let shrinkage = loss.map(|it| Shrinkage::before(holdings, *it, chosen).to_string());
                 let [before, after] = [intact, chosen].map(|at| {
-                    let entry = holdings.entry(at);
+                    let entry = holdings.entry_of_archive(at);
                     format!(
                         "the {} of {}",
-                        counted(holdings.restore_point_objects(at), "object"),
+                        counted(holdings.object_count_of_restore_point(at), "object"),
                         minute(entry.timestamp)
                     )
                 });
@@ -193,16 +199,18 @@ impl<'a> Chooser<'a> {
             }
             Obstacle::Deleted(last) => {
                 let (entry, mut all) = (
-                    holdings.entry(last),
+                    holdings.entry_of_archive(last),
                     choice.archives_of_collections_deleted_together(last),
                 );
                 all.retain(|at| {
-                    let name = holdings.entry(*at).collection.as_str();
+                    let name = holdings.entry_of_archive(*at).collection.as_str();
                     self.selector.selects(name) && self.replacement([name].into_iter()).is_none()
                 });
                 let flags: String = all.iter().map(|at| use_archive(&self.path(*at))).collect();
-                let names =
-                    Vec::from_iter(all.iter().map(|at| holdings.entry(*at).collection.as_str()));
+                let names = Vec::from_iter(
+                    all.iter()
+                        .map(|at| holdings.entry_of_archive(*at).collection.as_str()),
+                );
                 let message = format!(
                     "half of the server's objects or more were lost with the deletion of {}; nobody has accepted this loss",
                     some_of(&names)

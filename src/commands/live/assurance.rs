@@ -15,7 +15,7 @@ use crate::archive::Assurance;
 use crate::commands::listing::reconcile;
 use crate::commands::live::lookup;
 use crate::commands::live::server::ServerHandle;
-use crate::commands::live::tenants::presence::Presence;
+use crate::commands::live::tenants::presence::TenantStateTracker;
 use crate::commands::session::Session;
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
@@ -59,7 +59,7 @@ pub(crate) struct ReadCounts<'a> {
     /// `None` if the counts cannot change or are not needed.
     before: Option<Vec<Option<u64>>>,
     /// Tracks which tenants are still active. If it is set, tenants that are no longer active are not counted.
-    presence: Option<&'a Presence>,
+    presence: Option<&'a TenantStateTracker>,
     /// The tenants whose count was the same before and after an earlier read, but differed from the number of objects
     /// that this read listed.
     suspects: Option<BTreeSet<Tenant>>,
@@ -164,7 +164,7 @@ impl<'a> ReadCounts<'a> {
         if let Some(presence) = self.presence {
             return policy
                 .run("count objects", || {
-                    presence.object_counts_in_order(&self.tenants)
+                    presence.count_objects_or_none_per_tenant(&self.tenants)
                 })
                 .await;
         }
@@ -272,7 +272,7 @@ impl<'a> ReplicaCheck<'a> {
     }
 
     /// Makes the check count only the tenants that are active at the time of each count, according to `presence`.
-    pub fn with_tenant_presence(mut self, presence: &'a Presence) -> Self {
+    pub fn with_tenant_presence(mut self, presence: &'a TenantStateTracker) -> Self {
         self.counts.presence = Some(presence);
         self
     }

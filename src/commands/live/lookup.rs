@@ -50,7 +50,7 @@ pub(crate) async fn connect_and_check_version(
 /// until the server is ready.
 async fn make_first_contact(session: &Session, client: &Client) -> Result<Meta> {
     let is_awaited = session.policy.wait_for_server.is_some();
-    let policy = session.first_contact_policy();
+    let policy = session.retry_policy_for_first_server_contact();
     let meeting = policy.run("reach the server", async || {
         let meta = client.meta().await?;
         if is_awaited {
@@ -61,14 +61,17 @@ async fn make_first_contact(session: &Session, client: &Client) -> Result<Meta> 
     let met = with_first_contact_timeout(session, client, meeting).await;
     session.policy.progress.begin();
     client.repeat_limited_requests(session.context().policy);
-    met.map_err(
-        |error| match (error.kind(), session.first_contact_time_limit()) {
+    met.map_err(|error| {
+        match (
+            error.kind(),
+            session.short_timeout_for_first_server_contact(),
+        ) {
             (Kind::Exhausted, Some(_)) => error.with_hint(
                 "start the server or check --url; --wait-for-server 5m waits until it is up",
             ),
             _ => error,
-        },
-    )
+        }
+    })
 }
 
 /// Runs `contact`, a first request to a server, under the short time limit of commands that change nothing: for them, a
@@ -78,7 +81,7 @@ async fn with_first_contact_timeout<T>(
     client: &Client,
     contact: impl Future<Output = Result<T>>,
 ) -> Result<T> {
-    let Some(look) = session.first_contact_time_limit() else {
+    let Some(look) = session.short_timeout_for_first_server_contact() else {
         return contact.await;
     };
     // The last try may start just before the time is up.
@@ -119,7 +122,7 @@ pub(crate) async fn connect_rest_and_grpc_while<T>(
 /// Connects the client to the server's gRPC port. If that fails or the server is too old, the client uses REST, unless
 /// `--transport` demands gRPC.
 async fn connect_grpc_or_use_rest(session: &Session, client: &Client, meta: &Meta) -> Result<()> {
-    let policy = session.first_contact_policy();
+    let policy = session.retry_policy_for_first_server_contact();
     if !Capability::CurrentApi.is_in(meta.version_numbers()) {
         return use_rest_for_old_server(client, meta);
     }

@@ -12,7 +12,9 @@ use crate::commands::live::tenants::undo;
 use crate::commands::receiver::stage::{Stage, TargetFacts};
 use crate::commands::receiver::target::creation::PreparedCollection;
 use crate::commands::receiver::{Target, TargetRules};
-use crate::commands::session::{Running, Session, is_forbidden, is_permanent_refusal};
+use crate::commands::session::{
+    Running, Session, is_missing_permission_error, is_permanent_refusal,
+};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -60,7 +62,7 @@ pub(in crate::commands) trait Supplier: Send + Sync + Sized {
 
 /// Joins the names of a job's collections for the progress display and the summary; of four or more, only the first and
 /// the last are shown. The caller adds the opening and the closing backtick.
-pub(in crate::commands) fn display_names_of_group(names: &[&str]) -> String {
+pub(in crate::commands) fn join_collection_names_for_display(names: &[&str]) -> String {
     match names {
         [first, _, _, .., last] => format!("{first}`, … `{last}"),
         _ => names.join("`, `"),
@@ -116,14 +118,14 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     }
 
     /// The passes that the job needs: one for the objects, and a second one if any collection has references.
-    pub fn passes(&self) -> Vec<Pass> {
+    pub fn passes_that_job_needs(&self) -> Vec<Pass> {
         let has_references = self.members.iter().any(M::has_references);
         let second = has_references.then_some(Pass::References);
         [Pass::Objects].into_iter().chain(second).collect()
     }
 
     /// The collections of the job that refer to the collection `member`, directly or through others.
-    pub fn members_referring_to(&self, member: Member) -> Vec<Member> {
+    pub fn collections_that_refer_to_member(&self, member: Member) -> Vec<Member> {
         let mut found = Vec::from_iter(self.targets().filter(|it| it.member == member));
         let mut at = 0;
         while let Some(target) = found.get(at).copied() {
@@ -139,35 +141,43 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// The collections that this attempt still writes to, each with its facts: those that have not failed and are not
     /// yet handed over to the user.
-    pub fn unfinished_members<'s>(
+    pub fn collections_still_being_written<'s>(
         &'s self,
         job: &Job,
         facts: &'s [M::Facts],
     ) -> Vec<(&'s M, &'s M::Facts)> {
         let mut all = Vec::from_iter(self.members.iter().zip(facts));
-        all.retain(|(it, facts)| !facts.shared().is_released && !it.target().has_failed(job));
+        all.retain(|(it, facts)| {
+            !facts.shared().is_released && !it.target().is_set_aside_after_failure(job)
+        });
         all
     }
 
     /// Looks up the inactive tenants that the job must activate for a while, in its targets and in the collections that
     /// the targets refer to.
-    async fn find_inactive_tenants(&self, job: &Job, facts: &[M::Facts]) -> Result<()> {
+    async fn look_up_inactive_tenants_job_needs(
+        &self,
+        job: &Job,
+        facts: &[M::Facts],
+    ) -> Result<()> {
         let mut known = BTreeSet::from_iter(self.targets().map(|it| &it.name));
         for (member, facts) in self.members.iter().zip(facts) {
             let target = member.target();
             if facts.creation_result().is_ok()
-                && !target.has_failed(job)
-                && target.may_need_to_borrow_tenants()?
+                && !target.is_set_aside_after_failure(job)
+                && target.may_need_to_activate_existing_tenants()?
             {
                 let found = target
                     .inactive
-                    .find_existing_inactive(member.tenants_with_objects(facts)?)
+                    .load_existing_inactive_tenants(member.tenants_with_objects(facts)?)
                     .await;
                 found.map_err(|error| error.of_member(target.member))?;
             }
             for other in &target.referred {
                 if known.insert(&other.name) {
-                    other.find_existing_inactive(BTreeSet::new()).await?;
+                    other
+                        .load_existing_inactive_tenants(BTreeSet::new())
+                        .await?;
                 }
             }
         }
@@ -177,14 +187,14 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Prepares a pass by looking up inactive tenants and the server's uptime. Returns the collections that take part
     /// in the pass, each with its facts.
-    pub async fn begin_pass<'s>(
+    pub async fn prepare_pass_and_list_its_collections<'s>(
         &'s self,
         pass: Pass,
         job: &Job,
         facts: &'s [M::Facts],
     ) -> Result<Vec<(&'s M, &'s M::Facts)>> {
-        Box::pin(self.find_inactive_tenants(job, facts)).await?;
-        let mut open = self.unfinished_members(job, facts);
+        Box::pin(self.look_up_inactive_tenants_job_needs(job, facts)).await?;
+        let mut open = self.collections_still_being_written(job, facts);
         for (member, _) in &open {
             member.target().remember_server_uptime().await?;
         }
@@ -198,30 +208,34 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Prepares a stage, for which inactive tenants may have to be looked up. Returns the collections that have not
     /// failed and still need the stage, each with its facts.
-    pub async fn begin_stage<'s>(
+    pub async fn prepare_stage_and_list_its_collections<'s>(
         &'s self,
         stage: Stage,
         job: &Job,
         facts: &'s mut [M::Facts],
     ) -> Result<Vec<(&'s M, &'s mut M::Facts)>> {
         if stage > Stage::Create && !self.knows_tenants.load(Ordering::Relaxed) {
-            Box::pin(self.find_inactive_tenants(job, facts)).await?;
+            Box::pin(self.look_up_inactive_tenants_job_needs(job, facts)).await?;
         }
         let mut due = Vec::from_iter(self.members.iter().zip(facts));
-        due.retain(|(it, facts)| facts.shared().needs_stage(stage) && !it.target().has_failed(job));
+        due.retain(|(it, facts)| {
+            facts.shared().target_still_needs_stage(stage)
+                && !it.target().is_set_aside_after_failure(job)
+        });
         Ok(due)
     }
 
     /// Runs a stage for each collection in `due`, one after the other; the stage must not make them depend on each
     /// other. From the stage `Verify` on, borrowed tenants are deactivated afterwards.
-    pub async fn run_stage_for_each_member(
+    pub async fn run_stage_for_each_collection(
         &self,
         stage: Stage,
         job: &Job,
         due: Vec<(&M, &mut M::Facts)>,
     ) -> Result<()> {
         for (member, facts) in due {
-            let outcome = Box::pin(self.run_stage_for_member(stage, job, member, facts)).await;
+            let outcome =
+                Box::pin(self.run_stage_for_one_collection(stage, job, member, facts)).await;
             outcome.map_err(|error| error.of_member(member.target().member))?;
         }
         if stage >= Stage::Verify {
@@ -232,7 +246,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Runs a stage for one collection: first the work that restore and copy share, then the part that needs the
     /// source.
-    async fn run_stage_for_member(
+    async fn run_stage_for_one_collection(
         &self,
         stage: Stage,
         job: &Job,
@@ -253,7 +267,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             Stage::CreateTenants => {
                 let tenants = member.tenants_to_create(facts)?;
                 target
-                    .prepare_tenants(facts.creation_result()?, tenants)
+                    .create_tenants_or_defer_inactive_ones(facts.creation_result()?, tenants)
                     .await?;
             }
             Stage::Verify => {
@@ -322,7 +336,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Combines the verdicts and notes of the [finished](Receiver::finished) collections into the result of the job.
     /// The worst verdict counts.
-    pub fn summary(&self, tally: Tally) -> Summary {
+    pub fn job_summary_from_finished_collections(&self, tally: Tally) -> Summary {
         let mut verdict = Verdict::Complete;
         let mut notes = Vec::new();
         for one in &*self.finished.lock() {
@@ -351,7 +365,9 @@ impl<'a, M: Supplier> Receiver<'a, M> {
                 "tenants stay active until the job is resumed or cancelled: {failed}"
             ));
         }
-        if (is_permanent_refusal(error) || is_forbidden(error)) && self.finished.lock().is_empty() {
+        if (is_permanent_refusal(error) || is_missing_permission_error(error))
+            && self.finished.lock().is_empty()
+        {
             for member in &self.members {
                 if let Err(failed) = member.target().clean_up_after_refusal(error).await {
                     let why = format!("the new collection could not be deleted: {failed}");
@@ -363,15 +379,17 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Cleans up after a failed attempt, and returns the error to report. If some collections are finished, the error
     /// says which are complete and how to resume the others. A job that was refused and has changed nothing is deleted.
-    pub async fn end_failed_attempt(self, error: Error) -> Error {
+    pub async fn clean_up_and_explain_failed_attempt(self, error: Error) -> Error {
         self.clean_up_after_failure(&error).await;
         let finished = std::mem::take(&mut *self.finished.lock());
         let all = self.members.len();
         if finished.is_empty() {
             drop(self.members);
-            return self
-                .session
-                .delete_job_if_refused(self.folder, error, |folder, _| folder.remove());
+            return self.session.delete_job_if_refused_before_any_change(
+                self.folder,
+                error,
+                |folder, _| folder.remove(),
+            );
         }
         // A job that is done cannot be resumed.
         let Some(state) = self.folder.state().ok().filter(|it| !it.is_done) else {

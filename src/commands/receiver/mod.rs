@@ -31,32 +31,35 @@ use crate::model::{CollectionName, Definition, Renames, Tenant};
 use crate::weaviate::{Client, Collection, Fitted};
 pub(super) use aliases::in_use::{alias_in_use_error, visible_aliases};
 pub(super) use aliases::switch::COPY_SWITCH_ALIAS;
-pub(super) use conflicts::content_hashes::{Content, ContentHasher, Contents};
-pub(super) use conflicts::lookup::ExistingObjects;
+pub(super) use conflicts::content_hashes::{ContentHasher, Contents, HashedContent};
+pub(super) use conflicts::lookup::TargetObjectReader;
 pub(super) use conflicts::policy::STAYS_DELETED;
 pub(super) use conflicts::{
-    ConflictSink, FoundConflicts, OTHER_WRITERS_PLAN_LINE, compared_versions_path, conflict_error,
-    seen_objects_path,
+    ConflictSink, MergeOutcomeCounts, OTHER_WRITERS_PLAN_LINE, conflict_error,
+    path_of_keys_found_in_target, path_of_update_times_read_by_replace,
 };
 pub(super) use group::{
-    FinishedTarget, Receiver, Supplier, create_or_check_targets, display_names_of_group,
+    FinishedTarget, Receiver, Supplier, create_or_check_targets, join_collection_names_for_display,
 };
 pub(super) use indexes::searchable::IndexStageJob;
 pub(super) use indexes::state::IndexingState;
-pub(super) use indexes::training::TrainingLikeness;
+pub(super) use indexes::training::QuantizerLikenessToSource;
 pub(super) use plan::checks::{
-    check_referenced_collections, find_invalid_reference, plan_tenant_activations,
-    refuse_unconfirmed_vectorization, too_few_nodes_error, vectorization_cost_question,
+    check_reference_properties_of_targets, error_if_fewer_nodes_than_replicas,
+    find_reference_property_server_refuses, plan_tenant_activation_for_all_targets,
+    refuse_unconfirmed_vectorization, vectorization_cost_question,
 };
 pub(super) use plan::curl_command::curl_put_command;
 pub(super) use plan::description::ConflictCounts;
 pub(super) use plan::missing_modules::{
     find_missing_modules, non_vectorizer_modules, patch_removing_module_settings,
 };
-pub(super) use plan::server_compatibility::{adapt_schema_to_server_version, blob_hash_warning};
-pub(super) use plan::time_to_live::Expiry;
+pub(super) use plan::server_compatibility::{
+    adapt_schema_to_server_version, warning_that_blob_hashes_stay_empty,
+};
+pub(super) use plan::time_to_live::TimeToLiveRule;
 pub(super) use schema::computed_vectors::{
-    VectorComputation, VectorModelChange, equivalent_vector_names, vector_names,
+    VectorComputation, VectorModelChange, possible_source_names_of_vector, vector_names,
     vectors_missing_in_source,
 };
 pub(super) use schema::merge_compatibility::MissingProperties;
@@ -68,11 +71,14 @@ pub(super) use schema::vectorizer::{inherit_vectorizer_settings, is_ref2vec_modu
 pub(super) use stage::{CommonTargetFacts, Stage, TargetFacts};
 pub(super) use target::created_collection::CreatedCollection;
 pub(super) use target::creation::PreparedCollection;
-pub(super) use target::finished_target::{is_finished_job_still_valid, report_job_already_done};
+pub(super) use target::finished_target::{
+    are_targets_as_finished_job_left_them, report_job_already_done,
+};
 pub(super) use target::life_cycle::{
-    are_all_written_targets_gone, cancel, check_cancel_is_safe, prepare_targets_for_writing,
-    questions_before_restart, refuse_earlier_job_if_targets_in_use, state_initializer_for_new_job,
-    undo_temporary_changes,
+    are_all_written_targets_gone, cancel_restore_or_copy, check_cancel_is_safe,
+    delete_targets_on_restart_and_check_writable, questions_before_restart,
+    refuse_earlier_job_if_targets_in_use, state_initializer_for_new_job,
+    undo_earlier_nudges_and_activations,
 };
 pub(super) use target::tenants::{
     SkippedAliases, refuse_collection_named_like_alias, version_supports_aliases,
@@ -86,7 +92,7 @@ pub(super) use writing::sinks::SinkFactory;
 
 /// The phrases in which the messages and hints of a restore differ from those of a copy.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Wording {
+pub(super) struct RestoreOrCopyWording {
     /// What messages call the place that the data comes from: "the archive" or "the source".
     pub origin: &'static str,
     /// The verb with which messages name the job: "restore" or "copy".
@@ -100,8 +106,8 @@ pub(super) struct Wording {
     pub how_to_add_collection: &'static str,
 }
 
-impl Wording {
-    pub const RESTORE: Wording = Wording {
+impl RestoreOrCopyWording {
+    pub const RESTORE: RestoreOrCopyWording = RestoreOrCopyWording {
         origin: "the archive",
         verb: "restore",
         how_to_add_collection: "in the same command",
@@ -109,11 +115,11 @@ impl Wording {
         new_target_hint: "pass --name <NEW> to restore into a new collection",
     };
     /// The phrases for a restore with `--switch-alias`, whose hints do not suggest a merge.
-    pub const SWITCH: Wording = Wording {
+    pub const SWITCH: RestoreOrCopyWording = RestoreOrCopyWording {
         new_target_alternative: "",
-        ..Wording::RESTORE
+        ..RestoreOrCopyWording::RESTORE
     };
-    pub const COPY: Wording = Wording {
+    pub const COPY: RestoreOrCopyWording = RestoreOrCopyWording {
         origin: "the source",
         verb: "copy",
         how_to_add_collection: "in the same command with --to and --with-references",
@@ -127,7 +133,7 @@ impl Wording {
         if self.new_target_alternative.is_empty() {
             return self.new_target_hint.to_owned();
         }
-        let replace = match self.verb == Wording::RESTORE.verb {
+        let replace = match self.verb == RestoreOrCopyWording::RESTORE.verb {
             true => " --replace to make it equal to the archive,",
             false => "",
         };
@@ -158,13 +164,13 @@ impl Caution {
 
     /// True if the caution describes an effect that the user has asked for: converted or dropped data, or vectors that
     /// are computed.
-    fn is_requested_by_user(&self) -> bool {
+    fn is_about_effect_user_asked_for(&self) -> bool {
         [Caution::CONVERTED, Caution::DROPPED, Caution::COMPUTED].contains(&self.topic)
     }
 
     /// Adds the caution as a line to the plan that the user sees.
     pub fn add_to_plan(&self, plan: &mut Plan) {
-        if self.is_requested_by_user() {
+        if self.is_about_effect_user_asked_for() {
             plan.field(self.topic, &self.text);
         } else {
             plan.words(self.topic, &self.text);
@@ -174,7 +180,7 @@ impl Caution {
     /// Reports the caution as a warning. An effect that the user has asked for is only a note, which a dry run leaves
     /// out.
     pub fn emit_warning_or_note(&self, session: &Session) {
-        if !self.is_requested_by_user() {
+        if !self.is_about_effect_user_asked_for() {
             session.warn(&self.text);
         } else if !session.is_dry_run {
             session.reporter.event(&Event::Note(&self.text));
@@ -187,7 +193,7 @@ impl Caution {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TargetRules {
     /// The phrases that messages use for this kind of job.
-    pub words: Wording,
+    pub words: RestoreOrCopyWording,
     /// True if the job may write into a collection that already exists.
     pub merge: bool,
 

@@ -118,7 +118,7 @@ pub(in crate::commands) struct CommonTargetFacts {
 impl CommonTargetFacts {
     /// True if the stage has work to do for this target, provided that the target has not failed. Most stages skip a
     /// target that is already handed over to the user.
-    pub fn needs_stage(&self, stage: Stage) -> bool {
+    pub fn target_still_needs_stage(&self, stage: Stage) -> bool {
         !self.is_released
             || match stage {
                 // A later attempt may be the first one with `--verify`.
@@ -145,7 +145,7 @@ impl CommonTargetFacts {
 
     /// Returns the target's verdict as far as deleted tenants and, if `is_verified`, the result of `--verify` decide
     /// it. Adds a sentence for each finding to `notes`.
-    pub fn verdict_with_notes(
+    pub fn verdict_from_verify_and_deleted_tenants(
         &self,
         is_verified: bool,
         notes: &mut Vec<String>,
@@ -166,7 +166,7 @@ impl CommonTargetFacts {
     }
 
     /// The digests that `--verify` has computed of the source and the target; `None` if there are none.
-    pub fn verified_digests(&self) -> Option<&[String; 2]> {
+    pub fn source_and_target_digests_from_verify(&self) -> Option<&[String; 2]> {
         self.verification.as_ref()?.digests.as_ref()
     }
 }

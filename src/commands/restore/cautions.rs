@@ -1,6 +1,6 @@
 //! What a restore will do that the user may not expect: erase vectors, keep those of another model, write expired objects.
 
-use crate::commands::receiver::{Caution, Expiry};
+use crate::commands::receiver::{Caution, TimeToLiveRule};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::drill::is_scratch;
 use crate::commands::session::Session;
@@ -13,7 +13,7 @@ impl ArchivePlan {
         let mut lacking = Vec::new();
         self.target.cautions = self.find_cautions(session, &mut lacking).await?;
         self.target
-            .warn_of_data_lost_by_overwriting(session, lacking)
+            .add_cautions_for_data_lost_by_overwrite(session, lacking)
             .await
     }
 
@@ -30,7 +30,7 @@ impl ArchivePlan {
         }
         let (precheck, there) = (self.precheck(session), self.target.schema_to_merge_into());
         let target = there.unwrap_or(&self.target.fitted.definition);
-        all.extend(rules.lost_centroids_warning(target)?);
+        all.extend(rules.warning_that_ref2vec_vectors_are_lost(target)?);
         all.extend(
             rules
                 .caution_about_new_timestamps(target)?
@@ -47,16 +47,16 @@ impl ArchivePlan {
             let source = request
                 .reshape
                 .schema_with_new_property_names(archive.last_definition())?;
-            let computing = self.target.vector_computation(&source);
+            let computing = self.target.schemas_for_vector_computation(&source);
             let objects = |names: &[String]| contents.to_be_computed(names, &computed);
-            all.extend(computing.revectorize_cautions(
+            all.extend(computing.plan_cautions_for_revectorize_flag(
                 &models,
                 request.moves_vectors(archive),
                 objects,
             )?);
         }
         if precheck.optional_vectors(there)?.is_empty()
-            && !Expiry::counts_from_date_property(target)?
+            && !TimeToLiveRule::counts_from_date_property(target)?
         {
             return Ok(all);
         }

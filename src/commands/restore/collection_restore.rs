@@ -13,7 +13,7 @@ use crate::commands::listing::versions::Versions;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{
-    ContentHasher, SinkFactory, Supplier, Target, TargetFacts, Wording, conflict_error,
+    ContentHasher, RestoreOrCopyWording, SinkFactory, Supplier, Target, TargetFacts, conflict_error,
 };
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::facts::MemberFacts;
@@ -137,7 +137,12 @@ impl CollectionRestore<'_> {
         if count == 0 {
             return Ok(());
         }
-        let error = conflict_error(&self.target.name, Wording::RESTORE, count, first.as_ref());
+        let error = conflict_error(
+            &self.target.name,
+            RestoreOrCopyWording::RESTORE,
+            count,
+            first.as_ref(),
+        );
         Err(error.with_nothing_written())
     }
 
@@ -192,9 +197,16 @@ impl CollectionRestore<'_> {
     }
 
     async fn compare(&self, facts: &MemberFacts) -> Result<Comparison> {
-        let (target, to_activate) = (&self.target, Some(self.target.tenants_to_activate().await?));
+        let (target, to_activate) = (
+            &self.target,
+            Some(
+                self.target
+                    .inactive_tenants_for_reader_to_activate()
+                    .await?,
+            ),
+        );
         let mut rejected = reconcile::read_rejected(&self.target.folder, self.number)?;
-        if self.target.absent_objects()?.count > 0 {
+        if self.target.objects_recorded_as_missing()?.count > 0 {
             self.target
                 .add_missing_object_keys_to(&mut rejected)
                 .await?;
@@ -203,9 +215,10 @@ impl CollectionRestore<'_> {
         if !self.request.replace {
             selection
                 .left_out_properties
-                .extend(target.properties_not_written(facts.creation_result()?)?);
+                .extend(target.target_properties_job_does_not_write(facts.creation_result()?)?);
         }
-        let unread = &target.inactive.existing_without_writes() | &facts.shared.deleted_tenants;
+        let unread =
+            &target.inactive.inactive_tenants_job_does_not_fill() | &facts.shared.deleted_tenants;
         if !unread.is_empty() {
             selection.tenants = Some(&self.tenants_with_objects(facts)? - &unread);
         }

@@ -36,7 +36,8 @@ pub(super) async fn find_dangling(
         .filter(|it| it.has_objects() && it.request.retry.is_none())
     {
         let (archive, target) = (&it.archive, &it.target);
-        let is_stored = job.tally_of(it.number).rejected == 0 && !target.has_failed(job);
+        let is_stored =
+            job.tally_of(it.number).rejected == 0 && !target.is_set_aside_after_failure(job);
         if archive.is_ours() && archive.is_complete() && !target.rules.is_selection && is_stored {
             whole.insert(
                 &target.name,
@@ -88,12 +89,12 @@ pub(super) async fn count_dangling(
             member.session.stop.check()?;
             let (tenant, own) = ([tenant], [target.inactive.clone()]);
             let in_use = target
-                .activate_tenants_in(&[&own[..], &target.referred].concat(), &tenant)
+                .activate_tenants_in_collections(&[&own[..], &target.referred].concat(), &tenant)
                 .await?;
             let part = page.only(|key| tenant.contains(&key.tenant));
             let (ours, theirs) = policy
                 .run("read objects", || {
-                    existing.source_and_target_contents(&part)
+                    existing.hash_source_page_and_target_objects(&part)
                 })
                 .await?;
             count += dangling

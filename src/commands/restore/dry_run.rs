@@ -24,7 +24,7 @@ pub(super) async fn dry_run(
     let request = &planned.request;
     let decided = decide(session, identity, planned, earlier).await;
     let conflicts = match &decided {
-        Ok(Some(conflicts)) => conflicts.describe(request.on_conflict),
+        Ok(Some(conflicts)) => conflicts.describe_counts_for_plan(request.on_conflict),
         _ => plan::conflicts(planned).to_owned(),
     };
     let selects = request.subset.selects_objects();
@@ -39,7 +39,7 @@ pub(super) async fn dry_run(
     estimate::add_restore_estimate_to_plan(session, &mut plan, archive, selection, objects).await;
     session.show_plan(&plan);
     decided?.map_or(Ok(()), |it| {
-        it.refuse_if_conflicts_must_fail(&planned.target)
+        it.refuse_differences_if_on_conflict_fail(&planned.target)
     })
 }
 
@@ -55,7 +55,10 @@ async fn decide(
     if earlier.is_some() || planned.survey.is_some() {
         return Ok(None);
     }
-    planned.target.check_writable(session, None).await?;
+    planned
+        .target
+        .check_target_is_new_or_mergeable(session, None)
+        .await?;
     if let Some(retry) = &planned.request.retry {
         let folder = session.state.open_job(&retry.job)?;
         recognise(session, identity, &folder, planned).await?;
@@ -72,7 +75,7 @@ async fn decide(
     target.check_schema_allows_merge(session, found)?;
     let unwritten = target
         .rules
-        .properties_not_written(&target.fitted.definition, found)?;
+        .target_properties_job_does_not_write(&target.fitted.definition, found)?;
     taken.selection.left_out_properties.extend(unwritten);
     if !planned.request.moves_objects(&planned.archive) {
         return Ok(None);

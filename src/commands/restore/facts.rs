@@ -164,7 +164,10 @@ mod tests {
             facts.taken().err(),
             facts.creation_result().err(),
             facts.counted().err(),
-            facts.shared.verdict_with_notes(true, &mut Vec::new()).err(),
+            facts
+                .shared
+                .verdict_from_verify_and_deleted_tenants(true, &mut Vec::new())
+                .err(),
             facts.aliases().err(),
         ];
         for error in missing {

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use crate::archive::Archive;
 use crate::commands::receiver::{
-    TargetPlan, adapt_schema_to_server_version, blob_hash_warning, find_invalid_reference,
-    incompatible_error,
+    TargetPlan, adapt_schema_to_server_version, find_reference_property_server_refuses,
+    incompatible_error, warning_that_blob_hashes_stay_empty,
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::group::Group;
@@ -87,7 +87,7 @@ impl<'a> Forecaster<'a> {
             self.forecast
                 .costs
                 .extend(possible_cost(&planned)?.map(named));
-            let omitted = blob_hash_warning(&planned.target.fitted.definition)?;
+            let omitted = warning_that_blob_hashes_stay_empty(&planned.target.fitted.definition)?;
             self.forecast.omissions.extend(omitted.map(named));
             self.targets.push(planned.target);
         }
@@ -108,8 +108,13 @@ impl<'a> Forecaster<'a> {
                     .lacking_targets
                     .insert(name.to_string(), target.to_string());
             } else if awaited_target(definition, |it| !planned.contains(it))?.is_none()
-                && let Some((target, why)) =
-                    find_invalid_reference(&self.session, &self.client, definition, &all).await?
+                && let Some((target, why)) = find_reference_property_server_refuses(
+                    &self.session,
+                    &self.client,
+                    definition,
+                    &all,
+                )
+                .await?
             {
                 let hint = format!(
                     "back up `{name}` and `{target}` together, or restore with --skip-references"

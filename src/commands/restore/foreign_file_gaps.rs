@@ -44,7 +44,7 @@ pub(super) async fn check(session: &Session, planned: &ArchivePlan) -> Result<()
     let lacking = precheck.vectors_of_target(contents, Some(there))?;
     let source = Some(planned.archive.source().only(planned.selection.clone()));
     target
-        .check_partial_merge_erases_nothing(session, source, lacking)
+        .check_merge_keeps_unselected_properties(session, source, lacking)
         .await
 }
 

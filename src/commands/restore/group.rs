@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::archive::Archive;
-use crate::commands::receiver::check_referenced_collections;
+use crate::commands::receiver::check_reference_properties_of_targets;
 use crate::commands::restore::job_identity::{Part, identity};
 use crate::commands::restore::replacement_checks::check_archive;
 use crate::commands::restore::tenant_move::moved;
@@ -72,13 +72,15 @@ impl Group {
             let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
             if lacks_definition && let Some(schema) = &request.reshape.schema {
                 let is_renamed = !request.reshape.property_patches().is_empty();
-                request.subset.check_properties(if is_renamed {
-                    schema
-                } else {
-                    &wanted.definition
-                })?;
+                request
+                    .subset
+                    .check_selected_properties_against_schema(if is_renamed {
+                        schema
+                    } else {
+                        &wanted.definition
+                    })?;
             }
-            wanted.definition = request.reshape.keep_selected_properties(
+            wanted.definition = request.reshape.reduce_schema_to_selected_properties(
                 &request.subset,
                 &definition,
                 wanted.definition,
@@ -129,7 +131,7 @@ impl RestoreOperation<'_> {
     pub async fn without_targets(&self) -> Result<Vec<(usize, Error)>> {
         let (mut group, mut found) = (self.look().await?, Vec::new());
         while let Err(error) =
-            check_referenced_collections(self.session, &super::targets(&group)).await
+            check_reference_properties_of_targets(self.session, &super::targets(&group)).await
         {
             let Some(member) = error.member() else {
                 return Err(error);

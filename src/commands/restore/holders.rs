@@ -283,9 +283,9 @@ fn misfit(holder: &Definition, newest: &Definition) -> Result<Option<String>> {
     {
         return Ok(Some(format!("{} is gone", words(gone))));
     }
-    let changed = VectorModelChange::outdated_vector_names(&VectorModelChange::find_all(
-        holder, newest, None, false,
-    )?);
+    let changed = VectorModelChange::outdated_vector_names(
+        &VectorModelChange::find_between_source_and_target(holder, newest, None, false)?,
+    );
     Ok(changed
         .first()
         .map(|it| format!("{} has another model", words(it))))

@@ -39,7 +39,7 @@ impl Part {
     pub fn completed(&self, request: &RestoreOptions, there: &Collection) -> Result<Part> {
         let mut part = self.clone();
         let (archived, reshape) = (self.archive.last_definition(), &request.reshape);
-        reshape.apply_implied_changes(archived, &mut part.wanted)?;
+        reshape.complete_and_validate_wanted_schema(archived, &mut part.wanted)?;
         let (wanted, coerce_dates) = (&part.wanted.definition, request.reading.coerce_dates);
         if !self.archive.is_ours() || reshape.schema.is_some() {
             check_all_distance_metrics(wanted)?;
@@ -55,7 +55,7 @@ impl Part {
         let conversion = reshape.derive_object_conversion(source, wanted, coerce_dates)?;
         part.wanted
             .cautions
-            .extend(reshape.describe_conversion(source, conversion.as_deref())?);
+            .extend(reshape.plan_cautions_about_object_conversion(source, conversion.as_deref())?);
         part.archive = part.archive.converted(conversion);
         let Some(foreign) = self.archive.foreign() else {
             return Ok(part);
@@ -99,8 +99,12 @@ impl Part {
         if let Some(moved) = self.archive.tenant_move() {
             part.archive = part.archive.moved(moved.clone());
         }
-        request.subset.check_properties(&definition)?;
-        part.wanted.definition = request.subset.keep_selected_properties(definition)?;
+        request
+            .subset
+            .check_selected_properties_against_schema(&definition)?;
+        part.wanted.definition = request
+            .subset
+            .schema_with_only_selected_properties(definition)?;
         Ok(part)
     }
 }
@@ -243,7 +247,7 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
         true => (false, ConflictPolicy::default()),
         false => (*merge, *on_conflict),
     };
-    Ok(subset.add_to_job_identity(Identity {
+    Ok(subset.add_selection_to_job_identity(Identity {
         settings,
         tenants: tenants.clone(),
         with_vectors: !*skip_vectors,

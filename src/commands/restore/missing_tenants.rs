@@ -231,7 +231,7 @@ fn warnings_of(
     };
     let mut awaited = stock.awaited_tenants(&session.state)?;
     awaited.retain(|it| {
-        let collection = &stock.holdings.entry(it.place).collection;
+        let collection = &stock.holdings.entry_of_archive(it.place).collection;
         it.address == address && target_of(collection) == Some(collection)
     });
     let mut warnings = Vec::new();

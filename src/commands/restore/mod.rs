@@ -48,8 +48,8 @@ use super::inventory::read_marks::ArchivesInUse;
 use super::live::identity::check_address;
 use super::live::lookup;
 use super::receiver::{
-    self, MissingProperties, Target, TargetRules, VectorModelChange, Wording,
-    adapt_schema_to_server_version, display_names_of_group,
+    self, MissingProperties, RestoreOrCopyWording, Target, TargetRules, VectorModelChange,
+    adapt_schema_to_server_version, join_collection_names_for_display,
 };
 use super::request::{RestoreOptions, Work};
 use super::session::question::{Question, Risk};
@@ -59,7 +59,7 @@ use crate::archive::{Archive, Contents, Selection};
 use crate::commands::compare::diff::RestoredPart;
 use crate::commands::inventory::read_marks;
 use crate::commands::receiver::{
-    Receiver, TargetPlan, check_referenced_collections, refuse_unconfirmed_vectorization,
+    Receiver, TargetPlan, check_reference_properties_of_targets, refuse_unconfirmed_vectorization,
 };
 use crate::error::{Restart, Result};
 use crate::job::{self, Identity};
@@ -106,9 +106,9 @@ impl RestoreOptions {
     fn rules(&self, archive: &Archive) -> TargetRules {
         TargetRules {
             words: if self.switch_alias.is_some() {
-                Wording::SWITCH
+                RestoreOrCopyWording::SWITCH
             } else {
-                Wording::RESTORE
+                RestoreOrCopyWording::RESTORE
             },
             merge: self.merge,
             with_vectors: self.moves_vectors(archive),
@@ -305,7 +305,7 @@ pub(super) async fn cancel(
     let state = folder.state()?;
     let holders = holders::noted_holders(&state);
     let identity = state.spec.identity;
-    receiver::cancel(session, server, folder, remove_target).await?;
+    receiver::cancel_restore_or_copy(session, server, folder, remove_target).await?;
     if !remove_target && identity.setting("replace").is_some() {
         session.warn("what the job has replaced stays, so the collection may differ from the archive and from its earlier state; to make it equal to the archive, repeat the restore");
     }
@@ -454,7 +454,7 @@ impl Group {
             if let (Collection::Found(found), true) = (&there, request.replace) {
                 // An import may have added properties, and the server cannot remove one.
                 let later = MissingProperties::between_schemas(found, &fitted.definition)?;
-                fitted.definition = later.added_to_schema(&fitted.definition)?;
+                fitted.definition = later.schema_with_these_properties_added(&fitted.definition)?;
             }
             all.push(ArchivePlan {
                 request: request.clone(),
@@ -506,7 +506,8 @@ impl RestoreOperation<'_> {
         }
         let new_job = || {
             Some((
-                self.driver?.new_job(self.options_to_record()),
+                self.driver?
+                    .describe_job_to_create(self.options_to_record()),
                 self.job_key().clone(),
             ))
         };
@@ -541,7 +542,7 @@ impl Operation for RestoreOperation<'_> {
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
         replace::activation::put_back(self.session, &self.client, earlier).await?;
-        receiver::undo_temporary_changes(self.session, &self.client, earlier).await
+        receiver::undo_earlier_nudges_and_activations(self.session, &self.client, earlier).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<ArchivePlan>> {
@@ -558,7 +559,11 @@ impl Operation for RestoreOperation<'_> {
                 planned.target.filled = Box::pin(planned.filled(self.session)).await?;
             }
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
-            Box::pin(receiver::plan_tenant_activations(self.session, targets)).await?;
+            Box::pin(receiver::plan_tenant_activation_for_all_targets(
+                self.session,
+                targets,
+            ))
+            .await?;
         }
         self.take_surveys(&mut group, earlier).await?;
         Ok(group)
@@ -588,7 +593,7 @@ impl Operation for RestoreOperation<'_> {
             let shown = dry_run::dry_run(self.session, self.job_key(), planned, earlier).await;
             shown.map_err(|error| error.of_member(planned.target.member))?;
         }
-        check_referenced_collections(self.session, &targets(group)).await
+        check_reference_properties_of_targets(self.session, &targets(group)).await
     }
 
     async fn questions_to_confirm(
@@ -637,7 +642,7 @@ impl Operation for RestoreOperation<'_> {
             session.show_plan(&plan(planned));
             planned.check(session, earlier).await?;
         }
-        check_referenced_collections(session, &targets(group)).await
+        check_reference_properties_of_targets(session, &targets(group)).await
     }
 
     async fn decide_fate_of_earlier_job(
@@ -683,7 +688,13 @@ impl Operation for RestoreOperation<'_> {
         }
         let open = group.iter_mut().filter(|it| it.request.has_work());
         let targets = open.map(|it| &mut it.target).collect();
-        receiver::prepare_targets_for_writing(self.session, &self.client, targets, earlier).await
+        receiver::delete_targets_on_restart_and_check_writable(
+            self.session,
+            &self.client,
+            targets,
+            earlier,
+        )
+        .await
     }
 
     fn options_to_record(&self) -> Work {
@@ -748,13 +759,16 @@ impl Operation for RestoreOperation<'_> {
         let names: Vec<&str> = at_work(&group)
             .map(|planned| planned.target.name.as_str())
             .collect();
-        let subject = display_names_of_group(&names);
+        let subject = join_collection_names_for_display(&names);
         let verb = verb(session, group, &claimed)?;
         let job = WithAccess {
             verb: &verb,
             access: self.driver.and_then(|it| it.access),
         };
-        let error = match session.run_whole_or_part(&job, claimed, &subject).await {
+        let error = match session
+            .run_job_or_its_partition_part(&job, claimed, &subject)
+            .await
+        {
             Ok(None) => return Ok(Outcome::default()),
             Ok(Some(summary)) => return verb.complete_report(&summary).map(|()| summary.into()),
             Err(error) => error,
@@ -766,7 +780,10 @@ impl Operation for RestoreOperation<'_> {
         {
             session.warn(&format!("the report is missing: {failed}"));
         }
-        Err(verb.receiver.end_failed_attempt(error).await)
+        Err(verb
+            .receiver
+            .clean_up_and_explain_failed_attempt(error)
+            .await)
     }
 }
 

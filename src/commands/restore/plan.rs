@@ -34,7 +34,7 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
         ),
     });
     let header = archive.header();
-    planned.target.describe_server_and_existence(&mut plan);
+    planned.target.add_server_and_existence_to_plan(&mut plan);
     plan.field(
         "archive of",
         format!(
@@ -50,8 +50,8 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
         plan.words("column", column);
     }
     let subset = &request.subset;
-    subset.add_to_plan(&mut plan, planned.expected(), selected);
-    planned.target.describe_schema(&mut plan);
+    subset.add_selection_and_count_to_plan(&mut plan, planned.expected(), selected);
+    planned.target.add_schema_lines_to_plan(&mut plan);
     plan.typed("tenants", tenants(request, planned), tenant_count(planned));
     if let Some(sources) = &request.tenant_sources {
         if let Some(summary) = sources.summary() {

@@ -34,7 +34,7 @@ pub(in crate::commands) async fn merge_questions(
             || !existing
                 .is_merge_already_confirmed(session, earlier)
                 .await?
-                && existing.may_hold_objects(session).await?
+                && existing.collection_may_hold_objects(session).await?
         {
             let mut plan = plan(planned);
             if planned.survey.as_ref().is_some_and(|it| it.extra > 0) {
@@ -118,9 +118,9 @@ pub(super) async fn cost(
     let source = request
         .reshape
         .schema_with_new_property_names(planned.archive.last_definition())?;
-    let computing = planned.target.vector_computation(&source);
+    let computing = planned.target.schemas_for_vector_computation(&source);
     let cost = |outdated| {
-        computing.describe("would compute", |names| {
+        computing.describe_vectors_server_will_compute("would compute", |names| {
             contents.to_be_computed(names, &outdated)
         })
     };

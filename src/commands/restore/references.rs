@@ -38,7 +38,7 @@ impl CollectionRestore<'_> {
             first_pass: Box::new(move |lane, page| {
                 let written = lanes.iter().find(|it| it.bounds == lane.bounds);
                 let outcome = |(at, key)| {
-                    FirstPassOutcome::from_flags(
+                    FirstPassOutcome::from_written_and_rejected_flags(
                         written.is_some_and(|it| it.has(at)),
                         rejected.contains(key),
                     )

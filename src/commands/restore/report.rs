@@ -4,7 +4,7 @@ use crate::archive::Archive;
 use crate::commands::compare::verify::stage;
 use crate::commands::live::identity::replicas;
 use crate::commands::receiver::{
-    FoundConflicts, STAYS_DELETED, Supplier, TargetFacts, dangling_references_note,
+    MergeOutcomeCounts, STAYS_DELETED, Supplier, TargetFacts, dangling_references_note,
 };
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
@@ -22,7 +22,7 @@ impl CollectionRestore<'_> {
     pub(super) fn judge(
         &self,
         (tally, references): (Tally, Tally),
-        conflicts: FoundConflicts,
+        conflicts: MergeOutcomeCounts,
         facts: &MemberFacts,
         group: &[CollectionRestore<'_>],
         notes: &mut Vec<String>,
@@ -44,7 +44,11 @@ impl CollectionRestore<'_> {
             }
             verdict = verdict.max(Verdict::Incomplete);
         }
-        notes.extend(self.request.subset.report_sentences(tally.accepted));
+        notes.extend(
+            self.request
+                .subset
+                .describe_selection_for_report(tally.accepted),
+        );
         let distinct = facts.taken()?.distinct_ids;
         if let Some(missing) = self.request.subset.missing_ids_sentence(tally, distinct) {
             notes.push(missing);
@@ -87,7 +91,7 @@ impl CollectionRestore<'_> {
         verdict = verdict.max(
             facts
                 .shared
-                .verdict_with_notes(self.is_to_be_verified()?, notes)?,
+                .verdict_from_verify_and_deleted_tenants(self.is_to_be_verified()?, notes)?,
         );
         verdict = verdict.max(self.judge_switch(facts, notes)?);
         let with_tenants = verdict.max(self.judge_inactive_tenants(group, notes)?);
@@ -114,7 +118,7 @@ impl CollectionRestore<'_> {
 
     /// Names the objects that have vanished during the job.
     fn judge_absent(&self, notes: &mut Vec<String>) -> Result<Verdict> {
-        let (absent, request) = (self.target.absent_objects()?, &self.request);
+        let (absent, request) = (self.target.objects_recorded_as_missing()?, &self.request);
         if absent.count == 0 {
             return Ok(Verdict::Complete);
         }
@@ -134,7 +138,7 @@ impl CollectionRestore<'_> {
     fn judge_others(
         &self,
         tally: Tally,
-        conflicts: FoundConflicts,
+        conflicts: MergeOutcomeCounts,
         facts: &MemberFacts,
         notes: &mut Vec<String>,
     ) -> Verdict {
@@ -182,7 +186,7 @@ impl CollectionRestore<'_> {
         let (accepted, rejected) = (tally.accepted, tally.rejected);
         let (taken, made, after) = (facts.taken()?, facts.creation_result()?, facts.counted()?);
         let was_empty = made.before == 0 && made.inactive.is_empty();
-        let absent = self.target.absent_objects()?.count;
+        let absent = self.target.objects_recorded_as_missing()?.count;
         let stored = accepted.saturating_sub(taken.repeated + absent);
         let mut verdict = Verdict::Complete;
         if rejected > 0 {
@@ -258,7 +262,7 @@ impl CollectionRestore<'_> {
             // The earlier job has reported everything else.
             return Ok(Vec::new());
         }
-        let mut remarks = self.target.remarks_for_report()?;
+        let mut remarks = self.target.notes_on_expiry_and_skipped_references()?;
         let unreadable = self
             .archive
             .trailer()
@@ -279,7 +283,7 @@ impl CollectionRestore<'_> {
         stage::complete_report(folder)?;
         let selection = selection(&self.request, &self.archive, &self.target.definition)?;
         let account = ArchiveDetails::from_archive(&self.archive, &selection, notes.to_vec());
-        report::add_archive_details(folder, &account)
+        report::add_archive_details_to_report(folder, &account)
     }
 
     /// What was not restored although the server refused nothing, one sentence each.

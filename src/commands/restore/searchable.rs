@@ -27,14 +27,14 @@ impl CollectionRestore<'_> {
         let (archive, is_selection) = (&self.archive, self.target.rules.is_selection);
         let likeness = self
             .target
-            .training_likeness_to_source(archive.last_definition(), is_selection)?;
+            .compare_quantizers_with_source(archive.last_definition(), is_selection)?;
         let recorded = archive.trailer().map(|it| Training::among(&it.notes));
         let mut recorded = recorded.unwrap_or_default();
         if let Some(moved) = archive.tenant_move() {
             let state = recorded.is_trained(&moved.from);
             recorded = Training::of([(moved.to.clone(), state)].into());
         }
-        Ok(likeness.adapt_source_training(recorded))
+        Ok(likeness.part_of_source_training_that_applies(recorded))
     }
 
     /// Says that a collection which an application has created is not compressed like the archived one.
@@ -61,13 +61,13 @@ impl CollectionRestore<'_> {
         let source = Box::new(move || Ok(source.clone()));
         Ok(self
             .target
-            .wrap_sink_with_training(sink, job, sinks.made, source, totals)?
-            .with_expected_counts(totals))
+            .wrap_sink_to_train_and_activate_tenants(sink, job, sinks.made, source, totals)?
+            .with_expected_objects_per_tenant(totals))
     }
 
     /// Returns once every replica has the objects, and searches find them.
     pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
-        if !self.has_objects() || self.target.has_run_index_stage() {
+        if !self.has_objects() || self.target.has_run_make_searchable_in_this_attempt() {
             return Ok(());
         }
         let (target, keys) = (&self.target, OnceCell::new());
@@ -81,7 +81,9 @@ impl CollectionRestore<'_> {
             target.guard.check().await?;
             replicas::record_missing_replicas(self.session, &target.client, &target.folder)?;
             target
-                .replicate_all_written(restored.written_keys().await?.between(None, None))
+                .ensure_replicas_have_all_written_objects(
+                    restored.written_keys().await?.between(None, None),
+                )
                 .await?;
         }
         let tenants = match &self.request.retry {
@@ -99,7 +101,7 @@ impl CollectionRestore<'_> {
     pub(super) async fn explain_shortfall(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         let (tally, absent) = (
             job.tally_of(self.number),
-            self.target.absent_objects()?.count,
+            self.target.objects_recorded_as_missing()?.count,
         );
         let in_tenants: u64 = facts.shortfalls.iter().map(|it| it.1).sum();
         let is_short = in_tenants > tally.rejected + absent
@@ -165,7 +167,10 @@ impl IndexStageJob for Restored<'_> {
                 ..member.selection(self.facts)?
             });
             let sinks = member.sinks(self.facts)?;
-            let (objects, references) = (sinks.object_sink()?, sinks.reference_sink()?);
+            let (objects, references) = (
+                sinks.sink_for_objects_without_references()?,
+                sinks.reference_sink()?,
+            );
             // All objects come first, because they may refer to each other.
             let mut passes = vec![None];
             passes.extend(member.has_references().then_some(Some(&references)));

@@ -108,7 +108,7 @@ impl CollectionRestore<'_> {
         change::set_tenant_states(
             &target.client,
             &target.name,
-            &change::states_with_status(&due, TenantStatus::Hot),
+            &change::pair_tenant_names_with_status(&due, TenantStatus::Hot),
         )
         .await?;
         // A tenant that can be counted is loaded.

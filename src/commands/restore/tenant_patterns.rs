@@ -160,7 +160,7 @@ fn in_older_archives(session: &Session, misfits: &[Misfit]) -> Result<Vec<InOlde
     for misfit in chosen {
         let earlier = stock
             .place_of(&misfit.archive)
-            .map(|at| stock.holdings.earlier_holder_candidates(at));
+            .map(|at| stock.holdings.earlier_archives_that_may_hold_tenants(at));
         let mut words = misfit.words.clone();
         for holding in earlier
             .iter()
@@ -197,7 +197,10 @@ fn in_older_archives(session: &Session, misfits: &[Misfit]) -> Result<Vec<InOlde
 }
 
 fn is_known_to_lack(holding: &CatalogArchive, word: &str) -> bool {
-    !word.contains(['*', '?']) && !holding.tenants.may_hold(&TenantHash::from_name(word))
+    !word.contains(['*', '?'])
+        && !holding
+            .tenants
+            .may_hold_tenant(&TenantHash::from_name(word))
 }
 
 fn tenants_read_by(archive: &Archive) -> Vec<String> {

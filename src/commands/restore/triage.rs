@@ -8,7 +8,7 @@ use crate::commands::inventory::{SAME_COMMAND, SAME_SERVER, quoted};
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::first_witnesses;
 use crate::commands::receiver::{
-    CreatedCollection, MissingProperties, VectorModelChange, check_referenced_collections,
+    CreatedCollection, MissingProperties, VectorModelChange, check_reference_properties_of_targets,
     refuse_collection_named_like_alias, refuse_unconfirmed_vectorization, vector_names,
 };
 use crate::commands::request::RestoreOptions;
@@ -76,7 +76,10 @@ impl RestoreOperation<'_> {
                 .iter()
                 .try_for_each(|it| check_waits_for_none(it, &held))
             {
-                Ok(()) => check_referenced_collections(self.session, &super::targets(&group)).await,
+                Ok(()) => {
+                    check_reference_properties_of_targets(self.session, &super::targets(&group))
+                        .await
+                }
                 waits => waits,
             };
             let Err(error) = checked else {
@@ -127,7 +130,7 @@ impl RestoreOperation<'_> {
         let mut there = &planned.target.current_collection;
         if let Some(earlier) = restarted {
             // The restart deletes what the job has created.
-            if CreatedCollection::creation_obligation(
+            if CreatedCollection::find_record_of_creation(
                 &session.state.obligations_of(&earlier.job.job)?,
                 name,
             )
@@ -145,7 +148,7 @@ impl RestoreOperation<'_> {
             Collection::Alias(_) => {
                 return planned
                     .target
-                    .check_writable(session, None)
+                    .check_target_is_new_or_mergeable(session, None)
                     .await
                     .map(|()| Triage::Create);
             }
@@ -186,7 +189,11 @@ impl RestoreOperation<'_> {
         );
         if let Some(holds) = holds {
             // Another job may be filling it, and then the hint says how to finish that.
-            let refusal = planned.target.check_writable(session, None).await.err();
+            let refusal = planned
+                .target
+                .check_target_is_new_or_mergeable(session, None)
+                .await
+                .err();
             if let Some(error) = refusal.filter(|it| it.remedy() == Some(&Remedy::FinishOtherJob)) {
                 return Err(error);
             }
@@ -316,8 +323,8 @@ pub(super) fn possible_cost(planned: &ArchivePlan) -> Result<Option<String>> {
     };
     planned
         .target
-        .vector_computation(archive.last_definition())
-        .describe("would compute", objects)
+        .schemas_for_vector_computation(archive.last_definition())
+        .describe_vectors_server_will_compute("would compute", objects)
 }
 
 /// The first collection that the schema refers to and that `is_missing`.
@@ -369,18 +376,15 @@ fn serious_difference(wanted: &Definition, found: &Definition) -> Result<Option<
     } else if vector_names(wanted)? != vector_names(found)? {
         "its vectors have other names than in the archive"
     } else if wanted.vectorizers()? != found.vectorizers()?
-        || !VectorModelChange::outdated_vector_names(&VectorModelChange::find_all(
-            wanted,
-            wanted,
-            Some(found),
-            false,
-        )?)
+        || !VectorModelChange::outdated_vector_names(
+            &VectorModelChange::find_between_source_and_target(wanted, wanted, Some(found), false)?,
+        )
         .is_empty()
     {
         "it has another vectorizer or model than in the archive"
     } else {
-        let completed =
-            MissingProperties::between_schemas(wanted, found)?.added_to_schema(found)?;
+        let completed = MissingProperties::between_schemas(wanted, found)?
+            .schema_with_these_properties_added(found)?;
         let mut all = definition_holds(wanted, &completed)?.into_iter();
         let serious = all.find(SettingDifference::changes_results_for_good);
         return Ok(serious.map(|it| format!("it differs from the archive: {it}")));

@@ -68,7 +68,9 @@ async fn begins_with_archived_objects(
     planned: &ArchivePlan,
     found: &Definition,
 ) -> Result<bool> {
-    let live = planned.target.collection_handle(session, found);
+    let live = planned
+        .target
+        .handle_for_existing_collection(session, found);
     let first = witnesses_across_tenants(&live, &live.active_tenants().await?).await?;
     if first.is_empty() {
         return Ok(true);

@@ -10,7 +10,7 @@ use crate::commands::compare::verify::stage;
 use crate::commands::inventory::points::archive_words;
 use crate::commands::inventory::quoted;
 use crate::commands::receiver::{
-    FinishedTarget, FoundConflicts, Receiver, Stage, Supplier, Target, TargetFacts,
+    FinishedTarget, MergeOutcomeCounts, Receiver, Stage, Supplier, Target, TargetFacts,
     create_or_check_targets, second_pass_source_and_sink,
 };
 use crate::commands::request::RestoreOptions;
@@ -134,7 +134,7 @@ impl Restore<'_> {
                 .get(&member.number)
                 .filter(|_| !facts.shared.is_released);
             let mut notes = Vec::from_iter(error.cloned());
-            let conflicts = FoundConflicts::from_receipts(job, member.number);
+            let conflicts = MergeOutcomeCounts::from_receipts(job, member.number);
             let verdict = error
                 .is_none()
                 .then(|| member.judge((tally, references), conflicts, facts, group, &mut notes))
@@ -147,7 +147,7 @@ impl Restore<'_> {
                 "accepted": tally.accepted,
                 "rejected": tally.rejected,
                 "references_rejected": references.rejected,
-                "digests": facts.shared.verified_digests(),
+                "digests": facts.shared.source_and_target_digests_from_verify(),
                 "notes": notes,
             }));
             finished.extend(verdict.map(|verdict| FinishedTarget {
@@ -172,7 +172,7 @@ impl Restore<'_> {
         let mut is_due = finished.iter().all(|it| it.verdict == Verdict::Complete);
         let (policy, mut has_begun) = (self.receiver.session.context().policy, false);
         for member in &self.receiver.members {
-            is_due &= member.target.is_searchable()?;
+            is_due &= member.target.has_passed_search_check()?;
             has_begun |= member.target.is_alias_switched(&policy).await?;
         }
         if is_due && !has_begun {
@@ -234,7 +234,7 @@ impl Verb for Restore<'_> {
     }
 
     fn passes(&self) -> Vec<Pass> {
-        self.receiver.passes()
+        self.receiver.passes_that_job_needs()
     }
 
     fn members(&self) -> u32 {
@@ -242,13 +242,15 @@ impl Verb for Restore<'_> {
     }
 
     fn dependents(&self, member: job::Member) -> Vec<job::Member> {
-        self.receiver.members_referring_to(member)
+        self.receiver.collections_that_refer_to_member(member)
     }
 
     async fn run(&self, stage: Stage, job: &Job, mut facts: RestoreFacts) -> Result<RestoreFacts> {
         let (receiver, all) = (&self.receiver, &mut facts.members);
         all.resize_with(receiver.members.len(), MemberFacts::default);
-        let due = receiver.begin_stage(stage, job, all).await?;
+        let due = receiver
+            .prepare_stage_and_list_its_collections(stage, job, all)
+            .await?;
         match stage {
             Stage::Create => self.create(job, &mut facts).await?,
             Stage::Switch => Box::pin(self.switch_aliases(job, &mut facts)).await?,
@@ -268,7 +270,11 @@ impl Verb for Restore<'_> {
             | Stage::Settle
             | Stage::SwitchAlias
             | Stage::Release
-            | Stage::Sync => receiver.run_stage_for_each_member(stage, job, due).await?,
+            | Stage::Sync => {
+                receiver
+                    .run_stage_for_each_collection(stage, job, due)
+                    .await?
+            }
         }
         if stage == Stage::Release {
             self.judge(job, &facts)?;
@@ -277,7 +283,10 @@ impl Verb for Restore<'_> {
     }
 
     async fn ends(&self, pass: Pass, job: &Job, facts: &RestoreFacts) -> Result<Ends> {
-        let mut open = self.receiver.begin_pass(pass, job, &facts.members).await?;
+        let mut open = self
+            .receiver
+            .prepare_pass_and_list_its_collections(pass, job, &facts.members)
+            .await?;
         if open.iter().all(|it| it.0.request.everything.is_some()) {
             // After a disaster, small collections should not wait for a large one.
             open.sort_by_key(|it| it.0.archive.object_count());
@@ -339,7 +348,10 @@ impl Verb for Restore<'_> {
     async fn make_room(&self, job: &Job, facts: &RestoreFacts) -> Result<bool> {
         let delete = Box::pin(async {
             let mut gone = 0;
-            for (member, facts) in self.receiver.unfinished_members(job, &facts.members) {
+            for (member, facts) in self
+                .receiver
+                .collections_still_being_written(job, &facts.members)
+            {
                 if member.request.replace {
                     let made = &facts.creation_result()?.definition;
                     gone += delete_surplus(&member.target, made, member.number)
@@ -354,7 +366,9 @@ impl Verb for Restore<'_> {
 
     fn summary(&self, job: &Job, facts: &RestoreFacts) -> Result<Summary> {
         self.judge(job, facts)?;
-        Ok(self.receiver.summary(job.tally))
+        Ok(self
+            .receiver
+            .job_summary_from_finished_collections(job.tally))
     }
 }
 

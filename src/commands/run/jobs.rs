@@ -8,8 +8,8 @@ use serde_json::json;
 
 use super::recorded_request::Recorded;
 use super::{RunState, RunStatus, is_verdict};
-use crate::commands::driver::checkpoint::{server_with_lease_check, take_over_log};
-use crate::commands::driver::partitioned::Shares;
+use crate::commands::driver::checkpoint::{server_checking_lease_before_writes, take_over_log};
+use crate::commands::driver::partitioned::PartitionedJobShares;
 use crate::commands::earlier::first_release;
 use crate::commands::request::{RestoreOptions, Work};
 use crate::commands::session::notes::{RUN, time_since};
@@ -320,14 +320,16 @@ async fn stop_elsewhere(session: &Session, server: &Server, id: &JobId) -> Resul
         return Ok(None);
     };
     let (server, job) = (
-        server_with_lease_check(session, server)?,
+        server_checking_lease_before_writes(session, server)?,
         state_of_job(&session.state, id)?,
     );
     if job.is_done && session.state.obligations_of(id)?.is_empty() {
         return Ok(None);
     }
-    if let Some(shares) = Shares::of_job(checkpoint, &job)? {
-        shares.cancel_unfinished(session, &server).await?;
+    if let Some(shares) = PartitionedJobShares::of_job(checkpoint, &job)? {
+        shares
+            .stop_unfinished_shares_and_undo_changes(session, &server)
+            .await?;
     }
     take_over_log(session, checkpoint, &log).await
 }

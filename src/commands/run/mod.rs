@@ -88,7 +88,7 @@ impl Caller {
             let ran = async {
                 if session.state.checkpoint().is_some() {
                     request.check_for_checkpoint()?;
-                    checkpoint::protect_like_archives(&session, request)?;
+                    checkpoint::set_append_only_and_warn_if_unencrypted(&session, request)?;
                 }
                 match &request.partition {
                     Some(_) if session.is_dry_run => {
@@ -105,7 +105,7 @@ impl Caller {
             };
             if let Err(error) = ran.await {
                 let subject = request.work.kind().to_string();
-                let error = checkpoint::replace_error_by_takeover(&session, error);
+                let error = checkpoint::replace_error_if_job_ownership_lost(&session, error);
                 outcomes.add(&*session.reporter, &subject, Err(error));
             }
 
@@ -121,7 +121,7 @@ impl Caller {
     ) -> Result<()> {
         let (session, request) = (driver.session, driver.request);
         let limited = |server: &Server| {
-            let mut server = checkpoint::server_with_lease_check(session, server)?;
+            let mut server = checkpoint::server_checking_lease_before_writes(session, server)?;
             server.connection.allow_degraded |= request.limits.allow_degraded;
             server.replicas = request.limits.replicas.clone();
             Ok::<_, Error>(server)
@@ -219,7 +219,8 @@ impl Caller {
             .len()
             .min(request.limits.parallel_collections.get() as usize);
         let (open, names) = (run.as_ref(), &names);
-        let servers = &Vec::from_iter((0..slots).map(|_| server.reusing_connections()));
+        let servers =
+            &Vec::from_iter((0..slots).map(|_| server.with_clients_reusing_connections()));
         let start = |slot: usize, number: usize| async move {
             let session = &self.session_of(session, slot, slots);
             let driver = Driver {
@@ -243,8 +244,8 @@ impl Caller {
                 Some(run) => run.has_lost_the_server().await,
                 None => false,
             };
-            let outcome =
-                outcome.map_err(|error| checkpoint::replace_error_by_takeover(session, error));
+            let outcome = outcome
+                .map_err(|error| checkpoint::replace_error_if_job_ownership_lost(session, error));
             let is_last = is_last || checkpoint::lost_ownership_error(session).is_some();
             let has_vanished =
                 deleted_collections::has_vanished(&driver, server, names[number], &outcome).await;

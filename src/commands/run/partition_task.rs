@@ -10,9 +10,11 @@ use super::{Caller, NamedBy, Outcomes};
 use crate::commands::backup;
 use crate::commands::driver::Driver;
 use crate::commands::driver::checkpoint::{
-    server_with_lease_check, take_over_log, wait_for_previous_owner,
+    server_checking_lease_before_writes, take_over_log, wait_for_previous_owner,
 };
-use crate::commands::driver::partitioned::{Shares, whole_job_log_name};
+use crate::commands::driver::partitioned::{
+    PartitionedJobShares, log_name_of_whole_partitioned_job,
+};
 use crate::commands::live::identity::check_address;
 use crate::commands::request::{Partition, Request, Task, Work};
 use crate::commands::session::notes::ARCHIVE;
@@ -88,7 +90,7 @@ impl<'a> TaskOfJob<'a> {
     pub async fn run(&self, outcomes: &mut Outcomes) -> Result<()> {
         let (session, task) = (self.session(), self.partition.task);
         outcomes.is_step = true;
-        server_with_lease_check(session, &self.caller.servers.main)?;
+        server_checking_lease_before_writes(session, &self.caller.servers.main)?;
         let whole = self.planned().await?;
         if whole.is_done {
             return match task {
@@ -96,8 +98,12 @@ impl<'a> TaskOfJob<'a> {
                 Task::Rest | Task::Finish => self.repeat_result(&whole, outcomes),
             };
         }
-        let shares = Shares::of_job(self.checkpoint, &whole)?.ok_or_else(|| self.vanished())?;
-        let (seed, mut missing) = (shares.snapshot_whole_job(), shares.unfinished_indexes()?);
+        let shares = PartitionedJobShares::of_job(self.checkpoint, &whole)?
+            .ok_or_else(|| self.vanished())?;
+        let (seed, mut missing) = (
+            shares.snapshot_job_as_seed_for_shares(),
+            shares.numbers_of_unfinished_shares()?,
+        );
         let mut own = missing.clone();
         own.retain(|index| task == Task::Share(*index) || task == Task::Rest);
         for index in &own {
@@ -108,7 +114,7 @@ impl<'a> TaskOfJob<'a> {
             }
         }
         if !own.is_empty() {
-            missing = shares.unfinished_indexes()?;
+            missing = shares.numbers_of_unfinished_shares()?;
         }
         outcomes.shares = Some((shares.count, missing.clone()));
         match task {
@@ -138,7 +144,7 @@ impl<'a> TaskOfJob<'a> {
     }
 
     /// Says what the first missing shares are doing, or why they have stopped.
-    fn say_why(&self, shares: &Shares<'_>, missing: &[u32]) -> Result<()> {
+    fn say_why(&self, shares: &PartitionedJobShares<'_>, missing: &[u32]) -> Result<()> {
         for index in missing.iter().take(SHARES_EXPLAINED) {
             let Some(share) = shares.read_share_record(*index)? else {
                 continue;
@@ -163,7 +169,10 @@ impl<'a> TaskOfJob<'a> {
 
     /// Waits until the whole job `is_ready`, or until this process holds it. `doing` is what is left to do.
     async fn await_whole(&self, is_ready: fn(&State) -> bool, doing: &str) -> Result<Whole> {
-        let (session, log) = (self.session(), whole_job_log_name(&self.partition.run_id));
+        let (session, log) = (
+            self.session(),
+            log_name_of_whole_partitioned_job(&self.partition.run_id),
+        );
         let (mut pause, mut has_said) = (Duration::from_millis(100), false);
         loop {
             self.checkpoint.focus(&log)?;
@@ -252,8 +261,13 @@ impl<'a> TaskOfJob<'a> {
         }
     }
 
-    async fn do_share(&self, shares: &Shares<'_>, index: u32, seed: &Seed) -> Result<()> {
-        let (session, log) = (self.session(), shares.log_name(index));
+    async fn do_share(
+        &self,
+        shares: &PartitionedJobShares<'_>,
+        index: u32,
+        seed: &Seed,
+    ) -> Result<()> {
+        let (session, log) = (self.session(), shares.checkpoint_log_name_of_share(index));
         self.checkpoint.focus(&log)?;
         let hold = take_over_log(session, self.checkpoint, &log).await?;
         if self.job()?.is_none() {
@@ -276,10 +290,14 @@ impl<'a> TaskOfJob<'a> {
         // The flag is only known to be in the log once a record has followed it.
         self.checkpoint.push_held()?;
         drop(hold);
-        shares.mark_done(index)
+        shares.mark_share_done_at_checkpoint(index)
     }
 
-    async fn finish(&self, shares: &Shares<'_>, outcomes: &mut Outcomes) -> Result<()> {
+    async fn finish(
+        &self,
+        shares: &PartitionedJobShares<'_>,
+        outcomes: &mut Outcomes,
+    ) -> Result<()> {
         let is_done = |job: &State| job.is_done;
         let _hold = match self.await_whole(is_done, "finishes the job").await? {
             Whole::Ready(job) => return self.repeat_result(&job, outcomes),
@@ -288,13 +306,13 @@ impl<'a> TaskOfJob<'a> {
         outcomes.is_step = false;
         self.job()?.ok_or_else(|| self.vanished())?;
         self.note("all shares are committed; this process finishes the job");
-        shares.join_into_whole_job(self.session())?;
+        shares.merge_share_results_into_whole_job(self.session())?;
         let finished = self
             .caller
             .run_jobs(&self.driver, self.named, outcomes)
             .await;
         if self.job()?.is_some_and(|job| job.is_done) {
-            shares.delete_data_files();
+            shares.delete_share_data_from_checkpoint();
         }
         let explain = |error| with_restart_hint(error, self.partition);
         outcomes.error = outcomes
@@ -308,7 +326,7 @@ impl<'a> TaskOfJob<'a> {
     fn repeat_result(&self, job: &State, outcomes: &mut Outcomes) -> Result<()> {
         let (session, mut archive) = (self.session(), None);
         if let Work::Backup(all) = &self.driver.request.work {
-            let log = whole_job_log_name(&self.partition.run_id);
+            let log = log_name_of_whole_partitioned_job(&self.partition.run_id);
             if let Some((options, name)) = all.first().zip(ARCHIVE.of(job)?) {
                 let storage = options.storage(session)?;
                 // The process that has finished the job may still be writing its report.

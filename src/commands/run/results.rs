@@ -9,7 +9,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::{Outcomes, is_verdict};
-use crate::catalog::split_archive_name;
+use crate::catalog::split_collection_from_archive_name;
 use crate::commands::backup::alias::typed_name;
 use crate::commands::request::{LeftOut, Request, RestoreOptions, Work};
 use crate::error::Error;
@@ -191,7 +191,7 @@ fn target_of(request: &RestoreOptions) -> Option<String> {
 }
 
 fn collection_of(archive: &Path) -> Option<String> {
-    let (name, _) = split_archive_name(archive.file_name()?.to_str()?)?;
+    let (name, _) = split_collection_from_archive_name(archive.file_name()?.to_str()?)?;
     Some(name.to_owned())
 }
 

@@ -46,7 +46,7 @@ pub(in crate::commands) const UNCOMPRESSED_JSON: SampleEncoding = SampleEncoding
 };
 
 /// The number and the encoded size of a few objects, from which the size of a whole job is extrapolated.
-struct Sample {
+struct ObjectSizeSample {
     objects: u64,
     /// The size of the sampled objects as text before compression, in bytes.
     bytes: u64,
@@ -76,8 +76,10 @@ pub(in crate::commands) async fn add_size_and_requests_to_plan<S: Source>(
     cost: RequestCost,
 ) {
     let sample = match objects {
-        0 => Some(Sample::EMPTY),
-        _ => Sample::read_from_source(source, spelling).await.ok(),
+        0 => Some(ObjectSizeSample::EMPTY),
+        _ => ObjectSizeSample::read_from_source(source, spelling)
+            .await
+            .ok(),
     };
     let Some(sample) = sample.filter(|sample| sample.objects > 0 || objects == 0) else {
         plan.words("size estimate", "unknown: a sample could not be read");
@@ -87,8 +89,10 @@ pub(in crate::commands) async fn add_size_and_requests_to_plan<S: Source>(
         0 => "the schema only".to_owned(),
         _ => sample.size_estimate_text(objects),
     };
-    plan.words("size estimate", size)
-        .member("size_bytes_estimate", sample.extrapolate_bytes(objects));
+    plan.words("size estimate", size).member(
+        "size_bytes_estimate",
+        sample.estimate_compressed_size_of_objects(objects),
+    );
     let page = engine::usual_page(
         &session.tuning,
         cost.most_in_page,
@@ -128,7 +132,11 @@ pub(in crate::commands) async fn estimate_read_time<S: Source>(
 
 /// Adds to a plan for about how long and `when` the job will block writes, and a caution about auto-schema during the
 /// block. The time is in whole seconds, at least one, because an estimate is not more precise.
-pub(in crate::commands) fn add_write_block_to_plan(plan: &mut Plan, time: Duration, when: &str) {
+pub(in crate::commands) fn add_write_block_duration_to_plan(
+    plan: &mut Plan,
+    time: Duration,
+    when: &str,
+) {
     let (words, seconds) = round_up_to_seconds(time);
     plan.words("writes refused", format!("for about {words}, {when}"))
         .member("blocked_seconds_estimate", seconds);
@@ -171,9 +179,9 @@ pub(in crate::commands) async fn add_restore_estimate_to_plan(
     .await;
 }
 
-impl Sample {
+impl ObjectSizeSample {
     /// The sample of a source without objects.
-    const EMPTY: Sample = Sample {
+    const EMPTY: ObjectSizeSample = ObjectSizeSample {
         objects: 0,
         bytes: 0,
         stored: 0,
@@ -181,16 +189,19 @@ impl Sample {
 
     /// Reads and measures a sample of objects from the start of the source's first lane. That start is representative,
     /// because ids are random in most collections.
-    async fn read_from_source<S: Source>(source: &S, spelling: SampleEncoding) -> Result<Sample> {
+    async fn read_from_source<S: Source>(
+        source: &S,
+        spelling: SampleEncoding,
+    ) -> Result<ObjectSizeSample> {
         let Some(bounds) = source.lanes().into_iter().next() else {
-            return Ok(Sample::EMPTY);
+            return Ok(ObjectSizeSample::EMPTY);
         };
         let lane = Lane::alone(bounds);
         let page = source.fetch(&lane, &lane.cursor, SAMPLE_LIMITS).await?;
         let mut lines = spelling.line_writer();
         page.objects.walk(&mut lines)?;
         let text = lines.0.text();
-        Ok(Sample {
+        Ok(ObjectSizeSample {
             objects: page.keys.len() as u64,
             bytes: text.len() as u64,
             stored: spelling.codec.compress(text)?.len() as u64,
@@ -203,7 +214,7 @@ impl Sample {
     }
 
     /// Extrapolates the compressed size of the sample to `objects` objects, in bytes.
-    fn extrapolate_bytes(&self, objects: u64) -> u64 {
+    fn estimate_compressed_size_of_objects(&self, objects: u64) -> u64 {
         if objects == 0 || objects == self.objects {
             return self.stored;
         }
@@ -219,7 +230,7 @@ impl Sample {
         }
         format!(
             "{}, from a sample of {}",
-            approximate_size_text(self.extrapolate_bytes(objects)),
+            approximate_size_text(self.estimate_compressed_size_of_objects(objects)),
             counted(self.objects, "object")
         )
     }
@@ -319,7 +330,7 @@ mod tests {
 
     #[test]
     fn a_sample_is_extrapolated_unless_it_is_complete() {
-        let sample = Sample {
+        let sample = ObjectSizeSample {
             objects: 100,
             bytes: 10_000,
             stored: 4_000,

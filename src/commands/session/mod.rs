@@ -33,7 +33,7 @@ use crate::retry::Policy;
 pub(super) use earlier_jobs::outcome_of_finished_job;
 use notes::PUBLISHED;
 pub(super) use report::add_to_report;
-use shares::{JobPart, PLANNED, SHARE};
+use shares::{PLANNED, PartOfPartitionedJob, SHARE};
 
 /// What to do if an unfinished job with the same source and target exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -173,9 +173,12 @@ impl Session {
 
     /// The retry policy for the first contact with a server. Commands that change nothing wait only briefly, because
     /// the address may be wrong; `--wait-for-server` overrides that.
-    pub(super) fn first_contact_policy(&self) -> Policy {
+    pub(super) fn retry_policy_for_first_server_contact(&self) -> Policy {
         let policy = &self.policy;
-        let patience = match (policy.wait_for_server, self.first_contact_time_limit()) {
+        let patience = match (
+            policy.wait_for_server,
+            self.short_timeout_for_first_server_contact(),
+        ) {
             (Some(asked), _) => (!asked.is_zero()).then_some(asked),
             (None, Some(look)) => Some(policy.patience.map_or(look, |patience| patience.min(look))),
             (None, None) => policy.patience,
@@ -203,7 +206,7 @@ impl Session {
 
     /// The short time limit for the first contact with a server, which applies to commands that change nothing. `None`
     /// for other commands, and if `--wait-for-server` is given.
-    pub(super) fn first_contact_time_limit(&self) -> Option<Duration> {
+    pub(super) fn short_timeout_for_first_server_contact(&self) -> Option<Duration> {
         let policy = &self.policy;
         let look = policy
             .first_contact
@@ -228,7 +231,9 @@ impl Session {
         identity: &Identity,
     ) -> Result<Option<(JobFolder, State)>> {
         for listed in self.state.unsettled_jobs()? {
-            let Some(state) = self.ignore_unreadable_state(listed.state, &listed.id)? else {
+            let Some(state) =
+                self.warn_and_skip_if_job_state_unreadable(listed.state, &listed.id)?
+            else {
                 continue;
             };
             if state.is_done || !state.spec.identity.is_about_the_same(identity) {
@@ -246,7 +251,11 @@ impl Session {
 
     /// Turns the failure to read a job's state into a warning and `None`, because nobody can tell what that job is
     /// about. A lack of open files says nothing about the job, so it stays an error.
-    fn ignore_unreadable_state(&self, state: Result<State>, id: &JobId) -> Result<Option<State>> {
+    fn warn_and_skip_if_job_state_unreadable(
+        &self,
+        state: Result<State>,
+        id: &JobId,
+    ) -> Result<Option<State>> {
         match state {
             Err(error) if error.kind() != Kind::Exhausted => {
                 self.warn(&format!("job {id} cannot be read and is ignored: {error}"));
@@ -264,7 +273,9 @@ impl Session {
         claimed: ClaimedJob,
         subject: &str,
     ) -> Result<Summary> {
-        let summary = self.run_whole_or_part(verb, claimed, subject).await?;
+        let summary = self
+            .run_job_or_its_partition_part(verb, claimed, subject)
+            .await?;
         summary.ok_or_else(|| Error::new(Kind::JournalDamaged, "this kind of job has no shares"))
     }
 
@@ -273,7 +284,7 @@ impl Session {
     ///
     /// Returns `None` if the part (the planning or one share) is done but the job is not. The job is then left as after
     /// an interruption, with a flag in its state that says that the part is done.
-    pub(super) async fn run_whole_or_part<V: Verb>(
+    pub(super) async fn run_job_or_its_partition_part<V: Verb>(
         &self,
         verb: &V,
         claimed: ClaimedJob,
@@ -286,7 +297,7 @@ impl Session {
             is_resumed,
         } = claimed;
         self.warn_of_blocked_writes()?;
-        let part = JobPart::from_state(&state)?;
+        let part = PartOfPartitionedJob::from_job_state(&state)?;
         // A new share is a copy of an existing job and so looks resumed. It is reported as resumed only if it has
         // batches.
         let is_resumed = is_resumed && (part.is_none() || opened.job.tally.batches > 0);
@@ -329,14 +340,14 @@ impl Session {
                 });
                 Ok(Some(summary))
             }
-            Err(error) => Err(self.add_progress_and_resume_hint(error, &folder)),
+            Err(error) => Err(self.add_progress_and_resume_hint_to_error(error, &folder)),
         }
     }
 
     /// Deletes a job with `discard` if `error` is a permanent refusal or a missing permission, and the job has changed
     /// nothing yet. A job that still has obligations, or whose shares are planned, is kept. Returns the error, which
     /// says so if the job was deleted.
-    pub(super) fn delete_job_if_refused(
+    pub(super) fn delete_job_if_refused_before_any_change(
         &self,
         folder: Arc<JobFolder>,
         error: Error,
@@ -353,7 +364,7 @@ impl Session {
             _ => state.tally.batches > 0,
         };
         let is_needed = has_changed || !owed.is_empty() || PLANNED.is_in(&state);
-        if !is_permanent_refusal(&error) && !is_forbidden(&error) || is_needed {
+        if !is_permanent_refusal(&error) && !is_missing_permission_error(&error) || is_needed {
             return error;
         }
         let done = match state.spec.identity.kind {
@@ -370,7 +381,7 @@ impl Session {
 
     /// Adds to the error of a stopped job what the job has kept so far and, if a later attempt may succeed, how to
     /// continue it.
-    fn add_progress_and_resume_hint(&self, error: Error, folder: &JobFolder) -> Error {
+    fn add_progress_and_resume_hint_to_error(&self, error: Error, folder: &JobFolder) -> Error {
         let Ok(state) = folder.state() else {
             return error;
         };
@@ -398,7 +409,7 @@ pub(super) fn with_resume_hint(error: Error, id: &JobId) -> Error {
 }
 
 /// True if the job is a backup whose finished archive already has its final name.
-pub(super) fn is_archive_published(state: &State) -> bool {
+pub(super) fn has_archive_got_its_final_name(state: &State) -> bool {
     PUBLISHED.is_in(state)
 }
 
@@ -413,7 +424,7 @@ pub(super) fn is_permanent_refusal(error: &Error) -> bool {
 
 /// True if the error says that the key lacks a permission, so that a later attempt with the same key would fail in the
 /// same way.
-pub(super) fn is_forbidden(error: &Error) -> bool {
+pub(super) fn is_missing_permission_error(error: &Error) -> bool {
     error.reaction() == Reaction::Forbidden
 }
 
@@ -430,7 +441,7 @@ pub(super) fn describe_source_and_target(identity: &Identity) -> String {
 /// Describes for an error message what an unfinished job has done so far, such as the number of objects in the target
 /// collection.
 pub(super) fn describe_work_done_so_far(state: &State, tally: &Tally) -> String {
-    if is_archive_published(state) {
+    if has_archive_got_its_final_name(state) {
         let archive = state.archives.first().map_or("", String::as_str);
         return format!("the archive `{archive}` is finished");
     }

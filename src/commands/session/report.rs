@@ -80,13 +80,13 @@ impl RejectSummary {
         let mut rejects = RejectSummary::default();
         for line in std::io::BufReader::new(file).lines() {
             let line = line.doing(|| format!("cannot read `{}`", path.display()))?;
-            rejects.add_line(&line);
+            rejects.count_reject_from_json_line(&line);
         }
         Ok(rejects)
     }
 
     /// Counts one line of `rejects.jsonl` as a rejected object, and keeps it in full if it is one of the first few.
-    fn add_line(&mut self, line: &str) {
+    fn count_reject_from_json_line(&mut self, line: &str) {
         let reject: Value = serde_json::from_str(line).unwrap_or_else(|_| line.into());
         self.count += 1;
         let tenant = reject["tenant"].as_str().unwrap_or_default().to_owned();
@@ -99,7 +99,7 @@ impl RejectSummary {
 
 /// Adds the details about an archive to the job's `report.json`: its tenants, the rejected objects, what is not
 /// restored, and the archive's checksums. Does nothing if the job has no report.
-pub(in crate::commands) fn add_archive_details(
+pub(in crate::commands) fn add_archive_details_to_report(
     folder: &JobFolder,
     account: &ArchiveDetails<'_>,
 ) -> Result<()> {
@@ -121,7 +121,11 @@ pub(in crate::commands) fn add_archive_details(
         .collect();
     let told = json!({"count": rejects.count, "first": rejects.first, "by_reason": by_reason});
     set_member(&mut report, &["rejects"], told)?;
-    set_member(&mut report, &["not_restored"], not_restored_json(account))?;
+    set_member(
+        &mut report,
+        &["not_restored"],
+        list_what_restore_omits_as_json(account),
+    )?;
     let archive = json!({
         "objects": account.objects,
         "unreadable": integrity.map(|integrity| integrity.rejected),
@@ -173,7 +177,7 @@ pub(in crate::commands) const TIMES_NOT_RESTORED: &str =
     "creation and update times: the server sets new ones; the archive keeps the old ones";
 
 /// The `not_restored` member of a job's report: a list of sentences on what a restore does not bring back.
-fn not_restored_json(account: &ArchiveDetails<'_>) -> Value {
+fn list_what_restore_omits_as_json(account: &ArchiveDetails<'_>) -> Value {
     let mut lost = vec![json!(TIMES_NOT_RESTORED)];
     lost.extend(account.left_out.iter().map(|left_out| json!(left_out)));
     lost.into()

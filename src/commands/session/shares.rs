@@ -33,20 +33,20 @@ const DEFAULT_LANES_PER_SHARE: u32 = 4;
 
 /// The part of a partitioned job that one run of the engine carries out: the planning, or one share.
 #[derive(Clone, Copy)]
-pub(in crate::commands) enum JobPart {
+pub(in crate::commands) enum PartOfPartitionedJob {
     /// Runs the stages before the objects and opens the lanes of all shares, but moves no objects.
     Plan,
     /// Moves the objects in the lanes of share number `index`, out of `count` shares.
     Share { index: u32, count: u32 },
 }
 
-impl JobPart {
+impl PartOfPartitionedJob {
     /// The part of a partitioned job that is to be run, according to the job's state. `None` if the job runs as a
     /// whole, because it is not partitioned or because its shares have already joined.
-    pub fn from_state(state: &State) -> Result<Option<Self>> {
+    pub fn from_job_state(state: &State) -> Result<Option<Self>> {
         Ok(match (SHARES.of(state)?, SHARE.of(state)?) {
-            (Some(count), Some(index)) => Some(JobPart::Share { index, count }),
-            (Some(_), None) if !JOINED.is_in(state) => Some(JobPart::Plan),
+            (Some(count), Some(index)) => Some(PartOfPartitionedJob::Share { index, count }),
+            (Some(_), None) if !JOINED.is_in(state) => Some(PartOfPartitionedJob::Plan),
             _ => None,
         })
     }
@@ -54,16 +54,16 @@ impl JobPart {
     /// True if this part of a partitioned job moves the objects of `lane`. The planning has no lanes.
     pub fn owns_lane(self, lane: LaneId) -> bool {
         match self {
-            JobPart::Plan => false,
-            JobPart::Share { index, count } => lane.checked_rem(count) == Some(index),
+            PartOfPartitionedJob::Plan => false,
+            PartOfPartitionedJob::Share { index, count } => lane.checked_rem(count) == Some(index),
         }
     }
 
     /// Records in the job's state that this part of the partitioned job (the planning or a share) is done.
     pub fn mark_done(self, state: &mut State) {
         match self {
-            JobPart::Plan => PLANNED.set(state),
-            JobPart::Share { .. } => SHARE_DONE.set(state),
+            PartOfPartitionedJob::Plan => PLANNED.set(state),
+            PartOfPartitionedJob::Share { .. } => SHARE_DONE.set(state),
         }
     }
 }

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::StatusContext;
-use super::finding::{Finding, abbreviated_list, format_rough_duration, time_since};
+use super::finding::{Finding, format_rough_duration, join_first_names_and_count_rest, time_since};
 use super::{RemedyFlags, StatusRequest};
 use crate::catalog::{DrillMark, Entry};
 use crate::commands::inventory::{CheckedCollection, Status};
@@ -20,22 +20,22 @@ impl StatusContext<'_> {
     pub fn destination_findings(&self) -> Vec<Finding> {
         let checked = self.freshness_checks_by_name();
         let mut expected = self.names_needing_backup();
-        let (mut all, to_restore) = self.losses_since_backup();
+        let (mut all, to_restore) = self.find_data_lost_since_last_backup();
         all.extend(self.deleted_collection_problems());
-        all.extend(self.unaccepted_loss_problems());
-        all.extend(self.held_back_collection_problems(&all));
+        all.extend(self.problems_of_losses_between_archives());
+        all.extend(self.problems_of_collections_restore_skipped(&all));
         // Awaited tenants come first: their command adds all tenants at once, which may also undo the other losses.
-        all.splice(..0, self.awaited_tenant_problems());
-        self.postpone_backups(&mut all);
+        all.splice(..0, self.tenants_missing_after_restore_problems());
+        self.keep_backup_command_only_in_last_remedy(&mut all);
         let obstacles = [
             self.restore_obstacle_findings(&expected),
-            self.unsaved_alias_target_problems(&expected),
+            self.alias_target_not_backed_up_problems(&expected),
         ]
         .concat();
         expected.retain(|it| !self.is_target_of_unfinished_job(it) && !to_restore.contains(it));
         all.extend(self.backup_freshness_findings(&checked, &expected));
         all.extend(obstacles);
-        let cold = self.cold_storage_problem();
+        let cold = self.archives_in_cold_storage_problem();
         all.extend(cold.clone());
         all.extend(self.aliases_changed_since_backup_note());
         all.extend(
@@ -43,7 +43,7 @@ impl StatusContext<'_> {
                 &cold.map(|it| it.collections).unwrap_or_default(),
             ),
         );
-        all.extend(self.restore_forecast_findings());
+        all.extend(self.findings_from_forecast_of_restore_all());
         let mut last: BTreeMap<&str, &DrillMark> = BTreeMap::new();
         for (name, it) in expected
             .iter()
@@ -67,13 +67,13 @@ impl StatusContext<'_> {
 
     /// The problem, if there is one, that archives which `col restore --all` needs are in cold storage, from where the
     /// object store does not serve them.
-    fn cold_storage_problem(&self) -> Option<Finding> {
+    fn archives_in_cold_storage_problem(&self) -> Option<Finding> {
         let stock = &self.overview?.stock;
         let restored = self
             .collections_to_check_for_restore()
             .into_iter()
             .filter(|it| it.is_included_in_restore());
-        let needed = restored.filter_map(|it| Some(self.archive_entry(it.archive?)));
+        let needed = restored.filter_map(|it| Some(self.catalog_entry_of_archive_at(it.archive?)));
         let needed =
             BTreeMap::from_iter(needed.map(|it| (it.file.as_str(), it.collection.as_str())));
         let cold = stock
@@ -83,12 +83,12 @@ impl StatusContext<'_> {
         let names = Vec::from_iter(cold.iter().map(|it| needed[it.0]));
         let message = format!(
             "a restore of {} would fail: {error}",
-            abbreviated_list(&names)
+            join_first_names_and_count_rest(&names)
         );
         let remedy = format!(
             "`{} --restart`, and let the lifecycle rule of the bucket spare the newest archives \
              and their bases",
-            self.backup_command().replace(" --resume", "")
+            self.suggested_backup_command().replace(" --resume", "")
         );
         Some(Finding::problem("destination", message, remedy).with_collections(&names))
     }
@@ -101,7 +101,7 @@ impl StatusContext<'_> {
         checked: &BTreeMap<&str, &CheckedCollection>,
         expected: &BTreeSet<String>,
     ) -> Vec<Finding> {
-        let command = self.backup_command();
+        let command = self.suggested_backup_command();
         let age = format_rough_duration(self.request.max_age);
         const UNKNOWN: &str = "not on the server, and no complete archive";
         const OFFLOADED: &str = "the last backup has failed to read offloaded tenants";
@@ -119,9 +119,9 @@ impl StatusContext<'_> {
                         && listed
                             .get(at)
                             .is_some_and(|it| it.status() == Status::Verified)
-                        && self
-                            .request
-                            .is_within_max_age(self.archive_entry(at).timestamp)
+                        && self.request.is_backup_within_max_age(
+                            self.catalog_entry_of_archive_at(at).timestamp,
+                        )
                 })
         };
         // The collection is on the server again, but a restore would leave it out, because a backup run has found it
@@ -163,7 +163,7 @@ impl StatusContext<'_> {
             let finding = match fault {
                 Some(UNKNOWN) => Finding::problem(
                     "backups",
-                    format!("{UNKNOWN}: {}", abbreviated_list(&names)),
+                    format!("{UNKNOWN}: {}", join_first_names_and_count_rest(&names)),
                     format!(
                         "check the name; `elysiactl col ls{}{}` lists the collections",
                         words.profile, words.server
@@ -171,7 +171,7 @@ impl StatusContext<'_> {
                 ),
                 Some(OFFLOADED) => Finding::problem(
                     "backups",
-                    format!("{OFFLOADED}: {}", abbreviated_list(&names)),
+                    format!("{OFFLOADED}: {}", join_first_names_and_count_rest(&names)),
                     format!(
                         "`{command}`; give scheduled backups --skip-inactive, too, or set \
                          `skip_inactive` in the profile"
@@ -179,10 +179,10 @@ impl StatusContext<'_> {
                 ),
                 Some(fault) => Finding::problem(
                     "backups",
-                    format!("{fault}: {}", abbreviated_list(&names)),
+                    format!("{fault}: {}", join_first_names_and_count_rest(&names)),
                     format!("`{command}`"),
                 ),
-                None => Finding::fact(
+                None => Finding::good_news(
                     "backups",
                     format!("{count} with a verified archive from the last {age}"),
                 ),
@@ -215,19 +215,23 @@ impl StatusContext<'_> {
         });
         let last: Vec<&Entry> = restored
             .iter()
-            .filter_map(|it| Some(self.archive_entry(it.archive?)))
+            .filter_map(|it| Some(self.catalog_entry_of_archive_at(it.archive?)))
             .collect();
         let names = Vec::from_iter(last.iter().map(|it| {
             let is_own =
                 |alias: &&str| self.choice.aliases.get(alias) == Some(&it.collection.as_str());
-            it.alias().filter(is_own).unwrap_or(&it.collection)
+            it.alias_used_for_backup()
+                .filter(is_own)
+                .unwrap_or(&it.collection)
         }));
         let place = self.request.from.display();
         let mut all = vec![match last.iter().map(|it| it.timestamp).min() {
             Some(oldest) => {
                 let places = restored.iter().filter_map(|it| it.archive);
                 let holdings = self.choice.holdings;
-                let objects = places.clone().map(|at| holdings.restore_point_objects(at));
+                let objects = places
+                    .clone()
+                    .map(|at| holdings.object_count_of_restore_point(at));
                 let mut objects = counted(objects.fold(0, u64::saturating_add), "object");
                 if !places
                     .into_iter()
@@ -238,41 +242,43 @@ impl StatusContext<'_> {
                 let age = format_rough_duration(time_since(oldest));
                 let message = format!(
                     "`{place}` can restore {}: {objects}, at most {age} old",
-                    abbreviated_list(&names)
+                    join_first_names_and_count_rest(&names)
                 );
                 Finding {
                     remedy: Some(format!(
                         "after a disaster, run {}",
-                        self.recovery.restore_all_command()
+                        self.recovery.suggested_restore_all_command()
                     )),
-                    ..Finding::fact("destination", message).with_collections(&names)
+                    ..Finding::good_news("destination", message).with_collections(&names)
                 }
             }
             None if self.overview.is_none() => {
-                Finding::note("destination", format!("`{place}` does not exist"))
+                Finding::neutral_note("destination", format!("`{place}` does not exist"))
             }
-            None if !held.is_empty() => Finding::note(
+            None if !held.is_empty() => Finding::neutral_note(
                 "destination",
                 format!("a restore of everything from `{place}` would stop for each collection"),
             ),
-            None if self.request.is_narrowed => Finding::note(
+            None if self.request.is_narrowed => Finding::neutral_note(
                 "destination",
                 format!("`{place}` has no complete archive of the named collections"),
             ),
-            None => Finding::note("destination", format!("`{place}` has no complete archive")),
+            None => {
+                Finding::neutral_note("destination", format!("`{place}` has no complete archive"))
+            }
         }];
         let Some(stock) = self.overview.map(|it| &it.stock) else {
             return all;
         };
         let others = stock.describe_others(self.choice.server);
-        all.extend(others.map(|it| Finding::note("destination", it)));
+        all.extend(others.map(|it| Finding::neutral_note("destination", it)));
         let unreadable = Vec::from_iter(stock.listing.unreadable.iter().map(|it| it.0.as_str()));
         if !unreadable.is_empty() {
             let message = format!(
                 "not counted, because they cannot be opened: {}",
-                abbreviated_list(&unreadable)
+                join_first_names_and_count_rest(&unreadable)
             );
-            all.push(Finding::note("destination", message));
+            all.push(Finding::neutral_note("destination", message));
         }
         all
     }
@@ -319,7 +325,7 @@ fn drill_findings(
             all.push(
                 Finding::problem(
                     "drill",
-                    format!("{fault}: {}", abbreviated_list(&names)),
+                    format!("{fault}: {}", join_first_names_and_count_rest(&names)),
                     &remedy,
                 )
                 .with_collections(&names),
@@ -329,12 +335,12 @@ fn drill_findings(
     if let Some(oldest) = passed.iter().min() {
         let count = counted(passed.len() as u64, "collection");
         let age = format_rough_duration(time_since(*oldest));
-        all.push(Finding::fact(
+        all.push(Finding::good_news(
             "drill",
             format!("{count} passed, at most {age} ago"),
         ));
     } else if all.is_empty() {
-        all.push(Finding::note("drill", "none yet"));
+        all.push(Finding::neutral_note("drill", "none yet"));
     }
     all
 }

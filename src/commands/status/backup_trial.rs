@@ -36,7 +36,7 @@ impl BackupTrial {
         remedy: &str,
     ) {
         self.findings.push(match outcome {
-            Ok(message) => Finding::fact(topic, message),
+            Ok(message) => Finding::good_news(topic, message),
             Err(error) => {
                 self.failure.get_or_insert(error.kind());
                 Finding::problem_from_error(topic, &error, remedy)
@@ -46,7 +46,11 @@ impl BackupTrial {
 
     /// Checks that the server answers by REST and gRPC, that the API key has the permissions for a backup, and whether
     /// roles can be backed up. If REST fails, the other checks are skipped.
-    pub async fn check_server_access(&mut self, session: &Session, connection: Result<Connection>) {
+    pub async fn check_connection_and_key_permissions(
+        &mut self,
+        session: &Session,
+        connection: Result<Connection>,
+    ) {
         let contact = async {
             let client = Client::new(&connection?, Role::Source)?;
             lookup::connect_and_check_version(session, &client)
@@ -63,16 +67,16 @@ impl BackupTrial {
                 );
             }
         };
-        self.findings.push(Finding::fact(
+        self.findings.push(Finding::good_news(
             "rest",
             format!("{}, Weaviate {version}", client.address()),
         ));
         let remedy = "open the server's gRPC port, or pass its address with --grpc-url";
         match (client.transport(), client.reach_grpc(None).await) {
-            (Transport::Rest, _) => self.findings.push(Finding::fact("grpc", "not used")),
+            (Transport::Rest, _) => self.findings.push(Finding::good_news("grpc", "not used")),
             (Transport::Auto, Err(error)) => self.findings.push(Finding {
                 remedy: Some(remedy.to_owned()),
-                ..Finding::note(
+                ..Finding::neutral_note(
                     "grpc",
                     format!("{error}; backups use REST, which is slower"),
                 )
@@ -92,8 +96,8 @@ impl BackupTrial {
         let rules = access::of_server(session, &client).await;
         self.reads_access = rules.is_ok();
         let roles = match rules {
-            Ok(_) => Finding::fact("roles", "can be backed up"),
-            Err(error) => Finding::note("roles", format!("not backed up: {error}")),
+            Ok(_) => Finding::good_news("roles", "can be backed up"),
+            Err(error) => Finding::neutral_note("roles", format!("not backed up: {error}")),
         };
         self.findings.push(roles);
     }

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::job_history::JobHistory;
-use super::recovery::Recovery;
+use super::recovery::RestoreAllForecast;
 use super::server::ServerState;
 use super::{RemedyFlags, StatusRequest};
 use crate::catalog::{Choice, CollectionChoice, Entry};
@@ -34,7 +34,7 @@ pub(super) struct StatusContext<'a> {
     /// What the finished restores and copies in the state directory have done to the server.
     pub history: &'a JobHistory,
     /// The forecast of a restore from the chosen archives, which also builds the restore commands for remedies.
-    pub recovery: &'a Recovery<'a>,
+    pub recovery: &'a RestoreAllForecast<'a>,
 }
 
 impl<'a> StatusContext<'a> {
@@ -101,8 +101,8 @@ impl<'a> StatusContext<'a> {
     }
 
     /// The catalog entry of the archive at index `place` in the destination's `Holdings`.
-    pub fn archive_entry(&self, place: usize) -> &'a Entry {
-        self.choice.holdings.entry(place)
+    pub fn catalog_entry_of_archive_at(&self, place: usize) -> &'a Entry {
+        self.choice.holdings.entry_of_archive(place)
     }
 
     /// True if an unfinished restore or copy writes to the collection `name`, or to the collection behind the alias
@@ -114,7 +114,7 @@ impl<'a> StatusContext<'a> {
     }
 
     /// The `col backup` command, without backticks, that makes a verified backup of all selected collections.
-    pub fn backup_command(&self) -> String {
+    pub fn suggested_backup_command(&self) -> String {
         let RemedyFlags {
             profile,
             server,

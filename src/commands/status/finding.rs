@@ -35,7 +35,7 @@ pub(crate) struct Finding {
 
 impl Finding {
     /// Creates a finding that reports good news, which is printed as "ok".
-    pub fn fact(topic: &'static str, message: impl Into<String>) -> Self {
+    pub fn good_news(topic: &'static str, message: impl Into<String>) -> Self {
         Finding {
             topic,
             is_problem: false,
@@ -47,10 +47,10 @@ impl Finding {
     }
 
     /// Creates a finding that is only information: neither a problem nor good news.
-    pub fn note(topic: &'static str, message: impl Into<String>) -> Self {
+    pub fn neutral_note(topic: &'static str, message: impl Into<String>) -> Self {
         Finding {
             is_note: true,
-            ..Finding::fact(topic, message)
+            ..Finding::good_news(topic, message)
         }
     }
 
@@ -63,7 +63,7 @@ impl Finding {
         Finding {
             is_problem: true,
             remedy: Some(remedy.into()),
-            ..Finding::fact(topic, message)
+            ..Finding::good_news(topic, message)
         }
     }
 
@@ -80,7 +80,7 @@ impl Finding {
 }
 
 /// Joins names for a message, and shortens a long list to the first few: "A, B, C and 997 more".
-pub(super) fn abbreviated_list(names: &[&str]) -> String {
+pub(super) fn join_first_names_and_count_rest(names: &[&str]) -> String {
     match names.split_at_checked(MAX_LISTED_NAMES) {
         Some((first, rest @ [_, ..])) => format!(
             "{} and {} more",

@@ -11,7 +11,7 @@ impl StatusContext<'_> {
     /// The findings about what `col restore --all` would do with each chosen archive: the collections that it would
     /// refuse, the vectors that the server may have to compute, and the data or inactive tenants that it would leave
     /// out.
-    pub fn restore_forecast_findings(&self) -> Vec<Finding> {
+    pub fn findings_from_forecast_of_restore_all(&self) -> Vec<Finding> {
         let forecast = &self.recovery.forecast;
         let mut findings = Vec::new();
         for chosen in self
@@ -25,7 +25,7 @@ impl StatusContext<'_> {
             let name = chosen.collection;
             if let Some(error) = forecast.refusals.get(name) {
                 let message = format!("a restore of everything would refuse `{name}`: {error}");
-                let backup = format!("`{}`", self.backup_command());
+                let backup = format!("`{}`", self.suggested_backup_command());
                 let remedy = error.hint().filter(|_| error.kind() != Kind::Difference);
                 findings.push(
                     Finding::problem("backups", message, remedy.unwrap_or(&backup))
@@ -36,9 +36,10 @@ impl StatusContext<'_> {
             notes.extend(forecast.costs.get(name).cloned());
             for note in notes {
                 let message = format!("in a restore of `{name}`, {note}");
-                findings.push(Finding::note("destination", message).with_collections(&[name]));
+                findings
+                    .push(Finding::neutral_note("destination", message).with_collections(&[name]));
             }
-            findings.extend(self.inactive_tenant_findings(chosen));
+            findings.extend(self.findings_on_tenants_archive_left_out(chosen));
         }
         findings
     }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::context::StatusContext;
-use super::finding::{Finding, abbreviated_list};
+use super::finding::{Finding, join_first_names_and_count_rest};
 use super::job_history::JobStart;
 use crate::catalog::Absence;
 use crate::commands::inventory::accept_command;
@@ -16,7 +16,7 @@ use crate::storage::Storage;
 impl StatusContext<'_> {
     /// The problems about collections that an earlier `col restore --all` did not restore, and which nobody has
     /// restored or given up since. Collections that already have a problem among `others` are left out.
-    pub fn held_back_collection_problems(&self, others: &[Finding]) -> Vec<Finding> {
+    pub fn problems_of_collections_restore_skipped(&self, others: &[Finding]) -> Vec<Finding> {
         let Some(storage) = self.overview.map(|it| &*it.stock.storage) else {
             return Vec::new();
         };
@@ -35,14 +35,14 @@ impl StatusContext<'_> {
             }
             let held = self.history.held_back.get(name);
             match (
-                held.and_then(|start| self.last_archive_before_restore(name, *start)),
+                held.and_then(|start| self.last_archive_before_restore_skipped_it(name, *start)),
                 self.server,
             ) {
                 (Some(place), Some(server)) if server.has_collection_or_alias(name) => {
-                    findings.extend(self.recreated_collection_problem(place, storage))
+                    findings.extend(self.recreated_without_its_objects_problem(place, storage))
                 }
                 (Some(place), Some(_)) if chosen.newest == Some(place) => {
-                    gone.push(self.archive_entry(place))
+                    gone.push(self.catalog_entry_of_archive_at(place))
                 }
                 _ => {}
             }
@@ -51,9 +51,9 @@ impl StatusContext<'_> {
             let names = Vec::from_iter(gone.iter().map(|it| it.collection.as_str()));
             let message = format!(
                 "held back by a restore of everything, and not on the server: {}",
-                abbreviated_list(&names)
+                join_first_names_and_count_rest(&names)
             );
-            let restore = self.recovery.restore_command_for(&names);
+            let restore = self.recovery.suggested_restore_command_for(&names);
             let accept = accept_command(storage, gone);
             let remedy = format!("{restore}; or, if the loss is intended, `{accept}`");
             findings.push(Finding::problem("shrunk", message, remedy).with_collections(&names));
@@ -64,14 +64,20 @@ impl StatusContext<'_> {
     /// The index of the last usable archive of the collection `name` that was finished before the start of the
     /// restore that held the collection back. `None` if there is none, or if the user has accepted the loss of its
     /// objects.
-    fn last_archive_before_restore(&self, name: &str, restore: JobStart) -> Option<usize> {
+    fn last_archive_before_restore_skipped_it(
+        &self,
+        name: &str,
+        restore: JobStart,
+    ) -> Option<usize> {
         let archives = &self.choice.holdings.archives;
         let mut own = self.choice.collections.get(name)?.archives.iter().copied();
         let last = own.rfind(|at| {
             let archive = &archives[*at];
             archive.is_usable_for_restore()
                 && archive.finished <= restore.second
-                && !self.history.was_begun_after(&archive.entry, restore)
+                && !self
+                    .history
+                    .did_backup_start_after_restore(&archive.entry, restore)
         })?;
         (!archives[last].is_accepted).then_some(last)
     }
@@ -79,9 +85,13 @@ impl StatusContext<'_> {
     /// The problem, if there is one, that a collection which a restore has held back seems to have been created again
     /// without its archived objects. `place` is the index of the archive that was held back. The signs are fewer
     /// objects on the server, or a newer archive whose source has another identity.
-    fn recreated_collection_problem(&self, place: usize, storage: &dyn Storage) -> Option<Finding> {
+    fn recreated_without_its_objects_problem(
+        &self,
+        place: usize,
+        storage: &dyn Storage,
+    ) -> Option<Finding> {
         let archives = &self.choice.holdings.archives;
-        let entry = self.archive_entry(place);
+        let entry = self.catalog_entry_of_archive_at(place);
         let name = entry.collection.as_str();
         let traits = &archives[place].traits;
         let last = &archives[self.choice.collections.get(name)?.newest?];
@@ -101,7 +111,7 @@ impl StatusContext<'_> {
                  since",
                 entry.file
             );
-            let merge = self.merge_restore_command(place);
+            let merge = self.suggested_restore_command_with_merge(place);
             let accept = accept_command(storage, [entry]);
             let remedy = format!(
                 "{merge} adds the archived objects; or, to do without them, run `{accept}`"

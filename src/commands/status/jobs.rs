@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::finding::{Finding, abbreviated_list, format_rough_duration, time_since};
+use super::finding::{Finding, format_rough_duration, join_first_names_and_count_rest, time_since};
 use super::server::ServerState;
 use super::{RemedyFlags, StatusRequest};
 use crate::commands::copy::StandbyLag;
@@ -88,7 +88,8 @@ impl StateDirFindings {
                 self.unfinished_targets
                     .extend(identity.targets().map(str::to_owned));
                 let server = server.filter(|_| !it.is_running && !identity.is_drill());
-                lost = server.and_then(|server| find_deleted_target(state, job, server));
+                lost = server
+                    .and_then(|server| find_deleted_target_collection_of_job(state, job, server));
             }
             let run = run_of(job).and_then(|id| reported.get(&id).copied());
             if let Some(name) = lost {
@@ -108,7 +109,7 @@ impl StateDirFindings {
                 );
             }
             for obligation in state.obligations_of(&it.id)? {
-                self.add_obligation_finding(
+                self.add_finding_for_change_not_undone(
                     job,
                     &obligation,
                     address,
@@ -118,7 +119,7 @@ impl StateDirFindings {
         }
         if self.findings.iter().all(|it| it.topic != "jobs") {
             self.findings
-                .push(Finding::fact("jobs", "none is unfinished"));
+                .push(Finding::good_news("jobs", "none is unfinished"));
         }
         Ok(())
     }
@@ -132,9 +133,9 @@ impl StateDirFindings {
         names: &[&str],
         is_running: bool,
     ) {
-        let what = format!("{noun} {id} of {}", abbreviated_list(names));
+        let what = format!("{noun} {id} of {}", join_first_names_and_count_rest(names));
         let finding = if is_running {
-            Finding::fact("jobs", format!("{what} is running"))
+            Finding::good_news("jobs", format!("{what} is running"))
         } else {
             Finding::problem(
                 "jobs",
@@ -148,7 +149,7 @@ impl StateDirFindings {
     /// Adds the finding for a temporary change that `job` has not undone: blocked writes on the server at `address`, or
     /// tenants that a stopped job has left active. Blocked writes are no problem while the job runs, or if they were
     /// meant to outlast it. Their collection is added to `blocked_collections` in any case.
-    fn add_obligation_finding(
+    fn add_finding_for_change_not_undone(
         &mut self,
         job: &State,
         obligation: &Obligation,
@@ -168,7 +169,9 @@ impl StateDirFindings {
                 tenants,
                 ..
             } if !is_running && !tenants.is_empty() => {
-                let tenants = abbreviated_list(&Vec::from_iter(tenants.iter().map(String::as_str)));
+                let tenants = join_first_names_and_count_rest(&Vec::from_iter(
+                    tenants.iter().map(String::as_str),
+                ));
                 (
                     "tenants",
                     collection,
@@ -178,7 +181,7 @@ impl StateDirFindings {
             _ => return,
         };
         let finding = if is_running || job.is_done && obligation.may_stay() {
-            Finding::fact(topic, format!("{message}, as requested"))
+            Finding::good_news(topic, format!("{message}, as requested"))
         } else {
             let verb = if job.is_done { "cancel" } else { "resume" };
             Finding::problem(topic, message, format!("`elysiactl jobs {verb} {id}`"))
@@ -215,7 +218,7 @@ impl StateDirFindings {
                 );
                 Finding::problem("standbys", message, remedy)
             } else if lag.is_some_and(|lag| lag <= request.max_lag) {
-                Finding::fact("standbys", message)
+                Finding::good_news("standbys", message)
             } else {
                 Finding::problem(
                     "standbys",
@@ -231,7 +234,7 @@ impl StateDirFindings {
 
 /// Finds a target collection of the unfinished `job` that has been deleted: the job has recorded its identity, but the
 /// server no longer has it. The objects that the job wrote to that collection are gone.
-fn find_deleted_target<'a>(
+fn find_deleted_target_collection_of_job<'a>(
     state: &StateDir,
     job: &'a State,
     server: &ServerState,

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use super::context::StatusContext;
-use super::finding::{Finding, abbreviated_list};
+use super::finding::{Finding, join_first_names_and_count_rest};
 use crate::catalog::{Absence, CollectionChoice, Entry, Obstacle, is_half_or_more_lost};
 use crate::commands::inventory::{Shrinkage, accept_command, quoted};
 use crate::count::{counted, grouped};
@@ -31,14 +31,17 @@ struct ArchivedCollection<'a> {
 
 impl<'a> StatusContext<'a> {
     /// The selected collections that have a usable archive, except those that an unfinished job writes to.
-    fn archived_collections(&self) -> Vec<ArchivedCollection<'a>> {
+    fn selected_collections_with_usable_archive(&self) -> Vec<ArchivedCollection<'a>> {
         let with_archive = |(name, chosen): (&'a str, &'a CollectionChoice<'a>)| {
             let place = chosen.newest?;
             Some(ArchivedCollection {
                 name,
                 chosen,
                 place,
-                last: self.choice.holdings.entry_with_restore_point_count(place),
+                last: self
+                    .choice
+                    .holdings
+                    .entry_with_restore_point_object_count(place),
             })
         };
         let all = self
@@ -53,7 +56,7 @@ impl<'a> StatusContext<'a> {
     }
 
     /// True if the archives of the collection show a loss of half of its objects or more, which nobody has accepted.
-    fn has_unaccepted_shrinkage(&self, chosen: &CollectionChoice<'_>) -> bool {
+    fn archives_show_unaccepted_object_loss(&self, chosen: &CollectionChoice<'_>) -> bool {
         matches!(
             self.choice.obstacle_to_restore(chosen),
             Some(Obstacle::Shrunk { .. })
@@ -62,11 +65,11 @@ impl<'a> StatusContext<'a> {
 
     /// Compares the server with the newest archives, and reports the collections that are missing or have lost half of
     /// their objects or more. Also returns the names of the collections that must be restored before the next backup.
-    pub fn losses_since_backup(&self) -> (Vec<Finding>, BTreeSet<String>) {
+    pub fn find_data_lost_since_last_backup(&self) -> (Vec<Finding>, BTreeSet<String>) {
         let Some(server) = self.server else {
             return Default::default();
         };
-        let all = self.archived_collections();
+        let all = self.selected_collections_with_usable_archive();
         let named = self.explicitly_named_collections();
         let (there, mut missing): (Vec<_>, Vec<_>) = all
             .iter()
@@ -105,10 +108,10 @@ impl<'a> StatusContext<'a> {
                 } else {
                     "empty or not on"
                 },
-                abbreviated_list(&names)
+                join_first_names_and_count_rest(&names)
             );
-            let restore = self.recovery.restore_all_command();
-            let backup = self.backup_command();
+            let restore = self.recovery.suggested_restore_all_command();
+            let backup = self.suggested_backup_command();
             let remedy = match there.is_empty() && server.collections.is_empty() {
                 true => restore,
                 false => format!("{restore}; or, if the loss is intended, `{backup}`"),
@@ -124,7 +127,9 @@ impl<'a> StatusContext<'a> {
                 .map(|it| {
                     self.choice
                         .last_archive_before_loss(it.chosen)
-                        .map_or(0, |at| self.choice.holdings.restore_point_objects(at))
+                        .map_or(0, |at| {
+                            self.choice.holdings.object_count_of_restore_point(at)
+                        })
                         .max(it.last.object_count)
                 })
                 .fold(0, u64::saturating_add)
@@ -136,7 +141,7 @@ impl<'a> StatusContext<'a> {
         let is_large =
             there.is_empty() || is_half_or_more_lost(sum(&there).saturating_add(sum(&lost)), left);
         // A collection that had shrunk before it disappeared gets its commands in the finding about that earlier loss.
-        missing.retain(|it| !self.has_unaccepted_shrinkage(it.chosen));
+        missing.retain(|it| !self.archives_show_unaccepted_object_loss(it.chosen));
         // Applications delete collections routinely. That is a problem only if the request names the collection, or if
         // half of all objects are gone.
         let (wanted, routine): (Vec<_>, Vec<_>) = missing
@@ -147,15 +152,15 @@ impl<'a> StatusContext<'a> {
         let message = |names: &[&str]| {
             format!(
                 "archived, but not on the server: {}",
-                abbreviated_list(names)
+                join_first_names_and_count_rest(names)
             )
         };
         let mut findings = Vec::new();
         if !wanted.is_empty() {
-            let restore = self.recovery.restore_command_for(&wanted);
+            let restore = self.recovery.suggested_restore_command_for(&wanted);
             let otherwise = match wanted.iter().any(|it| named.contains(*it)) {
                 true => "take it out of the backups".to_owned(),
-                false => format!("`{}`", self.backup_command()),
+                false => format!("`{}`", self.suggested_backup_command()),
             };
             let remedy = format!("{restore}; or, if the deletion is intended, {otherwise}");
             findings.push(
@@ -163,7 +168,9 @@ impl<'a> StatusContext<'a> {
             );
         }
         if !routine.is_empty() {
-            findings.push(Finding::note("backups", message(&routine)).with_collections(&routine));
+            findings.push(
+                Finding::neutral_note("backups", message(&routine)).with_collections(&routine),
+            );
         }
         let mut to_restore = BTreeSet::from_iter(wanted.into_iter().map(str::to_owned));
         for it in there {
@@ -171,7 +178,7 @@ impl<'a> StatusContext<'a> {
             let last = &it.last;
             if let Some(Err(error)) = server.counts.get(name) {
                 findings.push(
-                    Finding::note("shrunk", format!("`{name}` was not counted: {error}"))
+                    Finding::neutral_note("shrunk", format!("`{name}` was not counted: {error}"))
                         .with_collections(&[name]),
                 );
             } else if let Some(now) =
@@ -182,12 +189,13 @@ impl<'a> StatusContext<'a> {
                     counted(now, "object"),
                     grouped(last.object_count)
                 );
-                let loss = self.count_lost_objects(it.place, now, Timestamp::MAX);
+                let loss =
+                    self.split_loss_into_deleted_and_unexplained(it.place, now, Timestamp::MAX);
                 findings.push(self.shrunk_collection_problem(
                     name,
                     &loss,
                     message,
-                    &format!("`{}`", self.backup_command()),
+                    &format!("`{}`", self.suggested_backup_command()),
                 ));
                 to_restore.insert(name.to_owned());
             }
@@ -197,8 +205,8 @@ impl<'a> StatusContext<'a> {
 
     /// Rewrites the remedies of `losses` so that only the last one that suggests a backup keeps the backup command. An
     /// earlier backup would save the collections that the other remedies have not repaired yet.
-    pub fn postpone_backups(&self, losses: &mut [Finding]) {
-        let backup = format!("`{}`", self.backup_command());
+    pub fn keep_backup_command_only_in_last_remedy(&self, losses: &mut [Finding]) {
+        let backup = format!("`{}`", self.suggested_backup_command());
         let remedies = losses.iter_mut().flat_map(|it| &mut it.remedy);
         for remedy in remedies.filter(|it| it.contains(&backup)).rev().skip(1) {
             *remedy = remedy.replace(&backup, "a backup once the other losses are solved");
@@ -207,7 +215,7 @@ impl<'a> StatusContext<'a> {
 
     /// The problems about collections that lost half of their objects or more between two archives, where nobody has
     /// accepted the loss.
-    pub fn unaccepted_loss_problems(&self) -> Vec<Finding> {
+    pub fn problems_of_losses_between_archives(&self) -> Vec<Finding> {
         let Some(overview) = self.overview else {
             return Vec::new();
         };
@@ -217,15 +225,17 @@ impl<'a> StatusContext<'a> {
         let counting = BTreeSet::from_iter(
             restored
                 .iter()
-                .filter(|it| it.is_included_in_restore() || self.has_unaccepted_shrinkage(it))
+                .filter(|it| {
+                    it.is_included_in_restore() || self.archives_show_unaccepted_object_loss(it)
+                })
                 .map(|it| it.collection),
         );
         let mut findings = Vec::new();
         let mut seen = BTreeSet::new();
-        for loss in holdings.losses.losses_that_keep_archives() {
+        for loss in holdings.losses.losses_whose_archives_prune_must_keep() {
             let shrinkage = Shrinkage::of(holdings, loss);
             let Shrinkage { later, earlier } = &shrinkage;
-            let name = later.alias().unwrap_or(&later.collection);
+            let name = later.alias_used_for_backup().unwrap_or(&later.collection);
             let behind = self
                 .choice
                 .collection_by_name_or_alias(name)
@@ -244,26 +254,26 @@ impl<'a> StatusContext<'a> {
                 // The tenant counts of one archive say nothing about the tenants that it has left to older archives.
                 let shrunk_by = then
                     .objects_lost_in_later_archive(now)
-                    .filter(|_| !earlier.lacks_tenants());
+                    .filter(|_| !earlier.has_left_out_tenants());
                 let left = shrunk_by.map_or(later.object_count, |it| {
                     earlier.object_count.saturating_sub(it)
                 });
-                let loss = self.count_lost_objects(loss.before, left, until);
+                let loss = self.split_loss_into_deleted_and_unexplained(loss.before, left, until);
                 let chosen = self.choice.collection_by_name_or_alias(name);
                 let newest = chosen.and_then(|it| it.newest);
-                let newest = newest.map(|at| holdings.entry_with_restore_point_count(at));
+                let newest = newest.map(|at| holdings.entry_with_restore_point_object_count(at));
                 let newest = newest.as_ref();
                 if self.server.is_some_and(|it| {
                     !it.has_collection_or_alias(name)
                         && !it.has_collection_or_alias(&later.collection)
                 }) {
                     let accept = accept_command(storage, [earlier].into_iter().chain(newest));
-                    let mut remedy = self.recovery.restore_command_for(&[name])
+                    let mut remedy = self.recovery.suggested_restore_command_for(&[name])
                         + " brings it back as it was last saved";
                     if loss.deleted == 0 && earlier.collection == later.collection {
                         remedy += &format!(
                             ", and then {} adds the objects that it had lost",
-                            self.merge_restore_command(loss.before)
+                            self.suggested_restore_command_with_merge(loss.before)
                         );
                     }
                     remedy += &format!("; or, to do without it, run `{accept}`");
@@ -281,10 +291,11 @@ impl<'a> StatusContext<'a> {
                         is_half_or_more_lost(earlier.object_count, it.object_count)
                     })
                 {
-                    accept = format!("`{}`, and {accept}", self.backup_command());
+                    accept = format!("`{}`, and {accept}", self.suggested_backup_command());
                 }
                 accept += ", which lets retention delete that archive";
-                let regrown = self.regrown_collection_problem(name, &loss, earlier, &accept);
+                let regrown =
+                    self.problem_if_size_recovered_after_loss(name, &loss, earlier, &accept);
                 findings.push(regrown.unwrap_or_else(|| {
                     self.shrunk_collection_problem(name, &loss, shrinkage.to_string(), &accept)
                 }));
@@ -296,7 +307,7 @@ impl<'a> StatusContext<'a> {
     /// The problem for an unaccepted loss whose collection again has at least as many objects as the `earlier` archive;
     /// otherwise `None`. Only the number of objects is known, not whether they are the lost ones. So the remedy still
     /// offers the merge, after the commands in `accept` that end the alarm.
-    fn regrown_collection_problem(
+    fn problem_if_size_recovered_after_loss(
         &self,
         name: &str,
         loss: &LossBreakdown,
@@ -313,7 +324,7 @@ impl<'a> StatusContext<'a> {
             let remedy = format!(
                 "to end this alarm, run {accept}; if the lost objects are not among these, \
                  first run {}",
-                self.merge_restore_command(loss.before)
+                self.suggested_restore_command_with_merge(loss.before)
             );
             Finding::problem("shrunk", message, remedy).with_collections(&[name])
         })
@@ -339,7 +350,7 @@ impl<'a> StatusContext<'a> {
                 self.choice
                     .archives_of_collections_deleted_together(last)
                     .into_iter()
-                    .map(|at| self.archive_entry(at).collection.as_str()),
+                    .map(|at| self.catalog_entry_of_archive_at(at).collection.as_str()),
             );
             reported.extend(names.iter().copied());
             let mut gone = names.clone();
@@ -351,11 +362,11 @@ impl<'a> StatusContext<'a> {
                 // The collections are back or are being restored, which the next backup will record.
                 continue;
             }
-            let restore = self.recovery.restore_command_for(&gone);
-            let accept = accept_command(storage, [self.archive_entry(last)]);
+            let restore = self.recovery.suggested_restore_command_for(&gone);
+            let accept = accept_command(storage, [self.catalog_entry_of_archive_at(last)]);
             let message = format!(
                 "half of the server's objects or more were lost with {}",
-                abbreviated_list(&names)
+                join_first_names_and_count_rest(&names)
             );
             let remedy = format!("{restore}; or, if the deletion is intended, `{accept}`");
             findings.push(Finding::problem("shrunk", message, remedy).with_collections(&names));
@@ -365,8 +376,16 @@ impl<'a> StatusContext<'a> {
 
     /// Works out how many objects were lost since the archive at index `before`, given that `left` objects remained at
     /// the time `until`, and how many of them restores with `--replace` have deleted.
-    fn count_lost_objects(&self, before: usize, left: u64, until: Timestamp) -> LossBreakdown {
-        let point = self.choice.holdings.entry_with_restore_point_count(before);
+    fn split_loss_into_deleted_and_unexplained(
+        &self,
+        before: usize,
+        left: u64,
+        until: Timestamp,
+    ) -> LossBreakdown {
+        let point = self
+            .choice
+            .holdings
+            .entry_with_restore_point_object_count(before);
         let gone = point.object_count.saturating_sub(left);
         let deleted = self
             .history
@@ -394,17 +413,19 @@ impl<'a> StatusContext<'a> {
 
     /// The `col restore --merge` command, between backticks, that adds the objects of the archive at index `place` and
     /// of its restore point to the existing collection.
-    pub fn merge_restore_command(&self, place: usize) -> String {
-        let entry = self.archive_entry(place);
+    pub fn suggested_restore_command_with_merge(&self, place: usize) -> String {
+        let entry = self.catalog_entry_of_archive_at(place);
         let from = &self.request.remedy_flags.from;
         let file = quoted(&entry.file);
-        let flags = self.recovery.restore_flags_for([entry.collection.as_str()]);
+        let flags = self
+            .recovery
+            .flags_for_suggested_restore_of([entry.collection.as_str()]);
         let force = if self.live_schema_matches_archive(entry) {
             ""
         } else {
             " --force-schema"
         };
-        let point = match entry.lacks_tenants() {
+        let point = match entry.has_left_out_tenants() {
             true => format!("--latest {} --use-archive ", entry.collection),
             false => String::new(),
         };
@@ -423,7 +444,7 @@ impl<'a> StatusContext<'a> {
         message: String,
         accept: &str,
     ) -> Finding {
-        let before = self.archive_entry(loss.before);
+        let before = self.catalog_entry_of_archive_at(loss.before);
         let behind = self
             .server
             .and_then(|it| it.aliases.get(name).map(String::as_str));
@@ -440,7 +461,10 @@ impl<'a> StatusContext<'a> {
                 before.collection
             )
         } else {
-            loss.merge_or_accept_remedy(&self.merge_restore_command(loss.before), accept)
+            loss.advice_to_restore_or_accept_loss(
+                &self.suggested_restore_command_with_merge(loss.before),
+                accept,
+            )
         };
         Finding::problem("shrunk", message, remedy).with_collections(&[name])
     }
@@ -463,7 +487,7 @@ impl LossBreakdown {
     /// The remedy for a loss, which offers two choices and says what each does: the `merge` command that brings the
     /// objects back, and the `accept` command that gives them up. The merge comes first, unless it would mostly undo a
     /// `--replace`.
-    fn merge_or_accept_remedy(&self, merge: &str, accept: &str) -> String {
+    fn advice_to_restore_or_accept_loss(&self, merge: &str, accept: &str) -> String {
         let afterwards =
             format!("afterwards, or if the loss is intended, clear this problem with {accept}");
         if self.deleted == 0 {

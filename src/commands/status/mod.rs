@@ -39,8 +39,8 @@ use context::StatusContext;
 pub(crate) use finding::Finding;
 use job_history::JobHistory;
 use jobs::StateDirFindings;
-use recovery::{Recovery, empty_replacement_server_problem};
-use server::{LastBackup, ServerState};
+use recovery::{RestoreAllForecast, empty_server_may_replace_other_problem};
+use server::{NewestRestorePoint, ServerState};
 
 /// The options of `status`: which destination and collections it checks, and how old a backup, a drill or the last sync
 /// of a standby may be before that is a problem.
@@ -73,7 +73,7 @@ pub(crate) struct StatusRequest {
 
 impl StatusRequest {
     /// True if a backup that started at `start` is at most `max_age` old, and is not dated in the future.
-    fn is_within_max_age(&self, start: Timestamp) -> bool {
+    fn is_backup_within_max_age(&self, start: Timestamp) -> bool {
         is_recent(start, self.max_age, Timestamp::now())
     }
 }
@@ -117,7 +117,7 @@ pub(crate) async fn collect_status_findings(
     let own_request = request.clone();
     let label = cluster.clone();
     let (mut server, overview) = tokio::join!(
-        ServerState::read(session, &client),
+        ServerState::read_version_schemas_and_health(session, &client),
         run_on_blocking_thread(move || Overview::read(
             &own_session,
             &own_request.from,
@@ -172,11 +172,11 @@ pub(crate) async fn collect_status_findings(
     if let Ok(overview) = &overview {
         let nothing = Holdings::new(Vec::new(), Vec::new(), Timestamp::now());
         let holdings = overview.as_ref().map_or(&nothing, |it| &it.stock.holdings);
-        let choice = catalog::choose(holdings, &cluster);
+        let choice = catalog::choose_archives_to_restore(holdings, &cluster);
         if let Ok(server) = &mut server {
             let selected = choice.selected_collections(&request.selector).into_iter();
             let archived = selected.filter_map(|(name, it)| {
-                Some((name, LastBackup::from_archive(holdings, it.newest?)))
+                Some((name, NewestRestorePoint::from_archive(holdings, it.newest?)))
             });
             let archived = Vec::from_iter(archived);
             let names = archived
@@ -188,7 +188,7 @@ pub(crate) async fn collect_status_findings(
                 .read_object_counts(&client, &request.from, archived)
                 .await;
         }
-        let mut recovery = Recovery::new(request, &choice);
+        let mut recovery = RestoreAllForecast::new(request, &choice);
         if let (Ok(server), Some(Overview { stock, .. })) = (&server, overview) {
             // A client that is derived from the first one knows the server's modules, and does not ask for them again
             // for each collection.
@@ -203,13 +203,13 @@ pub(crate) async fn collect_status_findings(
             {
                 for other in &others {
                     let mut recovery =
-                        Recovery::new(request, other).marked_as_from_another_server();
+                        RestoreAllForecast::new(request, other).marked_as_from_another_server();
                     checked = checked.and(
                         recovery
                             .run_restore_checks(session, stock, server, target()?)
                             .await,
                     );
-                    all.push(empty_replacement_server_problem(&recovery));
+                    all.push(empty_server_may_replace_other_problem(&recovery));
                 }
             }
             let failure = |it| {
@@ -228,7 +228,10 @@ pub(crate) async fn collect_status_findings(
             address: client.address(),
             server: server.as_ref().ok(),
             unfinished_targets: &local.unfinished_targets,
-            history: &JobHistory::read(&session.state, client.address()),
+            history: &JobHistory::read_finished_restores_and_copies(
+                &session.state,
+                client.address(),
+            ),
             recovery: &recovery,
         };
         all.extend(
@@ -256,12 +259,12 @@ fn other_servers_with_archives<'a>(own: &Choice<'a>, selector: &Selector) -> Vec
     if own.newest_chosen_archive().is_some() {
         return Vec::new();
     }
-    let mut all = catalog::choose_for_each_server(own.holdings);
+    let mut all = catalog::choose_archives_for_each_server(own.holdings);
     all.retain(|it| {
         it.selected_collections(selector)
             .iter()
             .any(|it| it.1.archive.is_some() && it.1.is_included_in_restore())
     });
-    all.sort_by_cached_key(|it| std::cmp::Reverse(it.object_count()));
+    all.sort_by_cached_key(|it| std::cmp::Reverse(it.total_objects_to_restore()));
     all
 }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::finding::{Finding, abbreviated_list};
+use super::finding::{Finding, join_first_names_and_count_rest};
 use super::server::ServerState;
 use super::{RemedyFlags, StatusRequest};
 use crate::archive::Archive;
@@ -35,7 +35,7 @@ pub(super) struct CheckedRestorePoint {
 impl CheckedRestorePoint {
     /// Searches the older archives for the tenants that `archive` has left out. `place` is its index in the holdings of
     /// `stock`. Returns `None` if the archive has left out no tenant, or hides even the hashes of their names.
-    fn find_left_out_tenants(
+    fn find_older_archives_for_skipped_tenants(
         session: &Session,
         stock: &Stock,
         place: usize,
@@ -69,7 +69,7 @@ impl CheckedRestorePoint {
 
 /// The forecast of a recovery, which is a restore of all collections that one server has archived. It holds the results
 /// of the restore's checks, and builds the restore commands that `status` suggests.
-pub(super) struct Recovery<'a> {
+pub(super) struct RestoreAllForecast<'a> {
     request: &'a StatusRequest,
     /// The archive that the recovery would take for each collection.
     pub choice: &'a Choice<'a>,
@@ -82,11 +82,11 @@ pub(super) struct Recovery<'a> {
     is_of_another_server: bool,
 }
 
-impl<'a> Recovery<'a> {
+impl<'a> RestoreAllForecast<'a> {
     /// Starts the forecast of a recovery from the chosen archives. It has no results until [`Self::run_restore_checks`]
     /// has run.
     pub fn new(request: &'a StatusRequest, choice: &'a Choice<'a>) -> Self {
-        Recovery {
+        RestoreAllForecast {
             request,
             choice,
             forecast: Forecast::default(),
@@ -98,7 +98,7 @@ impl<'a> Recovery<'a> {
     /// Marks the archives of the recovery as those of another server than the checked one, so that the suggested
     /// commands name that server with `--cluster-label`.
     pub fn marked_as_from_another_server(self) -> Self {
-        Recovery {
+        RestoreAllForecast {
             is_of_another_server: true,
             ..self
         }
@@ -119,12 +119,12 @@ impl<'a> Recovery<'a> {
         let mut forecaster = Forecaster::new(session, client, &server.version);
         for some in places.chunks(OPEN_AT_ONCE) {
             session.stop.check()?;
-            let open = |at: usize| stock.open(holdings.entry(at));
+            let open = |at: usize| stock.open(holdings.entry_of_archive(at));
             for (nth, archive) in in_parallel(&*stock.storage, some, open) {
-                let name = &holdings.entry(some[nth]).collection;
+                let name = &holdings.entry_of_archive(some[nth]).collection;
                 match archive {
                     Ok(archive) => {
-                        let point = CheckedRestorePoint::find_left_out_tenants(
+                        let point = CheckedRestorePoint::find_older_archives_for_skipped_tenants(
                             session, stock, some[nth], &archive,
                         )?;
                         self.points.extend(point.map(|it| (name.clone(), it)));
@@ -142,7 +142,7 @@ impl<'a> Recovery<'a> {
         let archived = BTreeSet::from_iter(
             places
                 .iter()
-                .map(|at| holdings.entry(*at).collection.as_str()),
+                .map(|at| holdings.entry_of_archive(*at).collection.as_str()),
         );
         let unopened = std::mem::take(&mut self.forecast.refusals);
         self.forecast = forecaster.finish(&archived).await?;
@@ -152,7 +152,10 @@ impl<'a> Recovery<'a> {
 
     /// The flags that a suggested restore of `collections` needs besides its archives: those for the profile and the
     /// server, and `--revectorize` if the server may have to compute vectors.
-    pub fn restore_flags_for<'n>(&self, collections: impl IntoIterator<Item = &'n str>) -> String {
+    pub fn flags_for_suggested_restore_of<'n>(
+        &self,
+        collections: impl IntoIterator<Item = &'n str>,
+    ) -> String {
         let RemedyFlags {
             profile, server, ..
         } = &self.request.remedy_flags;
@@ -164,7 +167,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// The `col restore --all` command, between backticks, that restores and verifies all archived collections.
-    pub fn restore_all_command(&self) -> String {
+    pub fn suggested_restore_all_command(&self) -> String {
         self.format_restore_command("--all --verify --resume", &self.collections_to_restore())
     }
 
@@ -182,7 +185,7 @@ impl<'a> Recovery<'a> {
 
     /// The `col restore --latest` command, between backticks, that restores and verifies the collections or aliases in
     /// `names`.
-    pub fn restore_command_for(&self, names: &[&str]) -> String {
+    pub fn suggested_restore_command_for(&self, names: &[&str]) -> String {
         let all = Vec::from_iter(
             names
                 .iter()
@@ -205,7 +208,7 @@ impl<'a> Recovery<'a> {
             label
         };
         let names = BTreeSet::from_iter(restored.iter().map(|it| it.collection));
-        let flags = self.restore_flags_for(names.iter().copied());
+        let flags = self.flags_for_suggested_restore_of(names.iter().copied());
         let mut text = format!("`elysiactl col restore {words}{flags}{from}{label}`");
         let mut places = restored.iter().filter_map(|it| it.archive);
         if places.any(|at| holdings.archives[at].links.is_none()) {
@@ -217,7 +220,7 @@ impl<'a> Recovery<'a> {
 
 /// The problem that the checked server is empty and has no backups, while the destination has archives of the `other`
 /// server. The checked server may be its replacement, so the remedy suggests restoring those archives.
-pub(super) fn empty_replacement_server_problem(other: &Recovery<'_>) -> Finding {
+pub(super) fn empty_server_may_replace_other_problem(other: &RestoreAllForecast<'_>) -> Finding {
     let selected = other
         .choice
         .selected_collections(&other.request.selector)
@@ -228,10 +231,10 @@ pub(super) fn empty_replacement_server_problem(other: &Recovery<'_>) -> Finding 
             .map(|it| it.0),
     );
     let server = other.choice.server;
-    let restore = other.restore_all_command();
+    let restore = other.suggested_restore_all_command();
     let message = format!(
         "the server is empty and was never backed up, and there are archives of {server}: {}",
-        abbreviated_list(&names)
+        join_first_names_and_count_rest(&names)
     );
     let remedy = format!(
         "if it takes the place of that server, run {restore}; otherwise back it up once it has \

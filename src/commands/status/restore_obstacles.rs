@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::RemedyFlags;
 use super::context::StatusContext;
-use super::finding::{Finding, abbreviated_list};
+use super::finding::{Finding, join_first_names_and_count_rest};
 use crate::catalog::Obstacle;
 use crate::commands::inventory::quoted;
 use crate::error::Error;
 
 impl StatusContext<'_> {
     /// The `col backup` command, without backticks, that makes one backup of the collections in `names`.
-    fn backup_command_for(&self, names: &[&str]) -> String {
+    fn suggested_backup_command_for(&self, names: &[&str]) -> String {
         let RemedyFlags {
             profile,
             server,
@@ -49,9 +49,9 @@ impl StatusContext<'_> {
                 Some(Obstacle::Refused(at)) => {
                     let error = self
                         .overview
-                        .and_then(|it| it.stock.error_of(self.archive_entry(at)));
+                        .and_then(|it| it.stock.error_of(self.catalog_entry_of_archive_at(at)));
                     let why = error.map_or_else(
-                        || format!("`{}`", self.archive_entry(at).file),
+                        || format!("`{}`", self.catalog_entry_of_archive_at(at).file),
                         Error::to_string,
                     );
                     let default_hint = "check the access to it; if a later release has \
@@ -70,10 +70,10 @@ impl StatusContext<'_> {
                         .server
                         .is_none_or(|it| it.has_collection_or_alias(name))
                     {
-                        true => format!("`{}`", self.backup_command_for(&[name])),
+                        true => format!("`{}`", self.suggested_backup_command_for(&[name])),
                         false if chosen.archives.is_empty() => format!(
                             "if it was deleted on purpose, run `{} --exclude {name}` once",
-                            self.backup_command()
+                            self.suggested_backup_command()
                         ),
                         false => format!(
                             "if it was deleted on purpose, delete its archives with `elysiactl \
@@ -101,7 +101,7 @@ impl StatusContext<'_> {
             {
                 true => format!(
                     "`{}`, and add it to the nightly backup",
-                    self.backup_command_for(&[target])
+                    self.suggested_backup_command_for(&[target])
                 ),
                 false => format!(
                     "create `{target}` again and back it up; or restore `{name}` with \
@@ -115,16 +115,16 @@ impl StatusContext<'_> {
         for group in &self.choice.mixed {
             let message = format!(
                 "they refer to each other, and are not saved by one run: {}",
-                abbreviated_list(group)
+                join_first_names_and_count_rest(group)
             );
-            findings.push(Finding::note("backups", message).with_collections(group));
+            findings.push(Finding::neutral_note("backups", message).with_collections(group));
         }
         findings
     }
 
     /// The problems about backups that still save an old collection, although its alias now points to another
     /// collection that is not backed up. Applications that use the alias write to the unsaved one.
-    pub fn unsaved_alias_target_problems(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
+    pub fn alias_target_not_backed_up_problems(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
         let Some(server) = self.server else {
             return Vec::new();
         };
@@ -133,7 +133,7 @@ impl StatusContext<'_> {
             expected.contains(name)
                 || newest.is_some_and(|at| {
                     self.request
-                        .is_within_max_age(self.archive_entry(at).timestamp)
+                        .is_backup_within_max_age(self.catalog_entry_of_archive_at(at).timestamp)
                 })
         };
         if server
@@ -162,7 +162,7 @@ impl StatusContext<'_> {
             );
             let remedy = format!(
                 "`{}`, and let the nightly backup name {} in the place of `{old}`",
-                self.backup_command_for(&[alias]),
+                self.suggested_backup_command_for(&[alias]),
                 quoted(alias)
             );
             is_left
@@ -194,8 +194,8 @@ impl StatusContext<'_> {
         let names = Vec::from_iter(changed.map(|it| it.0.as_str()));
         let message = format!(
             "until the next backup, a restore would not set these aliases as they are now: {}",
-            abbreviated_list(&names)
+            join_first_names_and_count_rest(&names)
         );
-        (!names.is_empty()).then(|| Finding::note("backups", message))
+        (!names.is_empty()).then(|| Finding::neutral_note("backups", message))
     }
 }

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use futures_util::{StreamExt as _, stream};
 
-use super::finding::{Finding, abbreviated_list};
+use super::finding::{Finding, join_first_names_and_count_rest};
 use super::{RemedyFlags, StatusRequest};
 use crate::archive::Archive;
 use crate::catalog::{Entry, Holdings, TenantCounts, TenantHash, is_half_or_more_lost};
@@ -63,7 +63,7 @@ pub(super) struct ServerState {
 
 /// The newest restore point of a collection. `status` compares the number of objects on the server with it to detect a
 /// loss.
-pub(super) struct LastBackup {
+pub(super) struct NewestRestorePoint {
     /// The catalog entry of the newest archive. Its object count is that of the whole restore point, including the
     /// tenants that come from older archives.
     point: Entry,
@@ -72,21 +72,24 @@ pub(super) struct LastBackup {
     in_holders: TenantCounts,
 }
 
-impl LastBackup {
+impl NewestRestorePoint {
     /// Describes the restore point that ends with the archive at index `place` in `holdings`.
     pub fn from_archive(holdings: &Holdings, place: usize) -> Self {
-        let lacks_tenants = holdings.entry(place).lacks_tenants();
-        let in_holders = lacks_tenants.then(|| holdings.tenant_counts_in_holders(place));
+        let lacks_tenants = holdings.entry_of_archive(place).has_left_out_tenants();
+        let in_holders = lacks_tenants.then(|| holdings.object_counts_of_left_out_tenants(place));
         let in_holders = in_holders.flatten().unwrap_or_default();
-        let point = holdings.entry_with_restore_point_count(place);
-        LastBackup { point, in_holders }
+        let point = holdings.entry_with_restore_point_object_count(place);
+        NewestRestorePoint { point, in_holders }
     }
 }
 
 impl ServerState {
     /// Reads the server's version, schemas, node states and read-only shards. Aliases, object counts and unloaded
     /// collections stay empty until other methods read them.
-    pub async fn read(session: &Session, client: &Client) -> Result<Self> {
+    pub async fn read_version_schemas_and_health(
+        session: &Session,
+        client: &Client,
+    ) -> Result<Self> {
         let version = lookup::connect_and_check_version(session, client).await?;
         permissions::warn_of_hidden_collections(session, client).await?;
         client.stop_waiting_for_shards();
@@ -187,7 +190,7 @@ impl ServerState {
         &mut self,
         client: &Client,
         from: &Path,
-        mut all: Vec<(&str, LastBackup)>,
+        mut all: Vec<(&str, NewestRestorePoint)>,
     ) {
         let is_unloaded = |name: &str| {
             let real = self.aliases.get(name).map_or(name, String::as_str);
@@ -223,7 +226,7 @@ impl ServerState {
         client: &Client,
         name: &str,
         from: &Path,
-        last: &LastBackup,
+        last: &NewestRestorePoint,
     ) -> Result<(Option<u64>, Option<TenantStates>)> {
         let name = CollectionName::parse(self.aliases.get(name).map_or(name, String::as_str))?;
         let tenants = self.read_tenant_states(client, &name).await?;
@@ -278,7 +281,7 @@ impl ServerState {
         name: &CollectionName,
         tenants: &TenantStates,
         from: &Path,
-        last: &LastBackup,
+        last: &NewestRestorePoint,
     ) -> Result<Option<u64>> {
         let mut active = Vec::new();
         let mut inactive = BTreeSet::new();
@@ -325,10 +328,12 @@ impl ServerState {
     ) -> Vec<Finding> {
         let all = match &self.read_only {
             Ok(all) if all.is_empty() && !self.unloaded.is_empty() => return Vec::new(),
-            Ok(all) if all.is_empty() => return vec![Finding::fact("shards", "none is read-only")],
+            Ok(all) if all.is_empty() => {
+                return vec![Finding::good_news("shards", "none is read-only")];
+            }
             Ok(all) => all,
             Err(error) if error.kind() == Kind::Unauthorised => {
-                return vec![Finding::note(
+                return vec![Finding::neutral_note(
                     "shards",
                     "not checked: the key lacks `read_tenants`",
                 )];
@@ -394,13 +399,13 @@ pub(super) fn server_health_finding(
         ),
         Ok(state) if state.unhealthy_nodes.is_empty() => {
             let count = counted(state.collections.len() as u64, "collection");
-            Finding::fact(
+            Finding::good_news(
                 "server",
                 format!("{}, Weaviate {}, {count}", client.address(), state.version),
             )
         }
         Ok(state) => {
-            let nodes = abbreviated_list(&Vec::from_iter(
+            let nodes = join_first_names_and_count_rest(&Vec::from_iter(
                 state.unhealthy_nodes.iter().map(String::as_str),
             ));
             Finding::problem(

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::StatusContext;
-use super::finding::{Finding, abbreviated_list, format_rough_duration, time_since};
+use super::finding::{Finding, format_rough_duration, join_first_names_and_count_rest, time_since};
 use crate::catalog::{CollectionChoice, TenantHash};
 use crate::commands::inventory::accept_command;
 use crate::commands::inventory::points::{AwaitedTenants, Gap, GapCause, TenantRestore};
@@ -33,7 +33,10 @@ impl StatusContext<'_> {
 
     /// The findings about the tenants that the chosen archive of a collection has left out: how old the archives are
     /// from which a restore would take them, and which tenants it would lack or get only in an outdated copy.
-    pub fn inactive_tenant_findings(&self, chosen: &CollectionChoice<'_>) -> Vec<Finding> {
+    pub fn findings_on_tenants_archive_left_out(
+        &self,
+        chosen: &CollectionChoice<'_>,
+    ) -> Vec<Finding> {
         let name = chosen.collection;
         let Some(point) = self.recovery.points.get(name) else {
             return Vec::new();
@@ -45,14 +48,16 @@ impl StatusContext<'_> {
             let message = format!(
                 "a restore of `{name}` takes {tenants} from older archives, at most {age} old"
             );
-            findings.push(Finding::note("destination", message));
+            findings.push(Finding::neutral_note("destination", message));
         }
         for Gap { cause, tenants } in &point.sources.gaps {
             let mut which = counted(tenants.len() as u64, "inactive or offloaded tenant");
             if point.shows_names {
                 which += &format!(
                     " ({})",
-                    abbreviated_list(&Vec::from_iter(tenants.iter().map(String::as_str)))
+                    join_first_names_and_count_rest(&Vec::from_iter(
+                        tenants.iter().map(String::as_str)
+                    ))
                 );
             }
             let fate = match cause {
@@ -65,10 +70,10 @@ impl StatusContext<'_> {
             let message = format!("a restore of `{name}` will exit with 3: {fate}");
             let backup = self.backup_command_activating_tenants(name);
             findings.push(match cause {
-                GapCause::NoCopy if !self.profile_should_back_up_any_tenant(name, tenants) => {
+                GapCause::NoCopy if !self.should_backups_have_saved_any_tenant(name, tenants) => {
                     Finding {
                         remedy: Some(format!("to save the inactive ones, run {backup}")),
-                        ..Finding::note("destination", message)
+                        ..Finding::neutral_note("destination", message)
                     }
                 }
                 GapCause::NoCopy => Finding::problem("backups", message, backup),
@@ -87,7 +92,7 @@ impl StatusContext<'_> {
 
     /// True if the profile's backups should have saved at least one of these `tenants` of the collection `name`: the
     /// tenant is inactive but not offloaded, and the profile does not skip inactive tenants.
-    fn profile_should_back_up_any_tenant(&self, name: &str, tenants: &[String]) -> bool {
+    fn should_backups_have_saved_any_tenant(&self, name: &str, tenants: &[String]) -> bool {
         let states = self.server.and_then(|it| it.tenants.get(name));
         let is_inactive =
             |it: &String| states.and_then(|all| all.get(it)) == Some(&TenantStatus::Cold);
@@ -98,7 +103,7 @@ impl StatusContext<'_> {
 
     /// The problem, if there is one, that a restore has left tenants missing on the checked server although an archive
     /// holds them. The remedy has the commands that add these tenants, and the command that accepts their loss.
-    pub fn awaited_tenant_problems(&self) -> Vec<Finding> {
+    pub fn tenants_missing_after_restore_problems(&self) -> Vec<Finding> {
         let Some((overview, server)) = self.overview.zip(self.server) else {
             return Vec::new();
         };
@@ -109,7 +114,7 @@ impl StatusContext<'_> {
                 .map(|it| it.collection),
         );
         let is_missed_here = |it: &&AwaitedTenants| {
-            let entry = self.archive_entry(it.place);
+            let entry = self.catalog_entry_of_archive_at(it.place);
             let name = entry.collection.as_str();
             // Another machine may have reached the same server by another address.
             let lacks_all = |all: &BTreeMap<String, TenantStatus>| {
@@ -130,14 +135,16 @@ impl StatusContext<'_> {
         let entries = BTreeMap::from_iter(
             awaited
                 .iter()
-                .map(|it| (it.place, self.archive_entry(it.place))),
+                .map(|it| (it.place, self.catalog_entry_of_archive_at(it.place))),
         );
         let names = BTreeSet::from_iter(entries.values().map(|it| it.collection.as_str()));
         let names = Vec::from_iter(names);
         let restores = stock.restores_of(&awaited);
         let tenants = BTreeSet::from_iter(restores.iter().flat_map(|it| &it.tenants));
         let flags = TenantRestore::ADDING.to_owned()
-            + &self.recovery.restore_flags_for(names.iter().copied());
+            + &self
+                .recovery
+                .flags_for_suggested_restore_of(names.iter().copied());
         let commands = TenantRestore::commands(&restores, &flags).into_iter();
         let mut restore = Vec::from_iter(commands.map(|it| it.1)).join(" and ");
         let mut message = format!(
@@ -150,7 +157,9 @@ impl StatusContext<'_> {
         } else {
             message += &format!(
                 ": {}",
-                abbreviated_list(&Vec::from_iter(tenants.iter().map(|it| it.as_str())))
+                join_first_names_and_count_rest(&Vec::from_iter(
+                    tenants.iter().map(|it| it.as_str())
+                ))
             );
         }
         let accept = accept_command(&*stock.storage, entries.into_values());

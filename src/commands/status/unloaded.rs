@@ -64,7 +64,7 @@ impl StatusContext<'_> {
             .get(name)
             .filter(|_| unloaded.is_whole)?;
         let place = chosen.archive.filter(|_| chosen.is_included_in_restore())?;
-        let entry = self.archive_entry(place);
+        let entry = self.catalog_entry_of_archive_at(place);
         let stock = &self.overview?.stock;
         let point = self.recovery.points.get(name);
         let has_all_holders = point.is_some_and(|it| it.sources.gaps.is_empty());
@@ -84,7 +84,7 @@ impl StatusContext<'_> {
                  writes since {}; see {RUNBOOK}",
                 words.profile,
                 words.server,
-                self.recovery.restore_command_for(&[name]),
+                self.recovery.suggested_restore_command_for(&[name]),
                 minute(entry.timestamp)
             )
         })

@@ -215,7 +215,7 @@ impl LeaseRequest<'_> {
                 return Ok(());
             }
             let fate = if note.is_append_only || storage.is_append_only() {
-                catalog::mark_unfinished_for_deletion(storage, name)?;
+                catalog::mark_unfinished_archive_for_deletion(storage, name)?;
                 "left to `backups prune`"
             } else {
                 staging.discard()?;

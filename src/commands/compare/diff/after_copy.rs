@@ -10,7 +10,7 @@ use super::{Wanted, compare};
 use crate::archive::Selection;
 use crate::commands::compare::diff::report::{Change, Comparison};
 use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::live::tenants::presence::Presence;
+use crate::commands::live::tenants::presence::TenantStateTracker;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::Conversion;
@@ -46,7 +46,7 @@ pub(crate) struct CopiedPart<'a> {
     /// Inactive tenants of the source that are activated to read them.
     pub to_activate: TenantsToActivate,
     /// Set to read the tenants of the source as they are at each moment. The caller identifies it afterwards.
-    pub presence: Option<&'a Arc<Presence>>,
+    pub presence: Option<&'a Arc<TenantStateTracker>>,
     /// Inactive tenants of the target that are activated to read them.
     pub to_activate_in_target: TenantsToActivate,
 }

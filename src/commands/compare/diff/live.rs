@@ -22,7 +22,7 @@ use crate::commands::inventory::record;
 use crate::commands::listing::versions::Version;
 use crate::commands::live::obligations::blocked_writes;
 use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::live::tenants::presence::{Obstacle, Presence};
+use crate::commands::live::tenants::presence::{TenantObstacle, TenantStateTracker};
 use crate::commands::session::Session;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
@@ -348,7 +348,7 @@ pub(crate) struct SinceBackup {
     pub has_true_versions: bool,
     /// Gets the objects that it lacks without an explanation.
     pub lacking: Lacking,
-    pub presence: Option<Arc<Presence>>,
+    pub presence: Option<Arc<TenantStateTracker>>,
 }
 
 /// The error for a collection that was deleted or re-created after the backup: a comparison would prove nothing.
@@ -365,8 +365,8 @@ impl SinceBackup {
         let obstacle = self
             .presence
             .as_ref()
-            .and_then(|it| it.obstacle(&key.tenant));
-        matches!(obstacle, Some(Obstacle::Unreadable(_)))
+            .and_then(|it| it.obstacle_to_reading_tenant(&key.tenant));
+        matches!(obstacle, Some(TenantObstacle::Unreadable(_)))
     }
 
     /// Why a difference is no loss, if it is none. The `times` are those in the archive and in the collection.

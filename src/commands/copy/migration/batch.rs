@@ -44,7 +44,7 @@ impl Copier {
         let references = has_references.then(|| sinks.reference_sink());
         Ok(Copier {
             comparison,
-            objects: sinks.object_sink()?,
+            objects: sinks.sink_for_objects_without_references()?,
             references: references.transpose()?,
             verifies: member.request.verify || member.is_to_be_verified()?,
             has_ttl: now.target.has_ttl()?,

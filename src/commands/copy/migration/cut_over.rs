@@ -148,7 +148,7 @@ async fn copy_last_changes(
     }
     let mut is_incomplete = false;
     for passes in &rounds.members {
-        is_incomplete |= !passes.member.target.is_searchable()?;
+        is_incomplete |= !passes.member.target.has_passed_search_check()?;
         is_incomplete |=
             passes.is_stuck || !passes.member.lost_anyway(job, passes.facts)?.is_empty();
     }
@@ -353,11 +353,13 @@ pub(in crate::commands::copy) async fn switch_aliases(
         let changes = facts.changes()?;
         is_complete &= changes.are_none() && member.rejected(facts)?.len() as u64 <= changes.gone;
         is_complete &= member.lost_anyway(job, facts)?.is_empty();
-        is_complete &= member.target.is_searchable()?;
+        is_complete &= member.target.has_passed_search_check()?;
         is_complete &= member.assurance().verdict()? == Verdict::Complete;
         let verifies = member.is_to_be_verified()?;
-        is_complete &=
-            facts.shared.verdict_with_notes(verifies, &mut Vec::new())? == Verdict::Complete;
+        is_complete &= facts
+            .shared
+            .verdict_from_verify_and_deleted_tenants(verifies, &mut Vec::new())?
+            == Verdict::Complete;
     }
     for (member, facts) in group {
         if is_complete {
@@ -407,7 +409,7 @@ impl CollectionCopy<'_> {
             .await?;
         self.target
             .inactive
-            .record_created_tenants(&created & &inactive(&now))
+            .record_created_tenants_to_deactivate(&created & &inactive(&now))
     }
 
     /// How long the source must stay blocked after its alias is switched.
@@ -419,7 +421,7 @@ impl CollectionCopy<'_> {
         if let Some(time) = asked.and_then(|asked| asked.drain) {
             return Ok(time);
         }
-        let policy = self.session.first_contact_policy();
+        let policy = self.session.retry_policy_for_first_server_contact();
         let is_single = ServerHandle::new(&policy, &self.source)
             .is_single_node()
             .await?;

@@ -114,7 +114,9 @@ async fn count_written(session: &Session, planned: &CollectionPlan, since: i64) 
     };
     let policy = session.context().policy;
     let tenants = planned.active_in_target(session, found).await?;
-    let live = planned.target.collection_handle(session, found);
+    let live = planned
+        .target
+        .handle_for_existing_collection(session, found);
     let source = live.source(Fields::Keys, tenants);
     let (mut keys, mut count) = (Keys::of(&policy, &source), 0);
     while let Some((_, times)) = keys.next().await? {

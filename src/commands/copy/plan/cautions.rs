@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::receiver::{
-    Expiry, VectorComputation, VectorModelChange, vector_names, vectors_missing_in_source,
+    TimeToLiveRule, VectorComputation, VectorModelChange, vector_names, vectors_missing_in_source,
 };
 use crate::commands::session::Session;
 use crate::count::counted;
@@ -33,9 +33,13 @@ impl CollectionPlan {
         );
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
-        let centroids = rules.lost_centroids_warning(target)?;
-        let models =
-            VectorModelChange::find_all(source, &self.target.fitted.definition, there, false)?;
+        let centroids = rules.warning_that_ref2vec_vectors_are_lost(target)?;
+        let models = VectorModelChange::find_between_source_and_target(
+            source,
+            &self.target.fitted.definition,
+            there,
+            false,
+        )?;
         let lacking = there.map_or(Ok(Vec::new()), |it| vectors_missing_in_source(source, it))?;
         let mut left_out = BTreeSet::from_iter(lacking.clone());
         self.target.cautions.extend(centroids);
@@ -68,8 +72,9 @@ impl CollectionPlan {
     fn describe_computed(&mut self, models: &[VectorModelChange]) -> Result<()> {
         if self.request.revectorize && !self.is_standby {
             let keeps_vectors = !self.request.skip_vectors;
-            let said = self
-                .computing(|it, objects| it.revectorize_cautions(models, keeps_vectors, objects))?;
+            let said = self.computing(|it, objects| {
+                it.plan_cautions_for_revectorize_flag(models, keeps_vectors, objects)
+            })?;
             self.target.cautions.extend(said);
         }
         Ok(())
@@ -80,7 +85,9 @@ impl CollectionPlan {
         if self.request.revectorize || self.is_standby && !self.request.skip_vectors {
             return Ok(None);
         }
-        self.computing(|it, objects| it.describe("would compute", objects))
+        self.computing(|it, objects| {
+            it.describe_vectors_server_will_compute("would compute", objects)
+        })
     }
 
     /// Calls `ask` with the vectors that the target computes for every object: those that are left out, and those that
@@ -102,7 +109,7 @@ impl CollectionPlan {
         let is_kept = |name: &String| {
             !request.skip_vectors && known.contains(name) && !self.selection.left_out.contains(name)
         };
-        let computing = self.target.vector_computation(&source);
+        let computing = self.target.schemas_for_vector_computation(&source);
         ask(&computing, &|names| {
             (!names.iter().any(is_kept)).then(|| objects.clone())
         })
@@ -126,8 +133,11 @@ impl CollectionPlan {
         }
         let own_time = Timestamp::now().as_millisecond();
         let now = self.seen.server_time.unwrap_or(own_time);
-        let copied = Expiry::select_unexpired(self.selection.clone(), source, now)?;
-        if let Some(expired) = Expiry::select_expired_when_written(copied, target, now)? {
+        let copied =
+            TimeToLiveRule::narrow_selection_to_unexpired(self.selection.clone(), source, now)?;
+        if let Some(expired) =
+            TimeToLiveRule::select_objects_expired_on_arrival(copied, target, now)?
+        {
             let count = self.seen.count_matching_objects(session, &expired);
             self.target.cautions.extend(
                 count

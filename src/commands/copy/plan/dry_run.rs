@@ -99,7 +99,10 @@ async fn decide(
         ));
     }
 
-    planned.target.check_writable(session, None).await?;
+    planned
+        .target
+        .check_target_is_new_or_mergeable(session, None)
+        .await?;
     let Collection::Found(found) = &planned.target.current_collection else {
         return Ok(None);
     };
@@ -113,8 +116,8 @@ async fn decide(
         equal: all.saturating_sub(changes.changed + new),
         new,
     };
-    counts.refuse_if_conflicts_must_fail(&planned.target)?;
-    Ok(Some(counts.describe(request.on_conflict)))
+    counts.refuse_differences_if_on_conflict_fail(&planned.target)?;
+    Ok(Some(counts.describe_counts_for_plan(request.on_conflict)))
 }
 
 /// Compares every object of the active tenants.
@@ -143,6 +146,6 @@ async fn count_conflicts(
     let TargetPlan { rules, fitted, .. } = &planned.target;
     comparison
         .hidden
-        .extend(rules.properties_not_written(&fitted.definition, found)?);
+        .extend(rules.target_properties_job_does_not_write(&fitted.definition, found)?);
     session.stop.cuts_short(comparison.count()).await
 }

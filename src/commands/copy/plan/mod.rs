@@ -8,7 +8,7 @@ pub(super) mod questions;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::live::lookup;
 use crate::commands::live::source::Inactive;
-use crate::commands::receiver::Expiry;
+use crate::commands::receiver::TimeToLiveRule;
 use crate::count::grouped;
 use crate::event::Plan;
 
@@ -36,14 +36,14 @@ pub(in crate::commands::copy) fn plan_with(
         ends.found.version
     );
     plan.field("source", source);
-    planned.target.describe_server_and_existence(&mut plan);
-    request.subset.add_to_plan_with_inactive_tenants(
+    planned.target.add_server_and_existence_to_plan(&mut plan);
+    request.subset.add_selection_to_plan_with_inactive_tenants(
         &mut plan,
         seen.count,
         selected,
         seen.to_activate.len(),
     );
-    planned.target.describe_schema(&mut plan);
+    planned.target.add_schema_lines_to_plan(&mut plan);
     describe_tenants(&mut plan, planned);
     if request.skip_vectors {
         plan.field("vectors of objects", "left out");
@@ -51,7 +51,9 @@ pub(in crate::commands::copy) fn plan_with(
     if request.skip_references {
         plan.field("cross-references", "left out");
     }
-    if let Ok(Some(words)) = Expiry::lifetime_restart_note(&planned.target.fitted.definition) {
+    if let Ok(Some(words)) =
+        TimeToLiveRule::note_that_writing_restarts_lifetimes(&planned.target.fitted.definition)
+    {
         plan.field(
             "time to live",
             format!("expired objects are left out; {words}"),

@@ -61,7 +61,7 @@ async fn about_collection(session: &Session, planned: &CollectionPlan) -> Result
         ));
         questions.push(Risk::DataLoss(request.collection.clone()).into_question(plan));
     }
-    if request.merge && planned.target.may_hold_objects(session).await? {
+    if request.merge && planned.target.collection_may_hold_objects(session).await? {
         questions.push(Risk::DataLoss(request.name.clone()).into_question(plan(planned)));
     }
     Ok(questions)

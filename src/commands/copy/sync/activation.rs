@@ -88,10 +88,10 @@ impl Standby<'_> {
         if let Some(folder) = self.folder {
             let (policy, name) = (self.session.context().policy, &self.request.collection);
             TenantScope::new(&policy, folder, self.source, name)
-                .deactivate_tenants(&done.source)
+                .deactivate_tenants_activated_by_job(&done.source)
                 .await?;
             TenantScope::new(&policy, folder, self.target, &self.request.name)
-                .deactivate_tenants(&done.standby)
+                .deactivate_tenants_activated_by_job(&done.standby)
                 .await?;
         }
         // The standby has the states of the source, whoever has activated its tenants or written to them.
@@ -100,7 +100,7 @@ impl Standby<'_> {
 
     /// Sets the status of tenants of the standby.
     pub async fn set_status(&self, tenants: &[String], status: TenantStatus) -> Result<()> {
-        let states = change::states_with_status(tenants, status);
+        let states = change::pair_tenant_names_with_status(tenants, status);
         let (policy, name) = (self.session.context().policy, &self.request.name);
         let set = || change::set_tenant_states(self.target, name, &states);
         policy.run("set the status of tenants", set).await

@@ -21,7 +21,9 @@ use crate::commands::listing::versions::{Version, VersionReader};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants::inactive::TENANTS_CREATED_AT_ONCE;
-use crate::commands::receiver::{Contents, DanglingReferenceFinder, blob_hash_warning};
+use crate::commands::receiver::{
+    Contents, DanglingReferenceFinder, warning_that_blob_hashes_stay_empty,
+};
 use crate::count::{counted, some_of};
 use crate::error::{Kind, Result};
 use crate::event::Event;
@@ -165,7 +167,7 @@ impl<'a> Follower<'a> {
             let pair = standby.tenants.entry(tenant.clone());
             pair.and_modify(|it| it.standby = Some(TenantStatus::Hot));
         }
-        if member.target.must_check_earlier_writes()? {
+        if member.target.must_still_search_for_earlier_writes()? {
             scan.tenants
                 .extend(standby.tenants_where(|it| it.treatment == Treatment::Follow));
         }
@@ -190,10 +192,10 @@ impl<'a> Follower<'a> {
         let (target, standby) = (&self.member.target, &self.standby);
         let tenants = standby.tenants_in(window, |tenant, _| self.scan.tenants.contains(tenant));
         let has_written = self.done.lock().copied > 0 || !self.rejected.lock().is_empty();
-        if tenants.is_empty() || !has_written && !target.must_check_earlier_writes()? {
+        if tenants.is_empty() || !has_written && !target.must_still_search_for_earlier_writes()? {
             return Ok(());
         }
-        let keys = if target.must_check_earlier_writes()? {
+        let keys = if target.must_still_search_for_earlier_writes()? {
             &standby.record.standby
         } else {
             &self.scan.changed
@@ -390,7 +392,11 @@ impl<'a> Follower<'a> {
         let (mut differing, mut equal, mut intents) = (BTreeSet::new(), Vec::new(), Vec::new());
         let doubted = self.centroids_in_doubt(&page.keys)?;
         for (key, content) in ours {
-            if doubted.contains(key) || theirs.get(key).is_none_or(|it| !content.equals(it)) {
+            if doubted.contains(key)
+                || theirs
+                    .get(key)
+                    .is_none_or(|it| !content.is_matched_by_existing_object(it))
+            {
                 differing.insert(key.clone());
             } else if target.has_replicas() {
                 // An earlier sync may have ended before every replica had it.
@@ -398,7 +404,10 @@ impl<'a> Follower<'a> {
             } else {
                 continue;
             }
-            intents.push((key.clone(), Version::Updated(content.fingerprint())));
+            intents.push((
+                key.clone(),
+                Version::Updated(content.hash_without_references_as_i64()),
+            ));
         }
         if intents.is_empty() {
             return Ok(Vec::new());
@@ -408,9 +417,12 @@ impl<'a> Follower<'a> {
         let record = &self.standby.record;
         if record.about.source_shards.is_empty() {
             let replaced = theirs.iter().filter(|(key, _)| differing.contains(*key));
-            record
-                .replaced
-                .add(replaced.map(|(key, it)| (key.clone(), Version::Updated(it.fingerprint()))))?;
+            record.replaced.add(replaced.map(|(key, it)| {
+                (
+                    key.clone(),
+                    Version::Updated(it.hash_without_references_as_i64()),
+                )
+            }))?;
         }
         record.intend(intents)?;
         let mut rejects = Vec::new();
@@ -454,7 +466,9 @@ impl<'a> Follower<'a> {
         )?;
         member.assurance().set(self.scan.assurance)?;
         let mut left_out = self.follow_aliases().await?;
-        left_out.extend(blob_hash_warning(&self.standby.now.target)?);
+        left_out.extend(warning_that_blob_hashes_stay_empty(
+            &self.standby.now.target,
+        )?);
         let is_wanted = |it: TenantPair| {
             it.source == Some(TenantStatus::Cold) && member.request.inactive == Inactive::Skip
         };

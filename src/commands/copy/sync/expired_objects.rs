@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::listing::versions::Version;
-use crate::commands::receiver::Expiry;
+use crate::commands::receiver::TimeToLiveRule;
 use crate::error::Result;
 use crate::model::Key;
 use crate::pipe::Selection;
@@ -17,9 +17,9 @@ use crate::weaviate::SKEW;
 
 impl Standby<'_> {
     /// The test for what may have expired by now; `None` without a time to live.
-    pub fn expiry(&self) -> Result<Option<Expiry<'_>>> {
+    pub fn expiry(&self) -> Result<Option<TimeToLiveRule<'_>>> {
         let passed = (Timestamp::now().as_second() - self.started) * 1_000;
-        Expiry::evaluated_at(
+        TimeToLiveRule::from_schema_at_time(
             self.source_time + passed + SKEW,
             &self.record.about.source_definition,
         )
@@ -31,8 +31,8 @@ impl Standby<'_> {
             return Ok(0);
         };
         let record = &self.record;
-        if Expiry::counts_from_date_property(&record.about.source_definition)? {
-            let expired = Arc::new(expiry.select_expired(Selection::default())?);
+        if TimeToLiveRule::counts_from_date_property(&record.about.source_definition)? {
+            let expired = Arc::new(expiry.narrow_selection_to_expired(Selection::default())?);
             let page = comparison.target.read(keys).await?;
             // The standby may have deleted some of them already.
             let gone = keys.len().saturating_sub(page.keys.len());

@@ -58,7 +58,10 @@ impl<'a> RepairedStandby<'a> {
                 if let Some(content) = found.get(key)
                     && expected.version == Some(Version::Updated(content.times.updated))
                 {
-                    intents.push((key.clone(), Version::Updated(content.fingerprint())));
+                    intents.push((
+                        key.clone(),
+                        Version::Updated(content.hash_without_references_as_i64()),
+                    ));
                 }
             }
         }

@@ -17,7 +17,7 @@ use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
 use crate::commands::live::assurance::ReplicaCheck;
-use crate::commands::receiver::Content;
+use crate::commands::receiver::HashedContent;
 use crate::error::Result;
 use crate::event::{Event, Plan};
 use crate::model::{Key, Tenant};
@@ -229,7 +229,7 @@ impl Standby<'_> {
             };
             let start = expiry
                 .as_ref()
-                .and_then(|it| it.lifetime_start(times))
+                .and_then(|it| it.start_of_object_lifetime(times))
                 .map(Version::Updated);
             if let Some(start) = start.filter(|_| self.folder.is_some())
                 && starts.of(&key)? != Some(start)
@@ -341,7 +341,8 @@ impl Standby<'_> {
             differing.len() < keys.len(),
         );
         for (key, ours) in &differing {
-            is_known |= replaced.of(key)? == Some(Version::Updated(ours.fingerprint()));
+            is_known |=
+                replaced.of(key)? == Some(Version::Updated(ours.hash_without_references_as_i64()));
         }
         Ok((
             differing.into_iter().map(|(key, _)| key).collect(),
@@ -354,7 +355,7 @@ impl Standby<'_> {
         &self,
         comparison: &Comparison,
         keys: &[Key],
-    ) -> Result<Vec<(Key, Content)>> {
+    ) -> Result<Vec<(Key, HashedContent)>> {
         let mut ours =
             self.contents(&comparison.source, &comparison.source.readable(keys).await?)?;
         let theirs = self.read(comparison, keys).await?;
@@ -393,7 +394,11 @@ impl Standby<'_> {
         }
         let new = self.new_properties()?;
         if !new.is_empty() {
-            plan.typed("properties to add", new.describe(), new.names());
+            plan.typed(
+                "properties to add",
+                new.describe_names_and_types(),
+                new.names(),
+            );
         }
         Ok(())
     }

@@ -31,7 +31,8 @@ impl IndexStageJob for SyncedObjects<'_> {
                     .read_own(self.comparison, some)
                     .await?
                     .into_iter();
-                let intents = found.map(|(key, it)| (key, Version::Updated(it.fingerprint())));
+                let intents = found
+                    .map(|(key, it)| (key, Version::Updated(it.hash_without_references_as_i64())));
                 self.standby.record.intend(intents.collect())?;
             }
             Ok(())

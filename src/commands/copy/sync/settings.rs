@@ -20,7 +20,8 @@ pub(super) fn changed_setting(
     };
     let common = &names(source)? & &names(standby)?;
     // The standby has later properties as the source had them at first.
-    let before = MissingProperties::between_schemas(standby, first)?.added_to_schema(first)?;
+    let before = MissingProperties::between_schemas(standby, first)?
+        .schema_with_these_properties_added(first)?;
     let all = definition_holds(
         &with_properties(&before, &common)?,
         &with_properties(source, &common)?,

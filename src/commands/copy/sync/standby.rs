@@ -16,7 +16,7 @@ use crate::commands::listing::versions::Version;
 use crate::commands::live::handle::Handle;
 use crate::commands::live::lookup;
 use crate::commands::live::tenants::presence;
-use crate::commands::receiver::{ContentHasher, Contents, Expiry, MissingProperties};
+use crate::commands::receiver::{ContentHasher, Contents, MissingProperties, TimeToLiveRule};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::journal::JobFolder;
@@ -102,7 +102,9 @@ impl<'a> Standby<'a> {
         let source_time = source_time.await?.unwrap_or(started.as_millisecond());
         let one = LiveEnd::look(session, source, &request.collection).await?;
         let two = LiveEnd::look(session, target, &request.name).await?;
-        let selection = request.subset.to_checked_selection(&one.definition)?;
+        let selection = request
+            .subset
+            .check_against_schema_and_build_selection(&one.definition)?;
         let record = match record {
             Some(record) => record,
             None => {
@@ -118,7 +120,11 @@ impl<'a> Standby<'a> {
             opposite: Record::opposite(session, request, [source, target])?,
             has_silent_changes: false,
             has_stale_tenant: false,
-            selection: Expiry::select_unexpired(selection, &one.definition, source_time)?,
+            selection: TimeToLiveRule::narrow_selection_to_unexpired(
+                selection,
+                &one.definition,
+                source_time,
+            )?,
             tenants: tenants::pair(request, [one.tenants, two.tenants], folder.is_some()),
             is_source_new: are_different(&record.about.source_shards, &one.shards),
             shards: [one.shards, two.shards],
@@ -344,7 +350,9 @@ impl<'a> Standby<'a> {
         let found = self
             .hasher(&comparison.target)?
             .hash_objects(&*page.objects)?;
-        Ok(found.get(key).map(|it| Version::Updated(it.fingerprint())))
+        Ok(found
+            .get(key)
+            .map(|it| Version::Updated(it.hash_without_references_as_i64())))
     }
 
     fn hasher(&self, end: &End) -> Result<ContentHasher> {
@@ -388,7 +396,8 @@ impl<'a> Standby<'a> {
             }
             let is_own = match content {
                 Some(content) => {
-                    expected.intent == Some(Version::Updated(content.fingerprint()))
+                    expected.intent
+                        == Some(Version::Updated(content.hash_without_references_as_i64()))
                         || self.request.revectorize
                             && expected.intent.is_some()
                             && expected.intent == self.released_intent(comparison, key).await?
@@ -417,7 +426,7 @@ impl<'a> Standby<'a> {
             let ours = self.contents(&comparison.source, &page)?;
             for key in &rewritten {
                 let both = ours.get(key).zip(found.get(key));
-                if !both.is_some_and(|(ours, theirs)| ours.equals(theirs)) {
+                if !both.is_some_and(|(ours, theirs)| ours.is_matched_by_existing_object(theirs)) {
                     return Err(self.promoted(&format!("object {key} was changed")));
                 }
             }

@@ -81,15 +81,15 @@ pub(in crate::commands) fn link_restored_tenants(
         return Ok(BTreeSet::new());
     };
     let (mut read_later, mut inactive) = (BTreeSet::new(), BTreeSet::new());
-    for later in stock.holdings.later_holder_candidates(place) {
+    for later in stock.holdings.later_archives_that_may_hold_tenants(place) {
         let holding = &stock.holdings.archives[later];
         let is_hidden = holding.tenants.held.is_none();
         let opened = is_hidden.then(|| stock.open(&holding.entry).ok()).flatten();
         let opened = opened.as_ref().map(tenants);
         let shown = opened.as_ref().unwrap_or(&holding.tenants);
         let mut search = TenantSearch::default();
-        search.add(restored.iter().copied());
-        let met = search.search_in_archive(shown, &BTreeSet::new());
+        search.add_wanted_tenants(restored.iter().copied());
+        let met = search.look_for_wanted_tenants_in_archive(shown, &BTreeSet::new());
         read_later.extend(met.held);
         inactive = shown.left_out.clone().unwrap_or_default();
         AwaitedTenantsMark::update_file(&*storage, &holding.entry.file, |mark| {
@@ -103,7 +103,7 @@ impl Stock {
     /// All tenants that are awaited from this destination. Release 0.1.4 has recorded them only in its `jobs`.
     pub fn awaited_tenants(&self, jobs: &StateDir) -> Result<Vec<AwaitedTenants>> {
         let archives = &self.holdings.archives;
-        if !archives.iter().any(|it| it.entry.lacks_tenants()) {
+        if !archives.iter().any(|it| it.entry.has_left_out_tenants()) {
             return Ok(Vec::new());
         }
         let mut all = released_merges::awaited(self, jobs);
@@ -144,15 +144,15 @@ impl Stock {
     /// Those of these tenants that this archive or an earlier one may hold.
     fn with_a_copy(&self, place: usize, tenants: &BTreeSet<TenantHash>) -> BTreeSet<TenantHash> {
         let mut search = TenantSearch::default();
-        search.add(tenants.iter().copied());
+        search.add_wanted_tenants(tenants.iter().copied());
         let mut found = BTreeSet::new();
         for at in [place]
             .into_iter()
-            .chain(self.holdings.earlier_holder_candidates(place))
+            .chain(self.holdings.earlier_archives_that_may_hold_tenants(place))
         {
             let archive = &self.holdings.archives[at];
             let held = search
-                .search_in_archive(&archive.tenants, &archive.restored)
+                .look_for_wanted_tenants_in_archive(&archive.tenants, &archive.restored)
                 .held;
             search.stop_searching_for(&held);
             found.extend(held);
@@ -167,29 +167,32 @@ impl Stock {
         for it in all {
             by_archive.entry(it.place).or_default().extend(&it.tenants);
             // The server has refused the references to these tenants, so the collections that have them take part.
-            let run = holdings.timeline.run_that_made(it.place);
-            let name = holdings.entry(it.place).collection.as_str();
+            let run = holdings.timeline.run_that_made_archive(it.place);
+            let name = holdings.entry_of_archive(it.place).collection.as_str();
             for (place, other) in holdings.archives.iter().enumerate() {
                 if run.is_some()
-                    && holdings.timeline.run_that_made(place) == run
+                    && holdings.timeline.run_that_made_archive(place) == run
                     && other.references().any(|target| target == name)
                     && it
                         .tenants
                         .iter()
-                        .any(|tenant| other.tenants.may_hold(tenant))
+                        .any(|tenant| other.tenants.may_hold_tenant(tenant))
                 {
                     by_archive.entry(place).or_default();
                 }
             }
         }
         let restore = |(place, hashes): (usize, BTreeSet<TenantHash>)| {
-            let archive = self.open(holdings.entry(place)).ok().filter(shows_names)?;
+            let archive = self
+                .open(holdings.entry_of_archive(place))
+                .ok()
+                .filter(shows_names)?;
             let names = archive.tenants().iter().map(|it| &it.name);
             let names = names.chain(archive.skipped_tenants());
             let names = names.filter(|it| hashes.contains(&TenantHash::from_name(it)));
             let references = holdings.archives[place].references();
             Some(TenantRestore {
-                collection: holdings.entry(place).collection.clone(),
+                collection: holdings.entry_of_archive(place).collection.clone(),
                 archive: archive.path(),
                 new_name: None,
                 tenants: names.cloned().collect(),

@@ -43,7 +43,7 @@ impl UnseenArchive {
 impl Stock {
     /// The unseen archives of the same collection and cluster that are older than this one, newest first.
     pub(super) fn unseen_before(&self, place: usize) -> Result<Vec<UnseenArchive>> {
-        let entry = self.holdings.entry(place);
+        let entry = self.holdings.entry_of_archive(place);
         let Some(own) = stamp_of(&entry.file, &entry.collection) else {
             return Ok(Vec::new());
         };
@@ -56,7 +56,7 @@ impl Stock {
         let mut found = Vec::new();
         for (file, fate) in all {
             if let Some(stamp) = stamp_of(file, &entry.collection).filter(|it| *it < own)
-                && catalog::split_archive_name(file).is_some()
+                && catalog::split_collection_from_archive_name(file).is_some()
                 && self.may_be_of_cluster(file, &entry.cluster)
             {
                 found.push(UnseenArchive {

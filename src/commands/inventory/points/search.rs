@@ -52,9 +52,9 @@ impl HolderSearch<'_> {
         let holdings = &self.stock.holdings;
         let names = |all: &[TenantHash]| BTreeSet::from_iter(all.iter().map(|it| &wanted[it]));
         let place = self.stock.place_of(self.newest);
-        let earlier = place.map(|at| holdings.earlier_holder_candidates(at));
+        let earlier = place.map(|at| holdings.earlier_archives_that_may_hold_tenants(at));
         let mut search = TenantSearch::default();
-        search.add(wanted.keys().copied());
+        search.add_wanted_tenants(wanted.keys().copied());
         let mut sources = TenantSources {
             seal: self.newest.hash().to_owned(),
             ..TenantSources::default()
@@ -71,7 +71,9 @@ impl HolderSearch<'_> {
             let opened = self.open(holding)?;
             let seen = opened.as_ref().ok().and_then(Option::as_ref).map(tenants);
             let shown = seen.as_ref().unwrap_or(&holding.tenants);
-            let held = search.search_in_archive(shown, &holding.restored).held;
+            let held = search
+                .look_for_wanted_tenants_in_archive(shown, &holding.restored)
+                .held;
             if held.is_empty() {
                 continue;
             }

@@ -57,9 +57,9 @@ pub(crate) async fn age_of_collection(
         inactive.retain(|it| selected.contains(it));
     }
     for some in inactive.chunks(TENANTS_PER_WINDOW) {
-        temporary_activation::activate(folder, client, name, some).await?;
+        temporary_activation::record_and_activate_tenants(folder, client, name, some).await?;
         let found = age_of_tenants(client, name, some, &state).await;
-        temporary_activation::deactivate_own_activations(folder, client, name, some).await?;
+        temporary_activation::undo_tenant_activations_of_job(folder, client, name, some).await?;
         if !matches!(found, Ok(CollectionAge::Empty)) {
             return found;
         }

@@ -16,7 +16,7 @@ use super::{
     IdentityDoubt, Marks, Proof, Renewal, Same, Witness, identify_activating_tenants,
     identify_without_retries,
 };
-use crate::commands::live::tenants::presence::Presence;
+use crate::commands::live::tenants::presence::TenantStateTracker;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::JobKind;
 use crate::journal::{JobFolder, State};
@@ -48,7 +48,7 @@ pub(crate) struct Guard {
     early_check: tokio::sync::Mutex<()>,
     /// Tracks which tenants applications have deleted or deactivated. It is set only for a job that continues after
     /// such changes.
-    presence: Option<Arc<Presence>>,
+    presence: Option<Arc<TenantStateTracker>>,
     /// Whether the job may accept new creation times after applications have rewritten all its witnesses.
     renewal: Renewal,
 }
@@ -118,7 +118,7 @@ impl Guard {
 
     /// Returns this guard for a job that continues when applications delete or deactivate tenants. `presence` tells the
     /// guard which tenants are deleted, and whether it may activate tenants to check their witnesses.
-    pub fn with_tenant_presence(self, presence: &Arc<Presence>) -> Self {
+    pub fn with_tenant_presence(self, presence: &Arc<TenantStateTracker>) -> Self {
         Guard {
             presence: Some(presence.clone()),
             ..self

@@ -52,7 +52,7 @@ impl IndexCheck<'_> {
 
     /// The size of the largest group of equal vectors that one search with the highest limit finds in the tenant of
     /// `key`; 0 if the group is too small to harm the graph. The answer is cached for each tenant and index.
-    pub(super) async fn largest_duplicate_group_size(
+    pub(super) async fn size_of_largest_equal_vector_group(
         &self,
         node: &Client,
         key: &Key,
@@ -67,7 +67,10 @@ impl IndexCheck<'_> {
             with_distances: true,
             ..self.unfiltered_query(key, by)
         };
-        let hits = self.search(node, wide).await?.unwrap_or_default();
+        let hits = self
+            .search_node_with_retries(node, wide)
+            .await?
+            .unwrap_or_default();
         let tie = largest_group_with_equal_distance(&hits);
         let mut count = 0;
         if tie.len() >= HARMFUL_DUPLICATE_COUNT {
@@ -75,7 +78,7 @@ impl IndexCheck<'_> {
             let some = tie[..2]
                 .iter()
                 .map(|it| Key::of(it.id).in_tenant(&key.tenant));
-            let mut stored = self.object_reader(BTreeSet::from_iter(some));
+            let mut stored = self.new_stored_object_reader(BTreeSet::from_iter(some));
             let mut values = Vec::new();
             while let Some(objects) = stored.next().await? {
                 values.extend(

@@ -36,7 +36,7 @@ fn can_check_page_in_one_search(index: &VectorIndex) -> bool {
 }
 
 /// Divides sorted keys into pages that each belong to one tenant and fit into one search.
-fn split_into_pages(keys: &[Key]) -> Vec<&[Key]> {
+fn split_keys_into_pages_per_tenant(keys: &[Key]) -> Vec<&[Key]> {
     let tenants = keys.chunk_by(|one, two| one.tenant == two.tenant);
     tenants
         .flat_map(|of_tenant| of_tenant.chunks(IDS_PER_SEARCH))
@@ -45,7 +45,7 @@ fn split_into_pages(keys: &[Key]) -> Vec<&[Key]> {
 
 /// The objects that have a finite vector or coordinates for this index, each with that value. Only such objects can be
 /// searched for.
-fn objects_with_searchable_value<'p>(
+fn objects_with_finite_vector_or_geo<'p>(
     objects: &'p [Points],
     index: &Index,
 ) -> Vec<(&'p Points, &'p Embedding)> {
@@ -56,7 +56,7 @@ fn objects_with_searchable_value<'p>(
 }
 
 /// Builds a [`Miss`] in `index` for each of `objects` whose key is among `keys`, which must be sorted.
-fn misses_for_keys(objects: &[Points], index: &Index, keys: &[Key]) -> Vec<Miss> {
+fn build_search_misses_for_keys(objects: &[Points], index: &Index, keys: &[Key]) -> Vec<Miss> {
     let missed = objects
         .iter()
         .filter(|it| keys.binary_search(&it.key).is_ok());
@@ -77,7 +77,7 @@ impl IndexCheck<'_> {
     ///
     /// In a collection with a time to live, the graphs get no such searches, and objects that are not stored are not
     /// reported.
-    pub(super) async fn examine_objects(
+    pub(super) async fn collect_objects_missed_by_searches(
         &self,
         keys: &[Key],
         are_suspects: bool,
@@ -85,13 +85,17 @@ impl IndexCheck<'_> {
     ) -> Result<()> {
         self.wait_for_indexes_to_settle().await?;
         let expires = self.live.definition.has_ttl()?;
-        for page in split_into_pages(keys) {
-            let mut stored = self.object_reader(self.keys_not_found_by_probes(page).await?);
+        for page in split_keys_into_pages_per_tenant(keys) {
+            let mut stored =
+                self.new_stored_object_reader(self.keys_not_confirmed_by_page_search(page).await?);
             let before = found.misses.len();
             while let Some(objects) = stored.next().await? {
                 let mut misses = BTreeSet::new();
                 for node in self.live.client.searchers(&self.live.name) {
-                    misses.extend(self.misses_at_node(node, &objects, expires).await?);
+                    misses.extend(
+                        self.objects_missing_from_indexes_of_node(node, &objects, expires)
+                            .await?,
+                    );
                 }
                 found.misses.extend(misses);
             }
@@ -114,8 +118,11 @@ impl IndexCheck<'_> {
                 suspects.remove(key);
             }
             found.misses.extend(
-                Box::pin(self.find_unreachable_in_tenant(suspects, &self.lossless_graph_indexes()))
-                    .await?,
+                Box::pin(self.find_unreachable_objects_in_tenant(
+                    suspects,
+                    &self.graphs_that_must_reach_every_object(),
+                ))
+                .await?,
             );
             found.absent.append(&mut stored.absent);
         }
@@ -124,7 +131,7 @@ impl IndexCheck<'_> {
 
     /// The keys of a page that need a closer check, because searches with the remembered probe vectors do not show them
     /// to be in every index. Returns all keys if a probe is missing or the collection has a geo index.
-    async fn keys_not_found_by_probes(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
+    async fn keys_not_confirmed_by_page_search(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
         let probe = |it: &VectorIndex| {
             let index = Index::Vector(it.name.clone());
             let (tenant, probe) = self.probes.lock().get(&index)?.clone();
@@ -151,7 +158,7 @@ impl IndexCheck<'_> {
 
     /// Finds which of `objects`, all of one tenant, the indexes of one node lack. `expires` is true if the collection
     /// has a time to live.
-    async fn misses_at_node(
+    async fn objects_missing_from_indexes_of_node(
         &self,
         node: &Client,
         objects: &[Points],
@@ -162,7 +169,7 @@ impl IndexCheck<'_> {
         let mut not_by_id: BTreeSet<Key> = objects.iter().map(|it| it.key.clone()).collect();
         for vector in &self.indexes.vectors {
             let index = Index::Vector(vector.name.clone());
-            let values = objects_with_searchable_value(objects, &index);
+            let values = objects_with_finite_vector_or_geo(objects, &index);
             let keys = match values.first() {
                 Some((first, probe)) if can_check_page_in_one_search(vector) => {
                     let known = (first.key.tenant.clone(), (*probe).clone());
@@ -174,7 +181,7 @@ impl IndexCheck<'_> {
                 }
                 _ => {
                     let trusts_ids = vector.looks_up_below.is_some();
-                    self.keys_not_found_by_own_value(node, &index, objects, trusts_ids)
+                    self.keys_not_found_by_own_vector_or_geo(node, &index, objects, trusts_ids)
                         .await?
                 }
             };
@@ -183,7 +190,7 @@ impl IndexCheck<'_> {
         for property in &self.indexes.geo {
             let index = Index::Geo(property.clone());
             let keys = self
-                .keys_not_found_by_own_value(node, &index, objects, false)
+                .keys_not_found_by_own_vector_or_geo(node, &index, objects, false)
                 .await?;
             lacked.push((index, keys));
         }
@@ -206,22 +213,22 @@ impl IndexCheck<'_> {
         }
         Ok(lacked
             .iter()
-            .flat_map(|(index, keys)| misses_for_keys(objects, index, keys))
+            .flat_map(|(index, keys)| build_search_misses_for_keys(objects, index, keys))
             .collect())
     }
 
     /// The keys of those `objects` that a search for the object's own vector or coordinates does not find in `index`.
     /// With `trusts_ids`, an object also counts as found if a search that is filtered to its id returns it.
-    async fn keys_not_found_by_own_value(
+    async fn keys_not_found_by_own_vector_or_geo(
         &self,
         node: &Client,
         index: &Index,
         objects: &[Points],
         trusts_ids: bool,
     ) -> Result<Vec<Key>> {
-        let values = objects_with_searchable_value(objects, index);
+        let values = objects_with_finite_vector_or_geo(objects, index);
         let finds = map_concurrently(&values, |(it, value)| {
-            self.is_found_by_own_value(node, &it.key, (index, value), trusts_ids)
+            self.is_found_by_own_vector_or_geo(node, &it.key, (index, value), trusts_ids)
         });
         let finds = finds.await?;
         let missed = values.iter().zip(finds).filter(|(_, is_found)| !is_found);
@@ -230,20 +237,21 @@ impl IndexCheck<'_> {
 
     /// Searches for each object with its own vector, and returns those that a graph index does not lead to. `keys` must
     /// be sorted. A quantized graph may have some such objects even if it is healthy.
-    pub async fn find_unreachable_objects(&self, keys: &[Key]) -> Result<Vec<Miss>> {
+    pub async fn find_objects_unreachable_in_graphs(&self, keys: &[Key]) -> Result<Vec<Miss>> {
         let graphs = self.indexes.vectors.iter().filter(|it| it.is_metric_graph);
         let graphs: Vec<Index> = graphs.map(|it| Index::Vector(it.name.clone())).collect();
         let mut found = BTreeSet::new();
         let keys = if graphs.is_empty() { &[] } else { keys };
-        let mut counter = self.start_counter("search for single objects", keys.len());
-        for page in split_into_pages(keys)
+        let mut counter = self.start_progress_counter("search for single objects", keys.len());
+        for page in split_keys_into_pages_per_tenant(keys)
             .into_iter()
             .flat_map(|it| it.chunks(OBJECTS_PER_PROGRESS_STEP))
             .collect::<Vec<_>>()
         {
-            let misses =
-                Box::pin(self.find_unreachable_in_tenant(page.iter().cloned().collect(), &graphs))
-                    .await?;
+            let misses = Box::pin(
+                self.find_unreachable_objects_in_tenant(page.iter().cloned().collect(), &graphs),
+            )
+            .await?;
             counter.add_done(page.len());
             found.extend(misses);
         }
@@ -252,32 +260,32 @@ impl IndexCheck<'_> {
 
     /// Searches for each of these objects of one tenant with its own vector, and returns those that one of `graphs`
     /// does not lead to.
-    async fn find_unreachable_in_tenant(
+    async fn find_unreachable_objects_in_tenant(
         &self,
         mut keys: BTreeSet<Key>,
         graphs: &[Index],
     ) -> Result<BTreeSet<Miss>> {
         keys.retain(|_| !graphs.is_empty());
-        let mut stored = self.object_reader(keys);
+        let mut stored = self.new_stored_object_reader(keys);
         let mut misses = BTreeSet::new();
         while let Some(objects) = stored.next().await? {
             for node in self.live.client.searchers(&self.live.name) {
                 for index in graphs {
                     let keys = self
-                        .keys_not_found_by_own_value(node, index, &objects, false)
+                        .keys_not_found_by_own_vector_or_geo(node, index, &objects, false)
                         .await?;
-                    let mut values = objects_with_searchable_value(&objects, index).into_iter();
+                    let mut values = objects_with_finite_vector_or_geo(&objects, index).into_iter();
                     let Some((first, value)) = values.find(|it| keys.contains(&it.0.key)) else {
                         continue;
                     };
-                    let duplicates = Box::pin(self.largest_duplicate_group_size(
+                    let duplicates = Box::pin(self.size_of_largest_equal_vector_group(
                         node,
                         &first.key,
                         (index, value),
                     ))
                     .await?;
                     misses.extend(
-                        misses_for_keys(&objects, index, &keys)
+                        build_search_misses_for_keys(&objects, index, &keys)
                             .into_iter()
                             .map(|it| Miss {
                                 is_cut_off: true,
@@ -294,8 +302,8 @@ impl IndexCheck<'_> {
     /// Returns those of the sorted `keys` whose objects were updated at or after `time`, by the server's clock.
     pub async fn keys_updated_since(&self, keys: &[Key], time: i64) -> Result<Vec<Key>> {
         let mut found = BTreeSet::new();
-        for page in split_into_pages(keys) {
-            let mut stored = self.object_reader(page.iter().cloned().collect());
+        for page in split_keys_into_pages_per_tenant(keys) {
+            let mut stored = self.new_stored_object_reader(page.iter().cloned().collect());
             while let Some(objects) = stored.next().await? {
                 found.extend(
                     objects
@@ -309,7 +317,7 @@ impl IndexCheck<'_> {
     }
 
     /// Returns a reader for the vectors and coordinates of the `wanted` objects, which must belong to one tenant.
-    pub(super) fn object_reader(&self, wanted: BTreeSet<Key>) -> StoredObjectReader<'_> {
+    pub(super) fn new_stored_object_reader(&self, wanted: BTreeSet<Key>) -> StoredObjectReader<'_> {
         let tenant = wanted.first().map(|key| key.tenant.clone());
         let source = Arc::new(self.live.source(Fields::All, tenant));
         let before = |key: &Key| {
@@ -407,8 +415,9 @@ impl StoredObjectReader<'_> {
     /// Gives up on an object that the server cannot return, and notes that the check has left out such objects.
     fn skip_unreadable_object(&mut self, key: &Key) {
         if self.wanted.remove(key) {
-            self.check
-                .note_gap("objects that the server cannot return were not searched for".to_owned());
+            self.check.add_note_on_what_was_not_checked(
+                "objects that the server cannot return were not searched for".to_owned(),
+            );
         }
     }
 }

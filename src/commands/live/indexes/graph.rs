@@ -15,7 +15,7 @@ use crate::weaviate::Index;
 impl IndexCheck<'_> {
     /// The graph indexes that must lead to every object, so that it is a fault if a search for an object's own vector
     /// does not find it.
-    pub(super) fn lossless_graph_indexes(&self) -> Vec<Index> {
+    pub(super) fn graphs_that_must_reach_every_object(&self) -> Vec<Index> {
         let graphs = self
             .indexes
             .vectors
@@ -26,7 +26,7 @@ impl IndexCheck<'_> {
 
     /// Forgets which objects the small graphs were seen to lead to. Call this before the same objects are checked
     /// again.
-    pub fn forget_reachable_ids(&self) {
+    pub fn clear_cache_of_reachable_ids(&self) {
         *self.reached.lock() = None;
     }
 
@@ -53,14 +53,14 @@ impl IndexCheck<'_> {
     /// graph that is too large for one search to list is left out.
     async fn reachable_ids_per_small_graph(&self, key: &Key) -> Result<Vec<HashSet<ObjectId>>> {
         let mut all = Vec::new();
-        for index in self.lossless_graph_indexes() {
+        for index in self.graphs_that_must_reach_every_object() {
             let probe = self.probes.lock().get(&index).cloned();
             let Some((_, probe)) = probe.filter(|it| it.0 == key.tenant) else {
                 continue;
             };
             for node in self.live.client.searchers(&self.live.name) {
                 let hits = self
-                    .search(node, self.unfiltered_query(key, (&index, &probe)))
+                    .search_node_with_retries(node, self.unfiltered_query(key, (&index, &probe)))
                     .await?;
                 // An answer that reaches the limit may be a little shorter than that, because it lacks the objects that
                 // applications have changed during the search.

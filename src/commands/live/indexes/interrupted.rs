@@ -30,7 +30,10 @@ pub(crate) const DOUBTS: JobRecord<FilePerCollection, Doubts> = JobRecord {
 };
 
 /// Reads the job's doubts about one collection: its writes whose outcome is unknown. Without a record there are none.
-pub(crate) fn recorded_doubts(folder: &JobFolder, collection: &str) -> Result<Doubts> {
+pub(crate) fn read_writes_with_unknown_outcome(
+    folder: &JobFolder,
+    collection: &str,
+) -> Result<Doubts> {
     let doubts = DOUBTS.in_folder(folder, collection).read()?;
     Ok(doubts.unwrap_or_default())
 }
@@ -44,7 +47,7 @@ pub(crate) fn open_mender(
 ) -> Result<Arc<Mender>> {
     let folder = folder.clone();
     let name = definition.name()?;
-    let doubts = recorded_doubts(&folder, name.as_str())?;
+    let doubts = read_writes_with_unknown_outcome(&folder, name.as_str())?;
     let save =
         Box::new(move |bytes: &[u8]| DOUBTS.in_folder(&folder, name.as_str()).save_encoded(bytes));
     Mender::new(client.clone(), definition, doubts, save).map(Arc::new)
@@ -52,14 +55,14 @@ pub(crate) fn open_mender(
 
 /// The targets of a job in which an object may still have a nudged vector or coordinates, each with its recorded
 /// doubts.
-fn targets_with_nudges(folder: &JobFolder) -> Result<Vec<(CollectionName, Doubts)>> {
+fn targets_with_nudged_vectors(folder: &JobFolder) -> Result<Vec<(CollectionName, Doubts)>> {
     let mut all = Vec::new();
     let identity = folder.state()?.spec.identity;
     for name in identity
         .targets()
         .filter(|_| identity.kind != JobKind::Backup)
     {
-        let doubts = recorded_doubts(folder, name)?;
+        let doubts = read_writes_with_unknown_outcome(folder, name)?;
         if !doubts.nudged().is_empty() {
             all.push((CollectionName::parse(name)?, doubts));
         }
@@ -68,8 +71,8 @@ fn targets_with_nudges(folder: &JobFolder) -> Result<Vec<(CollectionName, Doubts
 }
 
 /// True if the job may have left an object with a nudged value, so that `undo_nudges` needs the server.
-pub(crate) fn has_nudges(folder: &JobFolder) -> Result<bool> {
-    Ok(!targets_with_nudges(folder)?.is_empty())
+pub(crate) fn has_nudged_vectors_to_undo(folder: &JobFolder) -> Result<bool> {
+    Ok(!targets_with_nudged_vectors(folder)?.is_empty())
 }
 
 /// Restores the true vector or coordinates of every object that the job has left with a nudge. Call this before the
@@ -80,8 +83,8 @@ pub(crate) async fn undo_nudges(
     client: &Arc<Client>,
     folder: &JobFolder,
 ) -> Result<()> {
-    for (name, doubts) in targets_with_nudges(folder)? {
-        let policy = session.first_contact_policy();
+    for (name, doubts) in targets_with_nudged_vectors(folder)? {
+        let policy = session.retry_policy_for_first_server_contact();
         ServerHandle::new(&policy, client).meta().await?;
         let found = ServerHandle::new(&policy, client).collection(&name);
         let Collection::Found(definition) = found.await? else {

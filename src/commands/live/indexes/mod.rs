@@ -32,10 +32,11 @@ use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
 pub(crate) use interrupted::{
-    DOUBTS, has_nudges, open_mender, recorded_doubts, undo_nudges, warn_of_unindexed_objects,
+    DOUBTS, has_nudged_vectors_to_undo, open_mender, read_writes_with_unknown_outcome, undo_nudges,
+    warn_of_unindexed_objects,
 };
-pub(crate) use training::{FillProgress, Trainer};
-pub(crate) use training_sink::{EarlyTraining, SourceTraining, TrainingSink};
+pub(crate) use training::{CompressionTrainer, FillProgress};
+pub(crate) use training_sink::{SourceTraining, TrainingDuringWrites, TrainingSink};
 
 /// The maximum number of ids in the filter of one search.
 const IDS_PER_SEARCH: usize = 1_000;
@@ -88,7 +89,7 @@ pub(crate) struct RepairRounds {
 impl RepairRounds {
     /// Records a round that has mended this many objects, and returns true if another round of checking and mending is
     /// worthwhile.
-    pub fn is_another_round_worthwhile(&mut self, mended: u64) -> bool {
+    pub fn record_round_and_decide_to_continue(&mut self, mended: u64) -> bool {
         self.idle += 1;
         if self.fewest.is_none_or(|fewest| mended < fewest) {
             (self.fewest, self.idle) = (Some(mended), 0);
@@ -224,7 +225,7 @@ impl<'a> IndexCheck<'a> {
     }
 
     /// What the index check has been unable to verify so far, as sentences for the user.
-    pub fn gaps(&self) -> CheckGaps {
+    pub fn notes_on_what_was_not_checked(&self) -> CheckGaps {
         let mut gaps = self.gaps.lock().clone();
         if self.checked_key_count() > 0 && self.has_unchecked_replicas() {
             let note = "the indexes of the replicas were not checked one by one; \
@@ -243,34 +244,34 @@ impl<'a> IndexCheck<'a> {
     }
 
     /// Adds a sentence for the user about something that the index check could not verify.
-    pub fn note_gap(&self, sentence: String) {
+    pub fn add_note_on_what_was_not_checked(&self, sentence: String) {
         self.gaps.lock().notes.insert(sentence);
     }
 
     /// Makes the index check announce itself again when it continues. Call this after another stage was announced to
     /// the user.
-    pub fn announce_again(&self) {
+    pub fn mark_stage_as_not_announced(&self) {
         self.is_announced.store(false, Ordering::Relaxed);
     }
 
     /// Announces to the user what is being done now, as a new stage.
     fn announce_stage(&self, doing: &str) {
-        self.announce_again();
+        self.mark_stage_as_not_announced();
         self.session.reporter.event(&Event::Stage { doing });
     }
 
     /// Starts the progress counter of an activity with `total` items that interrupts the index check. The check
     /// announces itself again afterwards.
-    fn start_counter(&self, doing: &str, total: usize) -> ProgressCounter<'a> {
+    fn start_progress_counter(&self, doing: &str, total: usize) -> ProgressCounter<'a> {
         if total > 0 {
-            self.announce_again();
+            self.mark_stage_as_not_announced();
         }
         ProgressCounter::start(self.session, doing, total)
     }
 
     /// Checks the next `keys`, which may come in any order, until it has a full portion of findings or the keys end.
     /// Returns `None` once the keys have ended and no findings are left.
-    pub async fn next_findings(
+    pub async fn check_next_portion_of_keys(
         &self,
         keys: &mut impl KeyStream<Error = Error>,
         on_found: OnFound<'_>,
@@ -299,7 +300,8 @@ impl<'a> IndexCheck<'a> {
                 self.session.reporter.notice(Notice::Counted(done, total));
             }
             let some = Vec::from_iter(some);
-            self.examine_objects(&some, false, &mut found).await?;
+            self.collect_objects_missed_by_searches(&some, false, &mut found)
+                .await?;
             if found.misses.is_empty() && found.absent.is_empty() {
                 on_found(&some)?;
             }
@@ -317,11 +319,11 @@ impl<'a> IndexCheck<'a> {
 
     /// Waits until the server has indexed its queued vectors, searches for the objects with these sorted `keys` again,
     /// and returns the misses, sorted.
-    pub async fn search_again(&self, keys: &[Key]) -> Result<Vec<Miss>> {
+    pub async fn await_indexing_and_search_again(&self, keys: &[Key]) -> Result<Vec<Miss>> {
         let mut found = Findings::default();
         let tenants = keys.iter().map(|it| it.tenant.clone());
         self.wait_for_indexing_queue(&tenants.collect()).await?;
-        Box::pin(self.examine_objects(keys, true, &mut found)).await?;
+        Box::pin(self.collect_objects_missed_by_searches(keys, true, &mut found)).await?;
         found.misses.sort();
         Ok(found.misses)
     }
@@ -330,7 +332,7 @@ impl<'a> IndexCheck<'a> {
     ///
     /// Another program's batch is stored before it is indexed. So a miss counts only once the object is older than
     /// `grace`, or has been watched for that long.
-    pub async fn confirm_misses(
+    pub async fn confirm_misses_by_searching_again(
         &self,
         mut misses: Vec<Miss>,
         grace: Duration,
@@ -346,7 +348,7 @@ impl<'a> IndexCheck<'a> {
             }
             misses.sort();
             let again = self
-                .search_again(&keys_of_misses(&misses))
+                .await_indexing_and_search_again(&keys_of_misses(&misses))
                 .await?
                 .into_iter();
             let is_sure = |it: &Miss| it.updated < old && misses.binary_search(it).is_ok();
@@ -379,10 +381,10 @@ impl<'a> IndexCheck<'a> {
                 left.extend(misses.extract_if(.., |it| !it.is_worth_rewriting_again()));
             }
             let keys = keys_of_misses(&misses);
-            if self.index_again(mender, &keys).await? == 0 {
+            if self.reindex_objects_without_checking(mender, &keys).await? == 0 {
                 break;
             }
-            misses = self.search_again(&keys).await?;
+            misses = self.await_indexing_and_search_again(&keys).await?;
         }
         misses.append(&mut left);
         misses.sort();
@@ -392,14 +394,18 @@ impl<'a> IndexCheck<'a> {
 
     /// Has the server index these objects again, without checking whether searches then find them. Returns the number
     /// of objects for which that was possible.
-    pub async fn index_again(&self, mender: &Mender, keys: &[Key]) -> Result<usize> {
+    pub async fn reindex_objects_without_checking(
+        &self,
+        mender: &Mender,
+        keys: &[Key],
+    ) -> Result<usize> {
         let mut done = 0;
         let doing = format!("index objects of `{}` again", self.live.name);
         if !keys.is_empty() {
-            self.note_unsettled_writes();
+            self.mark_indexes_as_unsettled();
             self.announce_stage(&doing);
         }
-        let mut counter = self.start_counter(&doing, keys.len());
+        let mut counter = self.start_progress_counter(&doing, keys.len());
         for some in keys.chunks(self.reindex_batch_size()) {
             self.session.stop.check()?;
             let _permit = self.wait_for_write_permit(some).await?;
@@ -415,7 +421,7 @@ impl<'a> IndexCheck<'a> {
 
     /// Repairs the objects with these keys, whose writes were interrupted, so that their doubts are ended.
     pub async fn repair_interrupted_writes(&self, mender: &Mender, keys: &[Key]) -> Result<()> {
-        let mut counter = self.start_counter("repair interrupted writes", keys.len());
+        let mut counter = self.start_progress_counter("repair interrupted writes", keys.len());
         for some in keys.chunks(self.reindex_batch_size()) {
             self.session.stop.check()?;
             let _permit = self.wait_for_write_permit(some).await?;
@@ -442,7 +448,7 @@ impl<'a> IndexCheck<'a> {
 
     /// Notes that objects were written, so that the next search waits until the indexes show the lasting effect of the
     /// writes.
-    pub fn note_unsettled_writes(&self) {
+    pub fn mark_indexes_as_unsettled(&self) {
         self.is_unsettled.store(true, Ordering::Relaxed);
     }
 
@@ -493,10 +499,10 @@ mod tests {
         assert!(
             (5..50)
                 .rev()
-                .all(|mended| rounds.is_another_round_worthwhile(mended))
+                .all(|mended| rounds.record_round_and_decide_to_continue(mended))
         );
         let idle = (0..100)
-            .take_while(|_| rounds.is_another_round_worthwhile(5))
+            .take_while(|_| rounds.record_round_and_decide_to_continue(5))
             .count();
         assert_eq!(idle, MAX_ROUNDS_WITHOUT_PROGRESS - 1);
     }

@@ -29,7 +29,7 @@ pub(super) fn poll_interval(began: Instant) -> Duration {
 /// shard. Applications may keep a queue from ever being empty, but the server works it off in order, by at least as
 /// much as it shrinks.
 #[derive(Default)]
-struct Backlog(BTreeMap<(String, String), ShardQueue>);
+struct IndexingQueueBacklog(BTreeMap<(String, String), ShardQueue>);
 
 /// The indexing queue of one replica of a shard, as it was last seen.
 #[derive(Clone, Copy)]
@@ -40,10 +40,10 @@ struct ShardQueue {
     ours: u64,
 }
 
-impl Backlog {
+impl IndexingQueueBacklog {
     /// Takes in the current lengths of the indexing queues, and returns how many of the vectors that were queued at the
     /// start may still be waiting.
-    fn update_and_count_remaining(&mut self, shards: Vec<ShardIndexes>) -> u64 {
+    fn update_and_count_waiting_vectors(&mut self, shards: Vec<ShardIndexes>) -> u64 {
         let mut left = 0;
         for shard in shards {
             let length = shard.vector_queue_length;
@@ -64,7 +64,7 @@ impl Backlog {
 
 impl IndexCheck<'_> {
     /// The state of the indexes in each replica of the shards of these tenants; `None` if the API key may not see that.
-    async fn shard_indexes_of_tenants(
+    async fn fetch_index_status_of_tenant_shards(
         &self,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<Option<Vec<ShardIndexes>>> {
@@ -77,12 +77,12 @@ impl IndexCheck<'_> {
 
     /// True if the server says that it is still indexing the collection. This is the fallback for an API key that may
     /// not see the lengths of the queues. If the key may not ask this either, the answer is false and a note says so.
-    async fn is_indexing(&self) -> Result<bool> {
+    async fn is_server_still_indexing(&self) -> Result<bool> {
         match self.live.server().is_indexing(&self.live.name).await {
             Err(error) if error.reaction() == Reaction::Forbidden => {
                 let note = "not checked whether the server still builds the index: the key lacks \
                     the permission read_nodes";
-                self.note_gap(note.to_owned());
+                self.add_note_on_what_was_not_checked(note.to_owned());
                 Ok(false)
             }
             answer => answer,
@@ -92,10 +92,10 @@ impl IndexCheck<'_> {
     /// How many vectors of these tenants wait in the server's indexing queues: `None` if none do, and `Some(0)` if some
     /// do but their number is unknown.
     pub async fn queued_vector_count(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<u64>> {
-        let Some(shards) = self.shard_indexes_of_tenants(tenants).await? else {
-            return Ok(self.is_indexing().await?.then_some(0));
+        let Some(shards) = self.fetch_index_status_of_tenant_shards(tenants).await? else {
+            return Ok(self.is_server_still_indexing().await?.then_some(0));
         };
-        let left = Backlog::default().update_and_count_remaining(shards);
+        let left = IndexingQueueBacklog::default().update_and_count_waiting_vectors(shards);
         Ok((left > 0).then_some(left))
     }
 
@@ -107,23 +107,23 @@ impl IndexCheck<'_> {
         }
         let began = Instant::now();
         let name = &self.live.name;
-        let mut backlog = Backlog::default();
+        let mut backlog = IndexingQueueBacklog::default();
         let worked = self.live.client.age();
         let mut before = None;
         let mut moved = began;
         let mut said = None::<Instant>;
         loop {
             let retries = self.live.policy.progress.retries();
-            let shards = self.shard_indexes_of_tenants(tenants).await?;
+            let shards = self.fetch_index_status_of_tenant_shards(tenants).await?;
             let has_queue = shards.iter().flatten().any(|it| it.has_queue);
-            let left = shards.map(|it| backlog.update_and_count_remaining(it));
+            let left = shards.map(|it| backlog.update_and_count_waiting_vectors(it));
             if self.live.policy.progress.retries() > retries {
                 // After a restart, a shard reports an empty queue until a request has loaded it.
-                self.load_shards(tenants).await?;
-                backlog = Backlog::default();
+                self.make_server_load_shards(tenants).await?;
+                backlog = IndexingQueueBacklog::default();
                 continue;
             }
-            if left == Some(0) || left.is_none() && !self.is_indexing().await? {
+            if left == Some(0) || left.is_none() && !self.is_server_still_indexing().await? {
                 return Ok(has_queue || said.is_some());
             }
             if std::mem::replace(&mut before, left) != left {
@@ -154,7 +154,7 @@ impl IndexCheck<'_> {
     /// Flushes the indexes of these tenants, waits for the server's indexing queue, and flushes again if there is a
     /// queue: the server does not flush what the queue adds to a flat index. Returns false if the server does not allow
     /// the flush.
-    pub async fn drain_queue_and_flush(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+    pub async fn await_indexing_queue_and_flush(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         let is_flushed = self.flush_indexes(tenants).await?;
         if self.wait_for_indexing_queue(tenants).await? {
             return self.flush_indexes(tenants).await;
@@ -171,7 +171,7 @@ impl IndexCheck<'_> {
     }
 
     /// Makes the server load the shards of these tenants, by listing one key of each.
-    async fn load_shards(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    async fn make_server_load_shards(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let list = |tenant| self.live.server().first_keys(&self.live.name, tenant, 1);
         map_concurrently(tenants, list).await.map(drop)
     }
@@ -189,7 +189,7 @@ impl IndexCheck<'_> {
         };
         let is_refused = map_concurrently(tenants, flush).await?.contains(&false);
         if is_refused {
-            self.note_gap(format!(
+            self.add_note_on_what_was_not_checked(format!(
                 "the indexes were not flushed, which needs writable shards and the permission \
                  delete_data; if the server crashes before the next write, run \
                  `elysiactl col check {}`",
@@ -205,7 +205,7 @@ impl IndexCheck<'_> {
         if self.indexes.are_flushed_by_queue(&self.live.client) {
             return Ok(false);
         }
-        let shards = self.shard_indexes_of_tenants(tenants).await?;
+        let shards = self.fetch_index_status_of_tenant_shards(tenants).await?;
         Ok(shards.is_none_or(|all| all.iter().any(|it| it.has_queue)))
     }
 }

@@ -53,14 +53,14 @@ impl IndexCheck<'_> {
     ) -> Result<Vec<Key>> {
         let mut is_first = true;
         while let Some(key) = keys.first() {
-            let among = &id_spellings(&keys, !is_first);
+            let among = &ids_in_lower_and_optional_upper_case(&keys, !is_first);
             let limit = keys.len() as u32;
             let query = Query {
                 among,
                 limit,
                 ..self.unfiltered_query(key, by)
             };
-            let Some(hits) = self.search(node, query).await? else {
+            let Some(hits) = self.search_node_with_retries(node, query).await? else {
                 return Ok(Vec::new());
             };
             let found = HashSet::<ObjectId>::from_iter(hits.iter().map(|it| it.id));
@@ -76,7 +76,7 @@ impl IndexCheck<'_> {
     /// True if a search for an object's own vector or coordinates finds the object, or if the results prove nothing
     /// because near-duplicates fill them. `trusts_ids` says that a search filtered to one id asks the index, so that a
     /// hit there is enough.
-    pub(super) async fn is_found_by_own_value(
+    pub(super) async fn is_found_by_own_vector_or_geo(
         &self,
         node: &Client,
         key: &Key,
@@ -90,7 +90,7 @@ impl IndexCheck<'_> {
             limit: FIRST_SEARCH_LIMIT,
             ..self.unfiltered_query(key, by)
         };
-        if is_vector && without_it(self.search(node, few).await?).is_none() {
+        if is_vector && without_it(self.search_node_with_retries(node, few).await?).is_none() {
             return Ok(true);
         }
         let many = Query {
@@ -98,14 +98,14 @@ impl IndexCheck<'_> {
             with_distances: is_vector,
             ..self.unfiltered_query(key, by)
         };
-        let Some(others) = without_it(self.search(node, many).await?) else {
+        let Some(others) = without_it(self.search_node_with_retries(node, many).await?) else {
             return Ok(true);
         };
         let mut own = 0.0;
         if is_vector {
-            let among = &id_spellings(std::slice::from_ref(key), true);
+            let among = &ids_in_lower_and_optional_upper_case(std::slice::from_ref(key), true);
             match self
-                .search(
+                .search_node_with_retries(
                     node,
                     Query {
                         among,
@@ -128,7 +128,7 @@ impl IndexCheck<'_> {
             || nearer.count() >= self.max_search_results().min(IDS_PER_SEARCH)
             || self.are_results_filled_by_duplicates(by, own, &others);
         if is_hidden {
-            self.note_gap(format!(
+            self.add_note_on_what_was_not_checked(format!(
                 "some objects could not be checked, because near-duplicates fill the results of \
                  searches by {}",
                 by.0
@@ -139,7 +139,11 @@ impl IndexCheck<'_> {
 
     /// Sends one search to `node`, with retries, and lowers the limit if the server finds it too large. Returns `None`
     /// if this node refuses or keeps failing to search the index, and records that as a gap of the check.
-    pub(super) async fn search(&self, node: &Client, query: Query<'_>) -> Result<Option<Vec<Hit>>> {
+    pub(super) async fn search_node_with_retries(
+        &self,
+        node: &Client,
+        query: Query<'_>,
+    ) -> Result<Option<Vec<Hit>>> {
         let place = (node.address().to_owned(), query.index.clone());
         let mut tries = self.live.policy.tries("search");
         let mut failures = 0;
@@ -180,7 +184,7 @@ impl IndexCheck<'_> {
 
 /// The ids of `keys` as text for a search filter: in lower case, and with `with_upper_case` in upper case too. The
 /// server's index of ids keeps the spelling of an object's first write, which may be in upper case.
-fn id_spellings(keys: &[Key], with_upper_case: bool) -> Vec<String> {
+fn ids_in_lower_and_optional_upper_case(keys: &[Key], with_upper_case: bool) -> Vec<String> {
     let lower = keys.iter().map(|key| key.id.to_string());
     let upper = lower
         .clone()

@@ -32,7 +32,7 @@ const MAX_TRAINING_REQUESTS: u32 = 3;
 /// True if the vector compression of a tenant with this many `objects` should be trained now. `source` says whether it
 /// is trained in the source, if that is known. `limit` is the `trainingLimit`, and `is_whole` is true if the job writes
 /// no more objects to the tenant.
-pub(super) fn is_training_due(
+pub(super) fn is_compression_training_due(
     source: Option<bool>,
     objects: u64,
     limit: u64,
@@ -58,7 +58,7 @@ pub(crate) enum FillProgress<'a> {
 
 impl FillProgress<'_> {
     /// True if a tenant that holds this many `objects` gets no more from the job.
-    pub(super) fn has_all_objects(self, tenant: &Tenant, objects: u64) -> bool {
+    pub(super) fn is_tenant_completely_written(self, tenant: &Tenant, objects: u64) -> bool {
         match self {
             FillProgress::Partly(totals) => {
                 totals.get(tenant).is_some_and(|total| objects >= *total)
@@ -81,7 +81,7 @@ pub(crate) struct TrainingOutcome {
 }
 
 /// Has the server train the vector compression (PQ or SQ) of one target collection, which must belong to the job.
-pub(crate) struct Trainer {
+pub(crate) struct CompressionTrainer {
     pub session: Session,
     pub live: Handle,
     pub quantizers: Quantizers,
@@ -90,10 +90,10 @@ pub(crate) struct Trainer {
     pub inactive: Arc<InactiveTenants>,
 }
 
-impl Trainer {
+impl CompressionTrainer {
     /// Trains the vector compression of the active tenants that are due. With `only`, it considers just those tenants.
     /// `source` says where the source has it trained. The job must not write to the collection meanwhile.
-    pub async fn train(
+    pub async fn train_tenants_that_are_due(
         &self,
         source: &Training,
         only: Option<&BTreeSet<Tenant>>,
@@ -101,7 +101,7 @@ impl Trainer {
     ) -> Result<TrainingOutcome> {
         let name = &self.live.name;
         let mut outcome = TrainingOutcome::default();
-        let _unchanged = self.inactive.block_state_changes().await;
+        let _unchanged = self.inactive.lock_tenant_activation().await;
         self.activate_paused_tenants().await?;
         let is_wanted = |it: &Tenant| source.is_trained(it) != Some(false);
         if only.is_some_and(|only| !only.iter().any(is_wanted)) {
@@ -125,16 +125,21 @@ impl Trainer {
         let has_queue = shards.iter().flatten().any(|it| it.has_queue);
         let limit = self.quantizers.limit();
         let mut due = BTreeSet::new();
-        for (tenant, objects) in self.object_counts(open.cloned().collect()).await? {
+        for (tenant, objects) in self
+            .count_objects_per_tenant(open.cloned().collect())
+            .await?
+        {
             let state = source.is_trained(&tenant);
-            let is_whole = filled.has_all_objects(&tenant, objects);
-            if !is_training_due(state, objects, limit, is_whole) {
+            let is_whole = filled.is_tenant_completely_written(&tenant, objects);
+            if !is_compression_training_due(state, objects, limit, is_whole) {
                 if objects > 0 && !has_queue && matches!(filled, FillProgress::Wholly) {
-                    outcome.notes.insert(self.untrained_note(&format!(
-                        "where it has fewer than {} objects (`trainingLimit`) and the state of \
+                    outcome
+                        .notes
+                        .insert(self.note_on_untrained_compression(&format!(
+                            "where it has fewer than {} objects (`trainingLimit`) and the state of \
                          the source is unknown",
-                        grouped(limit)
-                    )));
+                            grouped(limit)
+                        )));
                 }
                 outcome.waiting.insert(tenant, objects);
             } else if has_queue {
@@ -147,7 +152,9 @@ impl Trainer {
                     )
                 }));
             } else if objects < self.quantizers.least() {
-                outcome.notes.insert(self.untrained_note(TOO_FEW_VECTORS));
+                outcome
+                    .notes
+                    .insert(self.note_on_untrained_compression(TOO_FEW_VECTORS));
             } else {
                 due.insert(tenant);
             }
@@ -155,10 +162,12 @@ impl Trainer {
         if !due.is_empty() {
             let spared = Vec::from_iter(&untrained - &due);
             outcome.is_changed = true;
-            match Box::pin(self.train_with_others_paused(&due, spared, filled)).await {
+            match Box::pin(self.train_with_other_tenants_deactivated(&due, spared, filled)).await {
                 Err(error) if error.reaction() == Reaction::Forbidden => {
                     let why = "because the key may not update the schema or its tenants";
-                    outcome.notes.insert(self.untrained_note(why));
+                    outcome
+                        .notes
+                        .insert(self.note_on_untrained_compression(why));
                 }
                 note => outcome.notes.extend(note?),
             }
@@ -176,7 +185,7 @@ impl Trainer {
 
     /// Trains the vector compression of the `due` tenants, while the `spared` tenants are inactive so that they stay
     /// untrained. Returns a note for the user unless all due tenants are seen to be trained.
-    async fn train_with_others_paused(
+    async fn train_with_other_tenants_deactivated(
         &self,
         due: &BTreeSet<Tenant>,
         mut spared: Vec<Tenant>,
@@ -197,19 +206,19 @@ impl Trainer {
         }
         // The index of an emptied tenant may still hold vectors.
         if !matches!(filled, FillProgress::Earlier) {
-            let counts = self.object_counts(spared).await?.into_iter();
+            let counts = self.count_objects_per_tenant(spared).await?.into_iter();
             spared = counts.filter(|it| it.1 > 0).map(|it| it.0).collect();
         }
         policy
             .run("check the collection", || self.guard.check())
             .await?;
         if !spared.is_empty() {
-            self.ensure_witness_in_due_tenants(due).await?;
+            self.ensure_witness_in_tenants_to_train(due).await?;
         }
         let spared = Vec::from_iter(spared.iter().map(Tenant::to_string));
         let pause = || Box::pin(paused::pause_tenants(&self.folder, client, name, &spared));
         let outcome = match policy.run("deactivate tenants", pause).await {
-            Ok(()) => self.request_training(due).await,
+            Ok(()) => self.request_and_await_training(due).await,
             Err(error) => Err(error),
         };
         if outcome
@@ -224,7 +233,7 @@ impl Trainer {
 
     /// Makes sure that one of the `due` tenants, which stay active during the training, holds a witness. After a crash,
     /// the next attempt can identify the collection only by objects in active tenants.
-    async fn ensure_witness_in_due_tenants(&self, due: &BTreeSet<Tenant>) -> Result<()> {
+    async fn ensure_witness_in_tenants_to_train(&self, due: &BTreeSet<Tenant>) -> Result<()> {
         let marks = self.guard.marks();
         if marks
             .witnesses
@@ -241,7 +250,7 @@ impl Trainer {
 
     /// Requests the training by sending the unchanged schema, several times if necessary, and waits for it. Returns a
     /// note for the user unless all `due` tenants are seen to be trained.
-    async fn request_training(&self, due: &BTreeSet<Tenant>) -> Result<Option<String>> {
+    async fn request_and_await_training(&self, due: &BTreeSet<Tenant>) -> Result<Option<String>> {
         let name = &self.live.name;
         let began = Instant::now();
         for _ in 0..MAX_TRAINING_REQUESTS {
@@ -272,7 +281,7 @@ impl Trainer {
                 return Ok(None);
             }
         }
-        Ok(Some(self.untrained_note(TOO_FEW_VECTORS)))
+        Ok(Some(self.note_on_untrained_compression(TOO_FEW_VECTORS)))
     }
 
     /// Waits until no shard of the collection is read-only, as a shard is while it trains its vector compression.
@@ -320,7 +329,7 @@ impl Trainer {
         self.quantizers.trained_by_update(shards?)
     }
 
-    async fn object_counts(&self, tenants: Vec<Tenant>) -> Result<Vec<(Tenant, u64)>> {
+    async fn count_objects_per_tenant(&self, tenants: Vec<Tenant>) -> Result<Vec<(Tenant, u64)>> {
         if tenants.is_empty() {
             return Ok(Vec::new());
         }
@@ -331,7 +340,7 @@ impl Trainer {
 
     /// A note for the user that the vector compression is not trained, with the reason `why` and advice on how to train
     /// it.
-    fn untrained_note(&self, why: &str) -> String {
+    fn note_on_untrained_compression(&self, why: &str) -> String {
         let name = &self.live.name;
         format!(
             "the {} compression of `{name}` is not trained {why}; {}",

@@ -10,7 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::{RwLock, RwLockReadGuard};
 
 use crate::archive::Training;
-use crate::commands::live::indexes::training::{FillProgress, Trainer, is_training_due};
+use crate::commands::live::indexes::training::{
+    CompressionTrainer, FillProgress, is_compression_training_due,
+};
 use crate::error::Result;
 use crate::job::Lane;
 use crate::model::Tenant;
@@ -26,13 +28,13 @@ pub(crate) type SourceTraining = Box<dyn Fn() -> Result<Training> + Send + Sync>
 /// tenant would block a training.
 pub(crate) struct TrainingSink<K> {
     sink: K,
-    early: Option<EarlyTraining>,
+    early: Option<TrainingDuringWrites>,
 }
 
 /// Decides when to train a target's vector compression while objects are still being written, and holds back all writes
 /// during a training.
-pub(crate) struct EarlyTraining {
-    trainer: Trainer,
+pub(crate) struct TrainingDuringWrites {
+    trainer: CompressionTrainer,
     source: SourceTraining,
     /// The final number of objects of each tenant for which that is known.
     totals: BTreeMap<Tenant, u64>,
@@ -57,11 +59,11 @@ struct WrittenObjects {
     is_unknown: bool,
 }
 
-impl EarlyTraining {
+impl TrainingDuringWrites {
     /// Prepares to train the vector compression during the writes. `totals` are the final numbers of objects of the
     /// tenants, where they are known. `has_begun` is true if an earlier attempt has written objects.
     pub fn new(
-        trainer: Trainer,
+        trainer: CompressionTrainer,
         source: SourceTraining,
         totals: BTreeMap<Tenant, u64>,
         has_begun: bool,
@@ -71,7 +73,7 @@ impl EarlyTraining {
             is_unknown: has_begun,
             ..WrittenObjects::default()
         };
-        Ok(EarlyTraining {
+        Ok(TrainingDuringWrites {
             gate: RwLock::new(()),
             fill: Mutex::new(fill),
             trainer,
@@ -82,16 +84,21 @@ impl EarlyTraining {
 
     /// Adds the objects of a written batch to the numbers of their tenants, and notes the tenants that become due for
     /// training.
-    fn count_written_objects(&self, written: Vec<(Tenant, u64)>) {
+    fn count_writes_and_mark_due_tenants(&self, written: Vec<(Tenant, u64)>) {
         let mut fill = self.fill.lock();
         let limit = self.trainer.quantizers.limit();
         for (tenant, more) in written {
             let objects = fill.objects.entry(tenant.clone()).or_default();
             *objects += more;
             let objects = *objects;
-            let is_whole = FillProgress::Partly(&self.totals).has_all_objects(&tenant, objects);
-            if is_training_due(fill.source.is_trained(&tenant), objects, limit, is_whole)
-                && !fill.settled.contains(&tenant)
+            let is_whole =
+                FillProgress::Partly(&self.totals).is_tenant_completely_written(&tenant, objects);
+            if is_compression_training_due(
+                fill.source.is_trained(&tenant),
+                objects,
+                limit,
+                is_whole,
+            ) && !fill.settled.contains(&tenant)
                 && fill.due.insert(tenant)
             {
                 fill.objects_due += objects;
@@ -101,7 +108,7 @@ impl EarlyTraining {
 
     /// True if the trainer must run before the next write. It stays true after a training has failed, so that no lane
     /// writes to a tenant that was deactivated for the training.
-    fn must_train(&self) -> bool {
+    fn must_train_before_next_write(&self) -> bool {
         let fill = self.fill.lock();
         fill.is_unknown || fill.objects_due >= self.trainer.quantizers.limit()
     }
@@ -110,12 +117,12 @@ impl EarlyTraining {
     /// the returned guard is dropped.
     async fn train_if_due_and_admit_write(&self) -> Result<RwLockReadGuard<'_, ()>> {
         let shared = self.gate.read().await;
-        if !self.must_train() {
+        if !self.must_train_before_next_write() {
             return Ok(shared);
         }
         drop(shared);
         let alone = self.gate.write().await;
-        if self.must_train() {
+        if self.must_train_before_next_write() {
             Box::pin(self.train_due_tenants()).await?;
         }
         Ok(alone.downgrade())
@@ -133,7 +140,10 @@ impl EarlyTraining {
         let filled = FillProgress::Partly(&self.totals);
         // The notes of the outcome are dropped: the stage that makes the objects searchable tries again, and reports
         // what is left.
-        let outcome = self.trainer.train(&source, only.as_ref(), filled).await?;
+        let outcome = self
+            .trainer
+            .train_tenants_that_are_due(&source, only.as_ref(), filled)
+            .await?;
         let mut fill = self.fill.lock();
         let mut settled = std::mem::take(&mut fill.due);
         settled.retain(|it| !outcome.waiting.contains_key(it));
@@ -145,7 +155,7 @@ impl EarlyTraining {
 }
 
 impl<K> TrainingSink<K> {
-    pub fn new(sink: K, early: Option<EarlyTraining>) -> Self {
+    pub fn new(sink: K, early: Option<TrainingDuringWrites>) -> Self {
         TrainingSink { sink, early }
     }
 }
@@ -177,7 +187,7 @@ impl<K: Sink> Sink for TrainingSink<K> {
         };
         let applied = self.sink.apply(batch).await?;
         if let Some(early) = &self.early {
-            early.count_written_objects(std::mem::take(counts));
+            early.count_writes_and_mark_due_tenants(std::mem::take(counts));
         }
         Ok(applied)
     }

@@ -17,7 +17,7 @@ use crate::commands::live::identity::{
 };
 use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::commands::live::tenants::temporary_activation::{
-    deactivate_unused, tenants_to_deactivate,
+    deactivate_tenants_not_used_by_others, tenants_to_deactivate,
 };
 use crate::commands::session::Session;
 use crate::count::counted;
@@ -72,7 +72,7 @@ pub(crate) async fn undo_changes(
     client: &Client,
     name: &CollectionName,
 ) -> Result<()> {
-    let policy = session.first_contact_policy();
+    let policy = session.retry_policy_for_first_server_contact();
     let owed = obligations_in_collection(folder, client, name)?.into_iter();
     for owed in owed.filter(|owed| !owed.may_stay()) {
         if blocked_writes::is_write_block(&owed) {
@@ -128,7 +128,7 @@ async fn release_write_blocks(
     client: &Client,
     changes: &[Obligation],
 ) -> Result<()> {
-    let policy = session.first_contact_policy();
+    let policy = session.retry_policy_for_first_server_contact();
     let mut released = Vec::new();
     for owed in changes {
         let Obligation::BlockedWrites {
@@ -176,7 +176,7 @@ pub(crate) async fn undo_changes_if_same(
     {
         return Ok(());
     }
-    let policy = session.first_contact_policy();
+    let policy = session.retry_policy_for_first_server_contact();
     let same = policy.run("check the collection", || guard.identify());
     match same.await? {
         Same::Yes(_) => {}
@@ -262,7 +262,7 @@ pub(crate) async fn may_undo_changes(
         Box::pin(age_of_tenants(client, name, &active, state)).await
     };
     Ok(session
-        .first_contact_policy()
+        .retry_policy_for_first_server_contact()
         .run("check the collection", look)
         .await?
         != CollectionAge::Unknown)
@@ -336,8 +336,13 @@ pub(crate) async fn undo_all_changes_except(
             true => Marks::read_for_copy_source(folder, name)?,
             false => Marks::read(folder, state, name)?,
         };
-        let same =
-            identify_collection(&session.first_contact_policy(), client, name, &marks).await?;
+        let same = identify_collection(
+            &session.retry_policy_for_first_server_contact(),
+            client,
+            name,
+            &marks,
+        )
+        .await?;
         outcome = outcome.and(
             undo_changes_if_identified(session, (folder, &at_end), (client, name), &same).await,
         );
@@ -379,7 +384,8 @@ async fn undo_one_change(
                     "collection `{name}` and its tenants no longer exist"
                 )));
             };
-            let count = deactivate_unused(folder, client, &name, tenants).await?;
+            let count =
+                deactivate_tenants_not_used_by_others(folder, client, &name, tenants).await?;
             Ok(Some(format!(
                 "deactivated {} of `{name}` again",
                 counted(count as u64, "tenant")

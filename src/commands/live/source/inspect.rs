@@ -14,7 +14,7 @@ use crate::commands::live::lookup;
 use crate::commands::live::lookup::LiveCollection;
 use crate::commands::live::source::ReadScope;
 use crate::commands::live::source::choice::{Inactive, TenantChoice, choose_tenants};
-use crate::commands::live::tenants::presence::Presence;
+use crate::commands::live::tenants::presence::TenantStateTracker;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Plan;
@@ -55,7 +55,7 @@ pub(crate) struct SourceState {
     /// The handle through which the job reads the source collection.
     pub live: Handle,
     /// Tracks which of the tenants to read were deactivated or deleted since this inspection.
-    pub presence: Arc<Presence>,
+    pub presence: Arc<TenantStateTracker>,
     /// The parts of each object that the job reads: everything, or everything but the vectors.
     pub fields: Fields,
 }
@@ -126,7 +126,7 @@ impl SourceState {
 
         let live = Handle::new(session, client, name, &found.definition);
         let chosen = Vec::from_iter(chosen);
-        let presence = Presence::new(
+        let presence = TenantStateTracker::new(
             &live,
             &chosen,
             &to_activate,
@@ -134,12 +134,14 @@ impl SourceState {
         );
         if is_resumed {
             policy
-                .run("list tenants", || presence.refresh_states())
+                .run("list tenants", || {
+                    presence.refresh_deactivations_and_deletions()
+                })
                 .await?;
         }
         let counts = policy
             .run("count objects", || {
-                presence.object_counts_of_active(&active)
+                presence.object_counts_of_active_tenants(&active)
             })
             .await?;
         lookup::warn_of_slow_counts(session, client);

@@ -13,7 +13,7 @@ use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::Guard;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
-use crate::commands::live::tenants::presence::{Obstacle, Presence};
+use crate::commands::live::tenants::presence::{TenantObstacle, TenantStateTracker};
 use crate::commands::live::tenants::window::TenantWindow;
 use crate::error::Result;
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId, Receipt};
@@ -86,7 +86,7 @@ pub(crate) struct ActivatingSource<S = CollectionSource> {
     folder: Arc<JobFolder>,
     /// All tenants to read, sorted.
     tenants: Vec<Tenant>,
-    presence: Arc<Presence>,
+    presence: Arc<TenantStateTracker>,
     /// True if the source adapts when applications delete or deactivate tenants. Otherwise such a change is an error.
     is_following: bool,
     if_unreadable: IfUnreadable,
@@ -147,7 +147,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             folder: folder.clone(),
             tenants,
             // With an empty list of tenants, `TenantStateTracker` tracks no changes.
-            presence: Presence::new(live, &[], to_activate, false),
+            presence: TenantStateTracker::new(live, &[], to_activate, false),
             is_following: false,
             if_unreadable: IfUnreadable::Fail,
             pages: None,
@@ -161,17 +161,19 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     }
 
     /// Makes the source adapt when applications delete or deactivate tenants, which `presence` tracks.
-    pub fn tracking_tenant_changes(self, presence: &Arc<Presence>) -> Self {
+    pub fn tracking_tenant_changes(self, presence: &Arc<TenantStateTracker>) -> Self {
         ActivatingSource {
             presence: presence.clone(),
             is_following: true,
-            pages: presence.is_activated_by_reads().then(AtomicU64::default),
+            pages: presence
+                .has_auto_tenant_activation()
+                .then(AtomicU64::default),
             ..self
         }
     }
 
     /// Sets what the source does at a deactivated tenant that it may not activate. By default, the read fails.
-    pub fn if_unreadable(self, if_unreadable: IfUnreadable) -> Self {
+    pub fn with_unreadable_tenant_handling(self, if_unreadable: IfUnreadable) -> Self {
         ActivatingSource {
             if_unreadable,
             ..self
@@ -180,7 +182,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// Makes the source add to `unselected` the number of objects that it reads and the job's filter does not select.
     /// Objects in tenants that the source activates are not added.
-    pub fn counting_unselected(self, unselected: Arc<AtomicU64>) -> Self {
+    pub fn with_counter_of_unselected_objects(self, unselected: Arc<AtomicU64>) -> Self {
         ActivatingSource { unselected, ..self }
     }
 
@@ -201,31 +203,31 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// Starts the numbers of objects read from the `receipts` of earlier attempts, which have read with the filter
     /// `selection`.
-    pub fn continuing_from_receipts(
+    pub fn with_read_counts_from_receipts(
         mut self,
         receipts: &[&Receipt],
         selection: &Selection,
     ) -> Self {
         for tally in receipts.iter().flat_map(|receipt| &receipt.tenants) {
-            self.add_objects_read(&tally.tenant, tally.count);
+            self.add_to_read_count_of_tenant(&tally.tenant, tally.count);
         }
         self.selection = selection.selects_objects().then(|| selection.clone());
         self
     }
 
     /// The number of objects that were read in a tenant, whether or not the job's filter has selected them.
-    pub fn objects_read_in(&self, tenant: &Tenant) -> u64 {
+    pub fn objects_read_in_tenant(&self, tenant: &Tenant) -> u64 {
         self.numbers.lock().read.get(tenant).copied().unwrap_or(0)
     }
 
     /// The server's count of the objects in each tenant that this source has activated, taken after the tenant was
     /// read.
-    pub fn counts_of_activated_tenants(&self) -> BTreeMap<Tenant, u64> {
+    pub fn server_counts_of_activated_tenants(&self) -> BTreeMap<Tenant, u64> {
         self.numbers.lock().counted.clone()
     }
 
     /// Adds `count` to the number of objects that were read in a tenant, and to the total.
-    fn add_objects_read(&self, tenant: &Tenant, count: u64) {
+    fn add_to_read_count_of_tenant(&self, tenant: &Tenant, count: u64) {
         let tenant = self.source.stored_tenant(tenant);
         let mut numbers = self.numbers.lock();
         *numbers.read.entry(tenant.clone()).or_default() += count;
@@ -233,9 +235,9 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     }
 
     /// Adds the objects of a page to the numbers of read and of unselected objects.
-    fn count_page(&self, page: &Page) {
+    fn add_page_to_read_counts(&self, page: &Page) {
         object_counts_by_tenant(page)
-            .for_each(|(tenant, count)| self.add_objects_read(tenant, count));
+            .for_each(|(tenant, count)| self.add_to_read_count_of_tenant(tenant, count));
         for (tenant, count) in key_counts_by_tenant(&page.unselected) {
             let tenant = self.source.stored_tenant(tenant).clone();
             *self.numbers.lock().passed_over.entry(tenant).or_default() += count;
@@ -247,24 +249,24 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     }
 
     /// The tenants that a lane has yet to read, wholly or in part, if it stands at the key `from` and ends at `until`.
-    fn remaining_tenants(&self, from: Option<&Key>, until: Option<&Key>) -> &[Tenant] {
+    fn tenants_left_to_read_in_lane(&self, from: Option<&Key>, until: Option<&Key>) -> &[Tenant] {
         let is_read = |it: &Tenant| from.is_some_and(|from| last_possible_key(it) <= *from);
         let rest = &self.tenants[self.tenants.partition_point(is_read)..];
         &rest[..rest.partition_point(|it| until.is_none_or(|until| *it <= until.tenant))]
     }
 
     /// True if the source skips a tenant that has this obstacle.
-    fn skips_tenant_with(&self, obstacle: Obstacle) -> bool {
+    fn skips_tenant_with_obstacle(&self, obstacle: TenantObstacle) -> bool {
         match obstacle {
-            Obstacle::Inactive => false,
-            Obstacle::Unreadable(_) => self.if_unreadable != IfUnreadable::Fail,
-            Obstacle::Deleted => true,
+            TenantObstacle::Inactive => false,
+            TenantObstacle::Unreadable(_) => self.if_unreadable != IfUnreadable::Fail,
+            TenantObstacle::Deleted => true,
         }
     }
 
     /// True if the tenant was last seen inactive, and the job may activate it.
     fn needs_activation(&self, tenant: &Tenant) -> bool {
-        self.presence.obstacle(tenant) == Some(Obstacle::Inactive)
+        self.presence.obstacle_to_reading_tenant(tenant) == Some(TenantObstacle::Inactive)
     }
 
     /// Chooses the next inactive tenants to activate together, from the tenants `ahead`. `page` is the number of
@@ -291,7 +293,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     }
 
     /// Finds the next part of a lane, and activates its tenants. `page` is the number of objects in a page.
-    async fn activate_next_part(
+    async fn activate_tenants_of_next_lane_part(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -307,16 +309,16 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             (Bounds::Keys { after, until }, _) => (after.as_ref(), until.as_ref()),
             _ => return Ok(part),
         };
-        let mut ahead = self.remaining_tenants(from, until);
+        let mut ahead = self.tenants_left_to_read_in_lane(from, until);
         while let [first, rest @ ..] = ahead
-            && let Some(obstacle) = self.presence.obstacle(first)
-            && self.skips_tenant_with(obstacle)
+            && let Some(obstacle) = self.presence.obstacle_to_reading_tenant(first)
+            && self.skips_tenant_with_obstacle(obstacle)
         {
             let is_inside = |key: &Key| key.tenant == *first && key.id != ObjectId::MAX;
             let is_cut =
                 !self.is_counting || from.is_some_and(is_inside) || until.is_some_and(is_inside);
             if is_cut
-                && obstacle != Obstacle::Deleted
+                && obstacle != TenantObstacle::Deleted
                 && self.if_unreadable == IfUnreadable::LeaveOut
             {
                 self.folder
@@ -337,10 +339,10 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 Vec::new()
             }
         };
-        let open = Box::pin(self.keep_or_replace_window(lane, fits, next)).await?;
+        let open = Box::pin(self.keep_or_replace_activated_tenants(lane, fits, next)).await?;
         let is_in_the_way = |tenant: &Tenant, obstacle| {
-            let is_closed = obstacle == Obstacle::Inactive && !open.contains(tenant);
-            (is_closed || self.skips_tenant_with(obstacle))
+            let is_closed = obstacle == TenantObstacle::Inactive && !open.contains(tenant);
+            (is_closed || self.skips_tenant_with_obstacle(obstacle))
                 && tenant > first
                 && self.tenants.binary_search(tenant).is_ok()
         };
@@ -361,7 +363,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// Keeps the lane's window of activated tenants if it `fits`, and otherwise replaces it by the tenants that `next`
     /// returns. Makes sure that the tenants of the window are active, and returns them.
-    async fn keep_or_replace_window(
+    async fn keep_or_replace_activated_tenants(
         &self,
         lane: &Lane,
         fits: impl FnOnce(&[Tenant]) -> bool,
@@ -379,7 +381,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             .get(&lane.id)
             .is_some_and(|it| is_whole(it) && fits(&it.tenants));
         if !is_kept {
-            self.count_and_deactivate_window(lane, None).await?;
+            self.check_counts_and_deactivate_tenants(lane, None).await?;
             let tenants = next();
             if !tenants.is_empty() {
                 self.windows
@@ -392,13 +394,19 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         let Some(window) = windows.get_mut(&lane.id) else {
             return Ok(Vec::new());
         };
-        window.activate_and_check(&self.live, &self.folder).await?;
+        window
+            .activate_tenants_and_check_replicas(&self.live, &self.folder)
+            .await?;
         Ok(window.tenants.clone())
     }
 
     /// Ends the lane's window of activated tenants: compares their counts with the objects read, and deactivates them.
     /// `last` is a page whose objects are not yet in the numbers of objects read.
-    async fn count_and_deactivate_window(&self, lane: &Lane, last: Option<&Page>) -> Result<()> {
+    async fn check_counts_and_deactivate_tenants(
+        &self,
+        lane: &Lane,
+        last: Option<&Page>,
+    ) -> Result<()> {
         let mut windows = self.windows.lock().await;
         let Some(window) = windows.get_mut(&lane.id) else {
             return Ok(());
@@ -406,7 +414,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         window
             .tenants
             .iter()
-            .for_each(|tenant| self.add_objects_read(tenant, 0));
+            .for_each(|tenant| self.add_to_read_count_of_tenant(tenant, 0));
         if self.is_counting && window.is_active {
             let mut tenants = window.tenants.clone();
             tenants.retain(|it| {
@@ -437,11 +445,13 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 .map(|it| it.1)
                 .sum();
             self.numbers.lock().counted.insert(tenant.clone(), count);
-            let read = self.objects_read_in(tenant) + in_last;
-            let is_whole = self.has_read_all_objects(tenant, read, count).await?
+            let read = self.objects_read_in_tenant(tenant) + in_last;
+            let is_whole = self
+                .has_read_all_objects_of_tenant(tenant, read, count)
+                .await?
                 || Box::pin(self.has_read_all_selected_objects(
                     tenant,
-                    read - self.unselected_count(tenant, last),
+                    read - self.unselected_objects_read_in_tenant(tenant, last),
                     count,
                 ))
                 .await?;
@@ -462,7 +472,12 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     ///
     /// Replicas count the objects whose deletion they have missed, some for ever. So if the two numbers differ, a
     /// listing of the ids on each node decides, provided that the client can reach each node.
-    async fn has_read_all_objects(&self, tenant: &Tenant, read: u64, count: u64) -> Result<bool> {
+    async fn has_read_all_objects_of_tenant(
+        &self,
+        tenant: &Tenant,
+        read: u64,
+        count: u64,
+    ) -> Result<bool> {
         let Handle { client, name, .. } = &self.live;
         if count == read || !client.checks_replicas(name) || !client.lists_each_node() {
             return Ok(count == read);
@@ -474,7 +489,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// The number of objects in a tenant that this attempt has read and the job's filter has not selected, including
     /// those of the page `last`.
-    fn unselected_count(&self, tenant: &Tenant, last: Option<&Page>) -> u64 {
+    fn unselected_objects_read_in_tenant(&self, tenant: &Tenant, last: Option<&Page>) -> u64 {
         let keys = last.into_iter().flat_map(|it| &it.unselected);
         let in_last = keys.filter(|it| self.source.stored_tenant(&it.tenant) == tenant);
         in_last.count() as u64 + self.numbers.lock().passed_over.get(tenant).unwrap_or(&0)
@@ -510,7 +525,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         }
         Ok(selected == read
             && self
-                .has_read_all_objects(tenant, selected + others, count)
+                .has_read_all_objects_of_tenant(tenant, selected + others, count)
                 .await?)
     }
 
@@ -543,7 +558,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// Reads the next page of a lane, after activating the tenants that it needs, and shows the page to the identity
     /// guard.
-    async fn fetch_page_of_next_part(
+    async fn activate_tenants_and_fetch_page(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -553,10 +568,10 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         if let Some(pages) = &self.pages
             && pages.fetch_add(1, Ordering::Relaxed).is_multiple_of(every)
         {
-            self.presence.refresh_states().await?;
+            self.presence.refresh_deactivations_and_deletions().await?;
         }
         let part = self
-            .activate_next_part(lane, cursor, budget.objects)
+            .activate_tenants_of_next_lane_part(lane, cursor, budget.objects)
             .await?;
         let page = self.source.fetch(&part.lane, &part.cursor, budget).await?;
         if let Some(guard) = self.guard.as_ref().filter(|_| !page.keys.is_empty()) {
@@ -576,15 +591,19 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 guard.take_witnesses_from_page(&self.source.as_stored(&page))?;
             }
         }
-        self.finish_page_of_part(part, page).await
+        self.count_page_and_end_finished_lane_part(part, page).await
     }
 
     /// Turns a page that was read from a part of a lane into a page of the whole lane, and counts its objects. At the
     /// end of the part, the activated tenants are deactivated first, because after an error the page is requested
     /// again.
-    async fn finish_page_of_part(&self, part: LanePart, mut page: Page) -> Result<Page> {
+    async fn count_page_and_end_finished_lane_part(
+        &self,
+        part: LanePart,
+        mut page: Page,
+    ) -> Result<Page> {
         if page.is_last {
-            self.count_and_deactivate_window(&part.lane, Some(&page))
+            self.check_counts_and_deactivate_tenants(&part.lane, Some(&page))
                 .await?;
             if let Some(end) = part.end {
                 (page.is_last, page.end) = (false, Cursor::After(end));
@@ -599,13 +618,18 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 *end = until.min(end.clone());
             }
         }
-        self.count_page(&page);
+        self.add_page_to_read_counts(&page);
         Ok(page)
     }
 
     /// Reads the objects of an interrupted batch again, with their inactive tenants activated. Leaves out the objects
     /// of deleted tenants.
-    async fn read_batch_again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
+    async fn activate_tenants_and_reread_batch(
+        &self,
+        lane: &Lane,
+        intent: &Intent,
+        keys: &[Key],
+    ) -> Result<Page> {
         let keys = Vec::from_iter(
             keys.iter()
                 .filter(|it| {
@@ -620,28 +644,33 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         );
         inactive.retain(|it| self.needs_activation(it));
         let inactive = Vec::from_iter(inactive);
-        self.keep_or_replace_window(lane, |open| open == inactive, || inactive.clone())
+        self.keep_or_replace_activated_tenants(lane, |open| open == inactive, || inactive.clone())
             .await?;
         let page = self.source.again(lane, intent, &keys).await?;
         key_counts_by_tenant(&page.keys)
-            .for_each(|(tenant, count)| self.add_objects_read(tenant, count));
+            .for_each(|(tenant, count)| self.add_to_read_count_of_tenant(tenant, count));
         Ok(page)
     }
 
     /// Skips an object that the server cannot return, in the part of the lane that can be read now.
-    async fn skip_unreadable_in_part(
+    async fn activate_and_skip_unreadable_object(
         &self,
         lane: &Lane,
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        let part = self.activate_next_part(lane, cursor, 1).await?;
+        let part = self
+            .activate_tenants_of_next_lane_part(lane, cursor, 1)
+            .await?;
         match self
             .source
             .skip_unreadable(&part.lane, &part.cursor, reason)
             .await?
         {
-            Some(page) => self.finish_page_of_part(part, page).await.map(Some),
+            Some(page) => self
+                .count_page_and_end_finished_lane_part(part, page)
+                .await
+                .map(Some),
             None => Ok(None),
         }
     }
@@ -675,13 +704,17 @@ impl<S: CollectionBackedSource> Source for ActivatingSource<S> {
     }
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
-        self.read_with_identity_check(lane, || self.fetch_page_of_next_part(lane, cursor, budget))
-            .await
+        self.read_with_identity_check(lane, || {
+            self.activate_tenants_and_fetch_page(lane, cursor, budget)
+        })
+        .await
     }
 
     async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
-        self.read_with_identity_check(lane, || self.read_batch_again(lane, intent, keys))
-            .await
+        self.read_with_identity_check(lane, || {
+            self.activate_tenants_and_reread_batch(lane, intent, keys)
+        })
+        .await
     }
 
     async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {
@@ -690,7 +723,7 @@ impl<S: CollectionBackedSource> Source for ActivatingSource<S> {
         }
         match self.source.split_point(lane, page).await {
             // The request for the next page finds out why the server refuses.
-            Err(error) if self.presence.is_refusal(&error) => Ok(None),
+            Err(error) if self.presence.is_permanent_refusal_by_server(&error) => Ok(None),
             point => point,
         }
     }
@@ -701,7 +734,9 @@ impl<S: CollectionBackedSource> Source for ActivatingSource<S> {
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        self.read_with_identity_check(lane, || self.skip_unreadable_in_part(lane, cursor, reason))
-            .await
+        self.read_with_identity_check(lane, || {
+            self.activate_and_skip_unreadable_object(lane, cursor, reason)
+        })
+        .await
     }
 }

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::live::tenants::change::change_status_of_existing;
+use crate::commands::live::tenants::change::change_status_skipping_deleted_tenants;
 use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::commands::live::tenants::writes::{
-    Activation, OwnWrites, tenants_written_since_activation,
+    Activation, OwnWritesFile, tenants_written_since_activation,
 };
 use crate::error::Result;
 use crate::job::JobKind;
@@ -60,13 +60,17 @@ pub(super) fn records_activations_as_borrowed(folder: &JobFolder, client: &Clien
 }
 
 /// Reads the records of the borrowed tenants of a job, by the names of their collections.
-pub(super) fn read_all_records(folder: &JobFolder) -> Result<BTreeMap<String, BorrowedTenants>> {
+pub(super) fn read_borrowed_tenants_by_collection(
+    folder: &JobFolder,
+) -> Result<BTreeMap<String, BorrowedTenants>> {
     let entries = BORROWED_TENANTS.in_folder(folder).read()?;
-    entries.map_or_else(|| entries_of_earlier_release(folder), Ok)
+    entries.map_or_else(|| read_borrowed_tenants_in_old_format(folder), Ok)
 }
 
 /// Reads the borrowed tenants that a copy of release 0.1.3 has recorded, by the names of their collections.
-fn entries_of_earlier_release(folder: &JobFolder) -> Result<BTreeMap<String, BorrowedTenants>> {
+fn read_borrowed_tenants_in_old_format(
+    folder: &JobFolder,
+) -> Result<BTreeMap<String, BorrowedTenants>> {
     let job = folder.state()?.spec.identity;
     let mut entries = BTreeMap::<_, BorrowedTenants>::new();
     for name in job.targets().filter(|_| job.kind == JobKind::Copy) {
@@ -85,20 +89,21 @@ pub(super) fn tenants_to_deactivate(
     folder: &JobFolder,
     name: &CollectionName,
 ) -> Result<BTreeMap<String, Option<i64>>> {
-    Ok(read_all_records(folder)?
+    Ok(read_borrowed_tenants_by_collection(folder)?
         .remove(name.as_str())
         .unwrap_or_default()
         .active)
 }
 
 /// Applies `change` to the record of the borrowed tenants of one collection. The change is durable on return.
-pub(super) fn update_record(
+pub(super) fn update_borrowed_tenants_record(
     folder: &JobFolder,
     name: &CollectionName,
     change: impl FnOnce(&mut BorrowedTenants),
 ) -> Result<()> {
     BORROWED_TENANTS.in_folder(folder).update(|entries| {
-        let mut entries = entries.map_or_else(|| entries_of_earlier_release(folder), Ok)?;
+        let mut entries =
+            entries.map_or_else(|| read_borrowed_tenants_in_old_format(folder), Ok)?;
         change(entries.entry(name.to_string()).or_default());
         entries.retain(|_, entry| *entry != BorrowedTenants::default());
         Ok(Some(entries))
@@ -106,13 +111,13 @@ pub(super) fn update_record(
 }
 
 /// Records that the job is about to activate these tenants, which were inactive at `time`, in Unix milliseconds.
-pub(super) fn record_activations(
+pub(super) fn record_tenants_as_borrowed(
     folder: &JobFolder,
     name: &CollectionName,
     tenants: &[String],
     time: i64,
 ) -> Result<()> {
-    update_record(folder, name, |entry| {
+    update_borrowed_tenants_record(folder, name, |entry| {
         entry
             .active
             .extend(tenants.iter().map(|it| (it.clone(), Some(time))));
@@ -122,12 +127,12 @@ pub(super) fn record_activations(
 
 /// Deactivates those of `tenants` that the job has borrowed, unless other programs have written to them since their
 /// activation. A caller that has the record of the job's own writes open passes it as `own`.
-pub(super) async fn deactivate_borrowed(
+pub(super) async fn deactivate_borrowed_unless_written(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
-    own: Option<&OwnWrites>,
+    own: Option<&OwnWritesFile>,
 ) -> Result<()> {
     let mut due = tenants_to_deactivate(folder, name)?;
     due.retain(|tenant, _| tenants.contains(tenant));
@@ -139,8 +144,15 @@ pub(super) async fn deactivate_borrowed(
     due.retain(|tenant, _| unused.contains(tenant));
     let in_use = Box::pin(tenants_written_by_others(folder, client, name, &due, own)).await?;
     unused.retain(|it| !in_use.contains(it));
-    change_status_of_existing(client, name, unused, TenantStatus::Hot, TenantStatus::Cold).await?;
-    update_record(folder, name, |entry| {
+    change_status_skipping_deleted_tenants(
+        client,
+        name,
+        unused,
+        TenantStatus::Hot,
+        TenantStatus::Cold,
+    )
+    .await?;
+    update_borrowed_tenants_record(folder, name, |entry| {
         entry.active.retain(|it, _| !names.contains(it));
         entry.in_use.extend(in_use);
     })
@@ -152,7 +164,7 @@ async fn tenants_written_by_others(
     client: &Client,
     name: &CollectionName,
     tenants: &BTreeMap<String, Option<i64>>,
-    own: Option<&OwnWrites>,
+    own: Option<&OwnWritesFile>,
 ) -> Result<Vec<String>> {
     let activation = |tenant: &str| {
         let time = (*tenants.get(tenant)?)?;
@@ -169,11 +181,11 @@ async fn tenants_written_by_others(
         return Ok(tenants_written_since_activation(client, name, &names, &activation).await);
     }
     let mut opened = None;
-    if own.is_none() && OwnWrites::exists(folder, name)? {
+    if own.is_none() && OwnWritesFile::exists(folder, name)? {
         // The file of the job's own writes may be long, so it is read only if anybody has written.
         names = tenants_written_since_activation(client, name, &names, &activation).await;
         opened = (!names.is_empty())
-            .then(|| OwnWrites::open(folder, name))
+            .then(|| OwnWritesFile::open(folder, name))
             .transpose()?;
     }
     let mut in_use = Vec::new();

@@ -25,12 +25,19 @@ pub(super) async fn deactivate_if_active(
     tenants: &[String],
 ) -> Result<()> {
     let active = tenants_with_status(client, name, tenants, TenantStatus::Hot).await?;
-    change_status_of_existing(client, name, active, TenantStatus::Hot, TenantStatus::Cold).await
+    change_status_skipping_deleted_tenants(
+        client,
+        name,
+        active,
+        TenantStatus::Hot,
+        TenantStatus::Cold,
+    )
+    .await
 }
 
 /// Changes the status of tenants that applications may delete meanwhile. If the server refuses the request and some of
 /// the tenants are gone or no longer have the status `from`, the request is repeated without those.
-pub(super) async fn change_status_of_existing(
+pub(super) async fn change_status_skipping_deleted_tenants(
     client: &Client,
     name: &CollectionName,
     mut tenants: Vec<String>,
@@ -38,10 +45,13 @@ pub(super) async fn change_status_of_existing(
     to: TenantStatus,
 ) -> Result<()> {
     loop {
-        let error = match set_tenant_states(client, name, &states_with_status(&tenants, to)).await {
-            Err(error) if error.kind() == client.role().refused() => error,
-            done => return done,
-        };
+        let error =
+            match set_tenant_states(client, name, &pair_tenant_names_with_status(&tenants, to))
+                .await
+            {
+                Err(error) if error.kind() == client.role().refused() => error,
+                done => return done,
+            };
         match tenants_with_status(client, name, &tenants, from).await {
             Ok(left) if left.len() < tenants.len() => tenants = left,
             _ => return Err(error),
@@ -50,7 +60,7 @@ pub(super) async fn change_status_of_existing(
 }
 
 /// Pairs the name of each tenant with the same `status`, as the requests that create or change tenants need it.
-pub(crate) fn states_with_status(
+pub(crate) fn pair_tenant_names_with_status(
     tenants: impl IntoIterator<Item = impl ToString>,
     status: TenantStatus,
 ) -> Vec<TenantState> {

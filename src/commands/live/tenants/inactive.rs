@@ -12,10 +12,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::commands::live::identity::Guard;
 use crate::commands::live::obligations::definition::active_tenants_among;
-use crate::commands::live::tenants::change::{self, states_with_status};
+use crate::commands::live::tenants::change::{self, pair_tenant_names_with_status};
 use crate::commands::live::tenants::presence::visible_tenants;
-use crate::commands::live::tenants::record::TenantRecord;
-use crate::commands::live::tenants::writes::OwnWrites;
+use crate::commands::live::tenants::record::CreatedTenantsRecord;
+use crate::commands::live::tenants::writes::OwnWritesFile;
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, borrowed, temporary_activation};
 use crate::commands::session::shares::{PLANNED, SHARE, SHARES};
 use crate::error::{Error, Kind, Result};
@@ -35,11 +35,11 @@ pub(crate) struct InactiveTenants {
     /// The guard that checks the identity of the collection; `None` for a collection that the job only refers to.
     guard: Option<Arc<Guard>>,
     folder: Arc<JobFolder>,
-    record: Mutex<TenantRecord>,
+    record: Mutex<CreatedTenantsRecord>,
     existing: Mutex<ExistingTenants>,
     /// The record in which a merge lists the objects that it writes, so that the writes of applications can be told
     /// apart from its own.
-    pub own_writes: Option<OwnWrites>,
+    pub own_writes: Option<OwnWritesFile>,
     /// True if this process does one share of a partitioned job. Other processes then write to the collection too, and
     /// may be using a tenant that is idle here.
     is_share: bool,
@@ -89,10 +89,10 @@ impl InactiveTenants {
         name: &CollectionName,
         folder: Arc<JobFolder>,
         guard: Option<Arc<Guard>>,
-        own_writes: Option<OwnWrites>,
+        own_writes: Option<OwnWritesFile>,
     ) -> Result<Arc<Self>> {
         Ok(Arc::new(InactiveTenants {
-            record: Mutex::new(TenantRecord::read(&folder, name)?),
+            record: Mutex::new(CreatedTenantsRecord::read(&folder, name)?),
             existing: Mutex::default(),
             is_share: SHARE.is_in(&folder.state()?),
             room: Arc::new(Semaphore::new(TENANTS_PER_WINDOW)),
@@ -108,7 +108,7 @@ impl InactiveTenants {
     /// Asks the server which existing tenants are inactive or borrowed by the job, and remembers and returns them.
     /// `filled` are the tenants to which the job writes objects. A share of a partitioned job asks nothing and returns
     /// none.
-    pub async fn find_existing_inactive(
+    pub async fn load_existing_inactive_tenants(
         &self,
         filled: BTreeSet<Tenant>,
     ) -> Result<BTreeSet<Tenant>> {
@@ -123,7 +123,9 @@ impl InactiveTenants {
         let state = self.folder.state()?;
         if SHARES.is_in(&state) && !PLANNED.is_in(&state) {
             // All processes of a partitioned job must know these tenants, and only this record reaches them all.
-            self.update_record(|record| record.tenants.extend(&inactive & &filled))?;
+            self.update_record_of_created_tenants(|record| {
+                record.tenants.extend(&inactive & &filled)
+            })?;
         }
         let mut existing = self.existing.lock();
         (existing.inactive, existing.filled) = (inactive.clone(), filled);
@@ -131,12 +133,12 @@ impl InactiveTenants {
     }
 
     /// True if there are no inactive tenants to manage: the job creates none and borrows none.
-    pub fn is_empty(&self) -> bool {
-        self.creates_no_tenants() && self.existing.lock().inactive.is_empty()
+    pub fn manages_no_tenants(&self) -> bool {
+        self.creates_no_inactive_tenants() && self.existing.lock().inactive.is_empty()
     }
 
     /// True if the record of the inactive tenants that the job creates is empty.
-    fn creates_no_tenants(&self) -> bool {
+    fn creates_no_inactive_tenants(&self) -> bool {
         self.record.lock().tenants.is_empty()
     }
 
@@ -157,7 +159,7 @@ impl InactiveTenants {
     }
 
     /// The existing inactive tenants to which the job writes no objects.
-    pub fn existing_without_writes(&self) -> BTreeSet<Tenant> {
+    pub fn inactive_tenants_job_does_not_fill(&self) -> BTreeSet<Tenant> {
         let existing = self.existing.lock();
         &existing.inactive - &existing.filled
     }
@@ -189,7 +191,7 @@ impl InactiveTenants {
         mut tenants: BTreeSet<Tenant>,
         is_in_use: bool,
     ) -> Result<()> {
-        if self.creates_no_tenants()
+        if self.creates_no_inactive_tenants()
             && tenants.len() <= if is_in_use { 0 } else { TENANTS_PER_WINDOW }
         {
             return Ok(());
@@ -200,13 +202,15 @@ impl InactiveTenants {
                 tenants.remove(&existing);
             }
         }
-        self.update_record(|record| (record.tenants, record.are_created) = (tenants, false))
+        self.update_record_of_created_tenants(|record| {
+            (record.tenants, record.are_created) = (tenants, false)
+        })
     }
 
     /// Records tenants that the job has already created as active, so that it keeps them inactive from now on. Call
     /// this before applications begin to use the collection.
-    pub fn record_created_tenants(&self, tenants: BTreeSet<Tenant>) -> Result<()> {
-        self.update_record(|record| {
+    pub fn record_created_tenants_to_deactivate(&self, tenants: BTreeSet<Tenant>) -> Result<()> {
+        self.update_record_of_created_tenants(|record| {
             record.are_created |= record.tenants.is_empty() && !tenants.is_empty();
             record.tenants.extend(tenants);
         })
@@ -214,24 +218,30 @@ impl InactiveTenants {
 
     /// Empties the record of the inactive tenants that the job has created. Call this once they have their final
     /// states.
-    pub fn clear_record(&self) -> Result<()> {
-        self.update_record(|record| *record = TenantRecord::default())
+    pub fn clear_record_of_created_tenants(&self) -> Result<()> {
+        self.update_record_of_created_tenants(|record| *record = CreatedTenantsRecord::default())
     }
 
     /// Activates those of `tenants` that the job creates as inactive or borrows, and stops deactivating them when they
     /// are idle. It first creates all recorded tenants that are missing.
-    pub async fn keep_active(&self, tenants: &[Tenant]) -> Result<()> {
+    pub async fn activate_for_rest_of_job(&self, tenants: &[Tenant]) -> Result<()> {
         self.create_missing_tenants().await?;
-        let own = self.managed_among(tenants);
-        self.set_status(&own, TenantStatus::Hot).await?;
+        let own = self.created_or_borrowed_tenants_among(tenants);
+        self.activate_or_deactivate_tenants(&own, TenantStatus::Hot)
+            .await?;
         self.existing.lock().pinned.extend(own.iter().cloned());
-        self.update_record(|record| record.tenants.retain(|tenant| !own.contains(tenant)))
+        self.update_record_of_created_tenants(|record| {
+            record.tenants.retain(|tenant| !own.contains(tenant))
+        })
     }
 
     /// Activates the managed tenants among `tenants`, and keeps them active until the result is dropped; `None` if
     /// there are none. Waits while too many tenants are in use, and deactivates idle ones to make room.
-    pub async fn activate(&self, tenants: &[Tenant]) -> Result<Option<TenantsInUse>> {
-        let mut wanted = self.managed_among(tenants);
+    pub async fn activate_and_hold_tenants(
+        &self,
+        tenants: &[Tenant],
+    ) -> Result<Option<TenantsInUse>> {
+        let mut wanted = self.created_or_borrowed_tenants_among(tenants);
         if wanted.is_empty() {
             return Ok(None);
         }
@@ -241,9 +251,10 @@ impl InactiveTenants {
             Error::new(Kind::Failed, "cannot activate tenants").with_cause(cause)
         })?;
         let mut activated = self.activated.lock().await;
-        self.check_identity().await?;
+        self.check_collection_identity_if_stale().await?;
         if activated.is_none() {
-            *activated = Some(self.left_active_by_job(&self.client.tenants(&self.name).await?)?);
+            *activated =
+                Some(self.tenants_left_active_by_job(&self.client.tenants(&self.name).await?)?);
         }
         let activated = activated.get_or_insert_default();
         let uses: Vec<Arc<()>> = wanted
@@ -252,19 +263,22 @@ impl InactiveTenants {
             .collect();
         if activated.len() > TENANTS_PER_WINDOW && !self.is_share {
             let all: Vec<Tenant> = activated.keys().cloned().collect();
-            self.deactivate_idle(activated, &all).await?;
+            self.deactivate_idle_tenants_under_lock(activated, &all)
+                .await?;
         }
         // A borrowed tenant is looked up each time, because applications and the end of a stage may deactivate it.
         wanted.retain(|tenant| {
             self.is_borrowed(tenant) || activated.get(tenant).is_none_or(|it| !it.is_certain)
         });
-        if !self.witness_tenants().is_empty() {
+        if !self.tenants_holding_identity_witnesses().is_empty() {
             self.create_missing_tenants().await?;
         }
         if !self.are_all_tenants_created() {
-            self.create_own_tenants(&wanted, TenantStatus::Hot).await?;
+            self.create_recorded_tenants_with_status(&wanted, TenantStatus::Hot)
+                .await?;
         }
-        self.set_status(&wanted, TenantStatus::Hot).await?;
+        self.activate_or_deactivate_tenants(&wanted, TenantStatus::Hot)
+            .await?;
         for tenant in wanted {
             activated.entry(tenant).or_default().is_certain = true;
         }
@@ -275,16 +289,19 @@ impl InactiveTenants {
     }
 
     /// Keeps all lanes from activating or deactivating a tenant until the returned guard is dropped.
-    pub async fn block_state_changes(&self) -> impl Send + '_ {
+    pub async fn lock_tenant_activation(&self) -> impl Send + '_ {
         self.activated.lock().await
     }
 
     /// Deactivates those of `tenants` that the job has activated and that no lane uses any more. Pinned tenants and
     /// those with a witness stay active.
-    pub async fn deactivate(&self, tenants: &[Tenant]) -> Result<()> {
+    pub async fn deactivate_idle_tenants_among(&self, tenants: &[Tenant]) -> Result<()> {
         let mut activated = self.activated.lock().await;
         match activated.as_mut() {
-            Some(activated) => self.deactivate_idle(activated, tenants).await,
+            Some(activated) => {
+                self.deactivate_idle_tenants_under_lock(activated, tenants)
+                    .await
+            }
             None => Ok(()),
         }
     }
@@ -292,49 +309,50 @@ impl InactiveTenants {
     /// Creates the recorded tenants that are missing, and deactivates the idle tenants that this or an earlier attempt
     /// has left active. Call this between two stages. Returns the managed tenants that are now inactive, without the
     /// existing ones to which the job writes no objects.
-    pub async fn deactivate_all(&self) -> Result<BTreeSet<Tenant>> {
-        if self.is_empty() {
+    pub async fn deactivate_all_idle_tenants(&self) -> Result<BTreeSet<Tenant>> {
+        if self.manages_no_tenants() {
             return Ok(BTreeSet::new());
         }
-        self.check_identity().await?;
+        self.check_collection_identity_if_stale().await?;
         self.create_missing_tenants().await?;
         let mut activated = self.activated.lock().await;
         let listed = self.client.tenants(&self.name).await?;
-        let activated = activated.insert(self.left_active_by_job(&listed)?);
-        self.deactivate_idle(activated, &active_tenants_among(&listed))
+        let activated = activated.insert(self.tenants_left_active_by_job(&listed)?);
+        self.deactivate_idle_tenants_under_lock(activated, &active_tenants_among(&listed))
             .await?;
         let existing = listed.iter().map(|state| Tenant::named(&state.name));
         let inactive = existing
             .filter(|tenant| self.manages_tenant(tenant) && !activated.contains_key(tenant));
-        Ok(&BTreeSet::from_iter(inactive) - &self.existing_without_writes())
+        Ok(&BTreeSet::from_iter(inactive) - &self.inactive_tenants_job_does_not_fill())
     }
 
     /// Creates all recorded tenants that are still missing, in the inactive state. After one success in a job, it does
     /// nothing.
     pub async fn create_missing_tenants(&self) -> Result<()> {
-        if self.creates_no_tenants() || self.are_all_tenants_created() {
+        if self.creates_no_inactive_tenants() || self.are_all_tenants_created() {
             return Ok(());
         }
         let all = self.record.lock().tenants.clone();
-        self.create_own_tenants(&all, TenantStatus::Cold).await?;
-        self.update_record(|record| record.are_created = true)
+        self.create_recorded_tenants_with_status(&all, TenantStatus::Cold)
+            .await?;
+        self.update_record_of_created_tenants(|record| record.are_created = true)
     }
 
     /// Deactivates those of `tenants` that are in `activated` and have no user. Pinned tenants and those with a witness
     /// stay active.
-    async fn deactivate_idle(
+    async fn deactivate_idle_tenants_under_lock(
         &self,
         activated: &mut ActivatedTenants,
         tenants: &[Tenant],
     ) -> Result<()> {
-        let mut idle = self.managed_among(tenants);
+        let mut idle = self.created_or_borrowed_tenants_among(tenants);
         idle.retain(|tenant| {
             let activation = activated.get(tenant);
             activation.is_some_and(|it| Arc::strong_count(&it.users) == 1)
         });
         idle.retain(|tenant| !self.existing.lock().pinned.contains(tenant));
         // The witnesses are looked up last, because a tenant can get a witness until it is idle.
-        for tenant in self.witness_tenants() {
+        for tenant in self.tenants_holding_identity_witnesses() {
             idle.remove(&tenant);
         }
         for tenant in &idle {
@@ -342,17 +360,19 @@ impl InactiveTenants {
         }
         if !self.are_all_tenants_created() {
             // The request that was to create them may have failed.
-            self.create_own_tenants(&idle, TenantStatus::Cold).await?;
+            self.create_recorded_tenants_with_status(&idle, TenantStatus::Cold)
+                .await?;
         }
-        self.set_status(&idle, TenantStatus::Cold).await?;
+        self.activate_or_deactivate_tenants(&idle, TenantStatus::Cold)
+            .await?;
         activated.retain(|tenant, _| !idle.contains(tenant));
         Ok(())
     }
 
     /// The tenants that are active in the server's list `listed`, and that the job has created or recorded as borrowed.
-    fn left_active_by_job(&self, listed: &[TenantState]) -> Result<ActivatedTenants> {
+    fn tenants_left_active_by_job(&self, listed: &[TenantState]) -> Result<ActivatedTenants> {
         let borrowed = borrowed::tenants_to_deactivate(&self.folder, &self.name)?;
-        let mut own = self.managed_among(&active_tenants_among(listed));
+        let mut own = self.created_or_borrowed_tenants_among(&active_tenants_among(listed));
         own.retain(|it| self.is_created_by_job(it) || borrowed.contains_key(it.as_str()));
         Ok(own
             .into_iter()
@@ -362,7 +382,7 @@ impl InactiveTenants {
 
     /// Checks that the collection is still the same one, unless the last check still holds. Does nothing for a
     /// collection that the job only refers to.
-    async fn check_identity(&self) -> Result<()> {
+    async fn check_collection_identity_if_stale(&self) -> Result<()> {
         match &self.guard {
             Some(guard) => guard.check_if_stale().await,
             None => Ok(()),
@@ -370,7 +390,7 @@ impl InactiveTenants {
     }
 
     /// The tenants that hold the witnesses by which the job recognises the collection. They must stay active.
-    fn witness_tenants(&self) -> Vec<Tenant> {
+    fn tenants_holding_identity_witnesses(&self) -> Vec<Tenant> {
         self.guard
             .iter()
             .flat_map(|it| it.tenants_to_keep_active())
@@ -378,12 +398,12 @@ impl InactiveTenants {
     }
 
     /// Makes the next identity check of the collection ask the server, instead of relying on the last result.
-    fn force_identity_check(&self) {
+    fn mark_identity_check_as_stale(&self) {
         self.guard.iter().for_each(|it| it.distrust());
     }
 
     /// Returns those of `tenants` that the job creates as inactive or borrows.
-    fn managed_among(&self, tenants: &[Tenant]) -> BTreeSet<Tenant> {
+    fn created_or_borrowed_tenants_among(&self, tenants: &[Tenant]) -> BTreeSet<Tenant> {
         tenants
             .iter()
             .filter(|it| self.manages_tenant(it))
@@ -397,7 +417,10 @@ impl InactiveTenants {
     }
 
     /// Applies `change` to the record of the created tenants, and saves the record if that has changed it.
-    fn update_record(&self, change: impl FnOnce(&mut TenantRecord)) -> Result<()> {
+    fn update_record_of_created_tenants(
+        &self,
+        change: impl FnOnce(&mut CreatedTenantsRecord),
+    ) -> Result<()> {
         let mut record = self.record.lock();
         let mut changed = record.clone();
         change(&mut changed);
@@ -409,25 +432,29 @@ impl InactiveTenants {
     }
 
     /// Creates those of `tenants` that are recorded as the job's own on the server, with this status.
-    async fn create_own_tenants(
+    async fn create_recorded_tenants_with_status(
         &self,
         tenants: &BTreeSet<Tenant>,
         status: TenantStatus,
     ) -> Result<()> {
-        let own = states_with_status(
+        let own = pair_tenant_names_with_status(
             tenants.iter().filter(|it| self.is_created_by_job(it)),
             status,
         );
         for some in own.chunks(TENANTS_CREATED_AT_ONCE) {
             let created = self.client.create_tenants(&self.name, some).await;
-            created.inspect_err(|_| self.force_identity_check())?;
+            created.inspect_err(|_| self.mark_identity_check_as_stale())?;
         }
         Ok(())
     }
 
     /// Activates or deactivates managed tenants. A borrowed tenant is recorded before its activation, and stays active
     /// if an application has written to it.
-    async fn set_status(&self, tenants: &BTreeSet<Tenant>, status: TenantStatus) -> Result<()> {
+    async fn activate_or_deactivate_tenants(
+        &self,
+        tenants: &BTreeSet<Tenant>,
+        status: TenantStatus,
+    ) -> Result<()> {
         let folder = &self.folder;
         let client = &self.client;
         let name = &self.name;
@@ -436,14 +463,22 @@ impl InactiveTenants {
             .map(Tenant::to_string)
             .partition(|it| self.is_created_by_job(&Tenant::named(it)));
         let set = async {
-            change::set_tenant_states(client, name, &states_with_status(&created, status)).await?;
+            change::set_tenant_states(
+                client,
+                name,
+                &pair_tenant_names_with_status(&created, status),
+            )
+            .await?;
             match status {
                 _ if existing.is_empty() => Ok(()),
                 TenantStatus::Hot => {
-                    temporary_activation::activate(folder, client, name, &existing).await
+                    temporary_activation::record_and_activate_tenants(
+                        folder, client, name, &existing,
+                    )
+                    .await
                 }
                 _ => {
-                    borrowed::deactivate_borrowed(
+                    borrowed::deactivate_borrowed_unless_written(
                         folder,
                         client,
                         name,
@@ -456,13 +491,13 @@ impl InactiveTenants {
         };
         Box::pin(set)
             .await
-            .inspect_err(|_| self.force_identity_check())
+            .inspect_err(|_| self.mark_identity_check_as_stale())
     }
 }
 
 /// Sorts the distinct `tenants` and divides them into windows: groups that each have no more inactive tenants than may
 /// be activated at once. Returns at least one window, which may be empty.
-pub(crate) fn divide_into_windows<'t>(
+pub(crate) fn group_tenants_to_activate_together<'t>(
     tenants: impl Iterator<Item = &'t Tenant>,
     is_inactive: impl Fn(&Tenant) -> bool,
 ) -> Vec<Vec<Tenant>> {

@@ -4,7 +4,9 @@
 //! The tenants are recorded first, so that the next attempt or `jobs cancel` activates them after a crash. No call
 //! retries, and each may be repeated.
 
-use crate::commands::live::tenants::change::{change_status_of_existing, deactivate_if_active};
+use crate::commands::live::tenants::change::{
+    change_status_skipping_deleted_tenants, deactivate_if_active,
+};
 use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::error::Result;
 use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
@@ -48,7 +50,7 @@ pub(crate) async fn activate_paused_tenants(
     }
     let (from, to) = (TenantStatus::Cold, TenantStatus::Hot);
     let inactive = tenants_with_status(client, name, &tenants, from).await?;
-    change_status_of_existing(client, name, inactive, from, to).await?;
+    change_status_skipping_deleted_tenants(client, name, inactive, from, to).await?;
     PAUSED_TENANTS.in_folder(folder, name.as_str()).clear()
 }
 

@@ -104,7 +104,7 @@ pub(crate) async fn visible_tenants(
 
 /// The reason why a job cannot read a tenant in its present state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Obstacle {
+pub(crate) enum TenantObstacle {
     /// The tenant was last seen inactive, and the job may activate it.
     Inactive,
     /// The tenant has this status, in which it cannot be read, and the job may not activate it.
@@ -115,7 +115,7 @@ pub(crate) enum Obstacle {
 
 /// Tracks whether each tenant that a job reads was last seen active, inactive or deleted. All lanes and stages of the
 /// job share one such value.
-pub(crate) struct Presence {
+pub(crate) struct TenantStateTracker {
     pub live: Handle,
     /// True if the job may activate a tenant that it finds deactivated.
     pub may_activate: bool,
@@ -127,12 +127,12 @@ struct KnownTenants {
     /// The tenants whose states are tracked. Empty for a collection without tenants.
     tenants: BTreeSet<Tenant>,
     /// The tenants that cannot be read in their present state, each with the reason.
-    obstacles: BTreeMap<Tenant, Obstacle>,
+    obstacles: BTreeMap<Tenant, TenantObstacle>,
     /// How many changes of a tenant's state have been seen.
     changes: u64,
 }
 
-impl Presence {
+impl TenantStateTracker {
     /// Starts to track `tenants`. All of them count as active, except those in `inactive`, which the job may activate.
     pub fn new(
         live: &Handle,
@@ -144,11 +144,11 @@ impl Presence {
             tenants: BTreeSet::new(),
             obstacles: inactive
                 .iter()
-                .map(|it| (it.clone(), Obstacle::Inactive))
+                .map(|it| (it.clone(), TenantObstacle::Inactive))
                 .collect(),
             changes: 0,
         };
-        let presence = Presence {
+        let presence = TenantStateTracker {
             live: live.clone(),
             may_activate,
             known: Mutex::new(known),
@@ -169,12 +169,12 @@ impl Presence {
     }
 
     /// How many changes of a tenant's state have been seen so far.
-    pub fn change_count(&self) -> u64 {
+    pub fn number_of_state_changes_seen(&self) -> u64 {
         self.known.lock().changes
     }
 
     /// The reason why a tenant cannot be read in its present state; `None` if it was last seen active.
-    pub fn obstacle(&self, tenant: &Tenant) -> Option<Obstacle> {
+    pub fn obstacle_to_reading_tenant(&self, tenant: &Tenant) -> Option<TenantObstacle> {
         self.known.lock().obstacles.get(tenant).copied()
     }
 
@@ -183,7 +183,7 @@ impl Presence {
     pub fn next_tenant_with_obstacle(
         &self,
         from: &Tenant,
-        matters: impl Fn(&Tenant, Obstacle) -> bool,
+        matters: impl Fn(&Tenant, TenantObstacle) -> bool,
     ) -> Option<Tenant> {
         let known = self.known.lock();
         let found = known
@@ -195,17 +195,17 @@ impl Presence {
 
     /// True unless the tenant was last seen inactive, unreadable or deleted. Sends no request.
     pub fn is_active(&self, tenant: &Tenant) -> bool {
-        self.obstacle(tenant).is_none()
+        self.obstacle_to_reading_tenant(tenant).is_none()
     }
 
     pub fn is_deleted(&self, tenant: &Tenant) -> bool {
-        self.obstacle(tenant) == Some(Obstacle::Deleted)
+        self.obstacle_to_reading_tenant(tenant) == Some(TenantObstacle::Deleted)
     }
 
     /// True if the job cannot read the tenant at all, because it is deleted, or is not active and may not be activated.
     pub fn is_deleted_or_unreadable(&self, tenant: &Tenant) -> bool {
-        self.obstacle(tenant)
-            .is_some_and(|it| it != Obstacle::Inactive)
+        self.obstacle_to_reading_tenant(tenant)
+            .is_some_and(|it| it != TenantObstacle::Inactive)
     }
 
     /// True if at least one tenant is inactive, so that the job must activate it to read it.
@@ -214,12 +214,12 @@ impl Presence {
             .lock()
             .obstacles
             .values()
-            .any(|it| *it == Obstacle::Inactive)
+            .any(|it| *it == TenantObstacle::Inactive)
     }
 
     /// Asks the server which tracked tenants were deactivated or deleted, and remembers that. Returns the tenants that
     /// the server lists as active, except those that already count as absent.
-    pub async fn refresh_states(&self) -> Result<Vec<Tenant>> {
+    pub async fn refresh_deactivations_and_deletions(&self) -> Result<Vec<Tenant>> {
         let Handle { client, name, .. } = &self.live;
         let mut unlisted = self.tenants();
         if unlisted.is_empty() {
@@ -229,7 +229,7 @@ impl Presence {
         let listed = BTreeMap::from_iter(listed.map(|it| (Tenant::named(&it.name), it.status)));
         unlisted.retain(|it| !listed.contains_key(it) && !self.is_deleted(it));
         for tenant in deleted_tenants(client, name, &unlisted).await? {
-            self.set_obstacle(&tenant, Some(Obstacle::Deleted));
+            self.set_obstacle(&tenant, Some(TenantObstacle::Deleted));
         }
         let mut active = Vec::new();
         for (tenant, status) in listed
@@ -239,9 +239,9 @@ impl Presence {
             match status {
                 TenantStatus::Hot => active.push(tenant),
                 TenantStatus::Cold if self.may_activate => {
-                    self.set_obstacle(&tenant, Some(Obstacle::Inactive))
+                    self.set_obstacle(&tenant, Some(TenantObstacle::Inactive))
                 }
-                status => self.set_obstacle(&tenant, Some(Obstacle::Unreadable(status))),
+                status => self.set_obstacle(&tenant, Some(TenantObstacle::Unreadable(status))),
             }
         }
         Ok(active)
@@ -249,8 +249,8 @@ impl Presence {
 
     /// Asks the server which tenants were deactivated, deleted or activated, and remembers that. Call this between two
     /// passes. The tenants in `own`, which the job itself has activated, do not count as activated.
-    pub async fn refresh_states_and_activations(&self, own: &[String]) -> Result<()> {
-        for tenant in self.refresh_states().await? {
+    pub async fn refresh_states_including_activations(&self, own: &[String]) -> Result<()> {
+        for tenant in self.refresh_deactivations_and_deletions().await? {
             if own.iter().all(|it| it != tenant.as_str()) {
                 self.set_obstacle(&tenant, None);
             }
@@ -259,7 +259,7 @@ impl Presence {
     }
 
     /// Remembers the obstacle of a tracked tenant, or that it has none, and counts the change if it is one.
-    fn set_obstacle(&self, tenant: &Tenant, obstacle: Option<Obstacle>) {
+    fn set_obstacle(&self, tenant: &Tenant, obstacle: Option<TenantObstacle>) {
         let mut known = self.known.lock();
         if known.tenants.contains(tenant) {
             let before = match obstacle {
@@ -272,7 +272,7 @@ impl Presence {
 
     /// True if the collection has `autoTenantActivation`. A request for an inactive tenant then activates it for good,
     /// so the job must check the states of the tenants before it reads.
-    pub fn is_activated_by_reads(&self) -> bool {
+    pub fn has_auto_tenant_activation(&self) -> bool {
         let flag = "/multiTenancyConfig/autoTenantActivation";
         self.live
             .definition
@@ -288,18 +288,18 @@ impl Presence {
     ) -> Result<T> {
         let mut repeats = 0;
         loop {
-            let changes = self.change_count();
+            let changes = self.number_of_state_changes_seen();
             let error = match request().await {
                 Err(error) if !self.known.lock().tenants.is_empty() => error,
                 done => return done,
             };
-            let is_refused = self.is_refusal(&error);
+            let is_refused = self.is_permanent_refusal_by_server(&error);
             if !is_refused && error.reaction() != Reaction::Suspect {
                 return Err(error);
             }
-            match Box::pin(self.refresh_states()).await {
-                Err(other) if !self.is_refusal(&other) => return Err(other),
-                Ok(_) if self.change_count() != changes => {}
+            match Box::pin(self.refresh_deactivations_and_deletions()).await {
+                Err(other) if !self.is_permanent_refusal_by_server(&other) => return Err(other),
+                Ok(_) if self.number_of_state_changes_seen() != changes => {}
                 Ok(_) if is_refused && repeats < MAX_REPEATS_AFTER_REFUSAL => {
                     tokio::time::sleep(REPEAT_DELAY * repeats * repeats).await;
                     repeats += 1;
@@ -310,19 +310,22 @@ impl Presence {
     }
 
     /// True if the error is a permanent refusal by the server, such as a request for a deleted or inactive tenant gets.
-    pub fn is_refusal(&self, error: &Error) -> bool {
+    pub fn is_permanent_refusal_by_server(&self, error: &Error) -> bool {
         error.kind() == self.live.client.role().refused() && error.reaction() == Reaction::Permanent
     }
 
     /// Counts the objects in each of `tenants` that is active. The result leaves out all other tenants.
-    pub async fn object_counts_of_active(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
+    pub async fn object_counts_of_active_tenants(
+        &self,
+        tenants: &[Tenant],
+    ) -> Result<Vec<(Tenant, u64)>> {
         let mut counts = Vec::new();
-        if self.is_activated_by_reads() {
-            self.refresh_states().await?;
+        if self.has_auto_tenant_activation() {
+            self.refresh_deactivations_and_deletions().await?;
         }
         for some in tenants.chunks(TENANTS_COUNTED_AT_ONCE) {
             counts.extend(
-                self.repeat_after_tenant_changes(|| self.count_active_once(some))
+                self.repeat_after_tenant_changes(|| self.count_objects_without_repeat(some))
                     .await?,
             );
         }
@@ -330,13 +333,16 @@ impl Presence {
     }
 
     /// The number of objects in each of `tenants`, in their order, with `None` for a tenant that is not active.
-    pub async fn object_counts_in_order(&self, tenants: &[Tenant]) -> Result<Vec<Option<u64>>> {
-        let counts = BTreeMap::from_iter(self.object_counts_of_active(tenants).await?);
+    pub async fn count_objects_or_none_per_tenant(
+        &self,
+        tenants: &[Tenant],
+    ) -> Result<Vec<Option<u64>>> {
+        let counts = BTreeMap::from_iter(self.object_counts_of_active_tenants(tenants).await?);
         Ok(tenants.iter().map(|it| counts.get(it).copied()).collect())
     }
 
     /// Counts the objects in those of `tenants` that were last seen active, without a repeat after a refusal.
-    async fn count_active_once(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
+    async fn count_objects_without_repeat(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
         let active = Vec::from_iter(tenants.iter().filter(|it| self.is_active(it)).cloned());
         let counts = self.live.client.counts_of(&self.live.name, &active).await?;
         Ok(active.into_iter().zip(counts).collect())

@@ -23,7 +23,7 @@ pub(crate) const INACTIVE_TENANTS: JobRecord<OneFile, Entries> = JobRecord {
 
 /// The stored record of the tenants that a job creates in one target collection and keeps inactive.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct TenantRecord {
+pub(crate) struct CreatedTenantsRecord {
     pub tenants: BTreeSet<Tenant>,
     /// True once all recorded tenants have been created. A tenant that is missing after that was deleted by somebody
     /// else.
@@ -31,9 +31,9 @@ pub(crate) struct TenantRecord {
 }
 
 /// The records of the inactive tenants that a job creates, by the names of their collections.
-type Entries = BTreeMap<String, TenantRecord>;
+type Entries = BTreeMap<String, CreatedTenantsRecord>;
 
-impl TenantRecord {
+impl CreatedTenantsRecord {
     /// Reads the records of all inactive tenants that a job creates, by the names of their collections.
     pub fn read_all(folder: &JobFolder) -> Result<Entries> {
         let entries = INACTIVE_TENANTS.in_folder(folder).read()?;

@@ -43,7 +43,7 @@ impl<'a> TenantScope<'a> {
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         // A tenant that the job has created may be active because it identifies the collection.
-        let (created, mut own) = temporary_activation::split_created_from_existing(
+        let (created, mut own) = temporary_activation::split_created_from_existing_tenants(
             self.folder,
             self.client,
             self.name,
@@ -59,7 +59,7 @@ impl<'a> TenantScope<'a> {
         }
         self.activate_tenants(&own).await?;
         let outcome = work.await;
-        self.deactivate_tenants(&own).await?;
+        self.deactivate_tenants_activated_by_job(&own).await?;
         outcome
     }
 
@@ -70,7 +70,7 @@ impl<'a> TenantScope<'a> {
             return Ok(());
         }
         let activate = || {
-            Box::pin(temporary_activation::activate(
+            Box::pin(temporary_activation::record_and_activate_tenants(
                 self.folder,
                 self.client,
                 self.name,
@@ -82,12 +82,12 @@ impl<'a> TenantScope<'a> {
 
     /// Deactivates those of `tenants` that the job has activated, with retries. This is the second half of
     /// `with_tenants_active`.
-    pub async fn deactivate_tenants(&self, tenants: &[String]) -> Result<()> {
+    pub async fn deactivate_tenants_activated_by_job(&self, tenants: &[String]) -> Result<()> {
         if tenants.is_empty() {
             return Ok(());
         }
         let deactivate = || {
-            Box::pin(temporary_activation::deactivate_own_activations(
+            Box::pin(temporary_activation::undo_tenant_activations_of_job(
                 self.folder,
                 self.client,
                 self.name,

@@ -8,9 +8,9 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use crate::commands::live::tenants::inactive::{
-    InactiveTenants, TenantsInUse, divide_into_windows,
+    InactiveTenants, TenantsInUse, group_tenants_to_activate_together,
 };
-use crate::commands::live::tenants::writes::OwnWrites;
+use crate::commands::live::tenants::writes::OwnWritesFile;
 use crate::error::{Error, Kind, Result};
 use crate::job::Lane;
 use crate::model::{Key, Tenant};
@@ -52,7 +52,7 @@ impl<K: Sink> ActivatingSink<K> {
     /// collections that the written references lead to.
     pub fn new(sink: K, target: &Arc<InactiveTenants>, referred: &[Arc<InactiveTenants>]) -> Self {
         let mut collections = Vec::from_iter(referred.iter().chain([target]).cloned());
-        collections.retain(|inactive| !inactive.is_empty());
+        collections.retain(|inactive| !inactive.manages_no_tenants());
         // All sinks of a job wait for the collections' permits in the same order, so that their lanes cannot block each
         // other.
         collections.sort_by(|one, two| one.name.cmp(&two.name));
@@ -66,24 +66,23 @@ impl<K: Sink> ActivatingSink<K> {
 
     /// Records with `record` the start or the end of a write, for those objects of a page that are in borrowed tenants
     /// and that the merge has decided to write.
-    fn record_own_writes(
+    fn record_writes_to_borrowed_tenants(
         &self,
         page: &Page,
-        record: fn(&OwnWrites, &[Key]) -> Result<()>,
+        record: fn(&OwnWritesFile, &[Key]) -> Result<()>,
     ) -> Result<()> {
         let keys = page
             .keys
             .iter()
             .filter(|it| self.target.is_borrowed(&it.tenant));
-        self.target
-            .own_writes
-            .as_ref()
-            .map_or(Ok(()), |own| record(own, &own.recorded_among(keys)?))
+        self.target.own_writes.as_ref().map_or(Ok(()), |own| {
+            record(own, &own.keys_with_recorded_writes_among(keys)?)
+        })
     }
 
     /// Tells the sink how many objects it will get for each tenant. A share of a partitioned job deactivates a tenant
     /// only after it has written all of those objects, because until then another share may be writing to the tenant.
-    pub fn with_expected_counts(self, counts: &[(Tenant, u64)]) -> Self {
+    pub fn with_expected_objects_per_tenant(self, counts: &[(Tenant, u64)]) -> Self {
         self.unwritten.lock().extend(counts.iter().cloned());
         self
     }
@@ -91,7 +90,7 @@ impl<K: Sink> ActivatingSink<K> {
     /// Counts the objects of `page` as written, and returns the tenants of its `window` that can now be deactivated.
     /// The tenant `last` stays active if the next batch may have more objects for it. In a share of a partitioned job,
     /// every tenant stays active until all its expected objects are written.
-    fn finish_window(
+    fn count_writes_and_list_finished_tenants(
         &self,
         mut window: Vec<Tenant>,
         page: &Page,
@@ -140,7 +139,7 @@ impl<K: Sink> Sink for ActivatingSink<K> {
         let tenants = page.keys.iter().chain(unreadable).map(|key| &key.tenant);
         let is_inactive =
             |tenant: &Tenant| self.collections.iter().any(|it| it.manages_tenant(tenant));
-        for window in divide_into_windows(tenants, is_inactive) {
+        for window in group_tenants_to_activate_together(tenants, is_inactive) {
             let part = TenantMask(window.clone()).filter_page(page);
             batch.windows.push_back((window, part));
         }
@@ -160,12 +159,18 @@ impl<K: Sink> Sink for ActivatingSink<K> {
                     None => batch.applied = Some(applied),
                 }
                 if let Some((window, page)) = batch.windows.pop_front() {
-                    self.record_own_writes(&page, OwnWrites::record_write_end)?;
-                    batch.to_deactivate = self.finish_window(window, &page, batch.last.as_ref());
+                    self.record_writes_to_borrowed_tenants(&page, OwnWritesFile::record_write_end)?;
+                    batch.to_deactivate = self.count_writes_and_list_finished_tenants(
+                        window,
+                        &page,
+                        batch.last.as_ref(),
+                    );
                 }
             }
             for inactive in &self.collections {
-                inactive.deactivate(&batch.to_deactivate).await?;
+                inactive
+                    .deactivate_idle_tenants_among(&batch.to_deactivate)
+                    .await?;
             }
             let Some((window, page)) = batch.windows.front() else {
                 let applied = batch.applied.take();
@@ -173,9 +178,9 @@ impl<K: Sink> Sink for ActivatingSink<K> {
             };
             let mut in_use = Vec::new();
             for inactive in &self.collections {
-                in_use.extend(Box::pin(inactive.activate(window)).await?);
+                in_use.extend(Box::pin(inactive.activate_and_hold_tenants(window)).await?);
             }
-            self.record_own_writes(page, OwnWrites::record_write_start)?;
+            self.record_writes_to_borrowed_tenants(page, OwnWritesFile::record_write_start)?;
             let mut next = self.sink.begin(&batch.lane);
             self.sink.append(&mut next, page)?;
             (batch.current, batch.in_use) = (Some(next), in_use);

@@ -9,9 +9,11 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use crate::commands::live::tenants::borrowed;
-use crate::commands::live::tenants::change::{change_status_of_existing, deactivate_if_active};
+use crate::commands::live::tenants::change::{
+    change_status_skipping_deleted_tenants, deactivate_if_active,
+};
 use crate::commands::live::tenants::presence::tenants_with_status;
-use crate::commands::live::tenants::record::TenantRecord;
+use crate::commands::live::tenants::record::CreatedTenantsRecord;
 use crate::commands::live::tenants::writes::{
     Activation, object_counts_or_empty, tenants_written_since_activation,
 };
@@ -31,7 +33,7 @@ type Activations = BTreeMap<String, Activation>;
 
 /// Activates those of `tenants` that are inactive now. The job records them first, so that the next attempt or `jobs
 /// cancel` deactivates them after a crash.
-pub(crate) async fn activate(
+pub(crate) async fn record_and_activate_tenants(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
@@ -52,7 +54,7 @@ pub(crate) async fn activate(
                 .map(|it| it.name),
         );
     }
-    let (_, owed) = split_created_from_existing(folder, client, name, &inactive)?;
+    let (_, owed) = split_created_from_existing_tenants(folder, client, name, &inactive)?;
     let is_watched = !owed.is_empty() && job_only_reads_at_server(folder, client)?;
     let is_borrowed =
         !owed.is_empty() && borrowed::records_activations_as_borrowed(folder, client)?;
@@ -60,11 +62,11 @@ pub(crate) async fn activate(
         record_activation_times(folder, name, &inactive, time, &[])?;
     }
     if is_borrowed {
-        borrowed::record_activations(folder, name, &owed, time)?;
+        borrowed::record_tenants_as_borrowed(folder, name, &owed, time)?;
     } else if !owed.is_empty() {
         folder.save_obligation(&obligation_to_deactivate(client, name, owed))?;
     }
-    change_status_of_existing(
+    change_status_skipping_deleted_tenants(
         client,
         name,
         inactive.clone(),
@@ -83,26 +85,26 @@ pub(crate) async fn activate(
 /// Deactivates those of `tenants` that the job has activated with [`record_and_activate_tenants`] or has created as
 /// inactive, and removes the records of the activations. An existing tenant stays active if an application is seen to
 /// have written to it.
-pub(crate) async fn deactivate_own_activations(
+pub(crate) async fn undo_tenant_activations_of_job(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<()> {
-    let (created, _) = split_created_from_existing(folder, client, name, tenants)?;
+    let (created, _) = split_created_from_existing_tenants(folder, client, name, tenants)?;
     if !created.is_empty() {
         deactivate_if_active(client, name, &created).await?;
     }
     if borrowed::records_activations_as_borrowed(folder, client)? {
-        borrowed::deactivate_borrowed(folder, client, name, tenants, None).await?;
+        borrowed::deactivate_borrowed_unless_written(folder, client, name, tenants, None).await?;
     }
-    for all in tenants_of_each_obligation(folder, client, name)? {
+    for all in tenants_to_deactivate_per_obligation(folder, client, name)? {
         let (own, others): (Vec<String>, Vec<String>) =
             all.iter().cloned().partition(|it| tenants.contains(it));
         if own.is_empty() {
             continue;
         }
-        deactivate_unused(folder, client, name, &own).await?;
+        deactivate_tenants_not_used_by_others(folder, client, name, &own).await?;
         if !others.is_empty() {
             folder.save_obligation(&obligation_to_deactivate(client, name, others))?;
         }
@@ -117,12 +119,12 @@ pub(crate) fn tenants_to_deactivate(
     client: &Client,
     name: &CollectionName,
 ) -> Result<Vec<String>> {
-    Ok(tenants_of_each_obligation(folder, client, name)?.concat())
+    Ok(tenants_to_deactivate_per_obligation(folder, client, name)?.concat())
 }
 
 /// Deactivates tenants that the job has activated, and returns how many it has deactivated. A job that only reads at
 /// this server spares the tenants that other programs have written to.
-pub(in crate::commands::live) async fn deactivate_unused(
+pub(in crate::commands::live) async fn deactivate_tenants_not_used_by_others(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
@@ -152,20 +154,27 @@ pub(in crate::commands::live) async fn deactivate_unused(
         }
     }
     let count = unused.len();
-    change_status_of_existing(client, name, unused, TenantStatus::Hot, TenantStatus::Cold).await?;
+    change_status_skipping_deleted_tenants(
+        client,
+        name,
+        unused,
+        TenantStatus::Hot,
+        TenantStatus::Cold,
+    )
+    .await?;
     Ok(count)
 }
 
 /// Splits `tenants` into those that the job has created as inactive, which have their own record, and all others.
-pub(super) fn split_created_from_existing(
+pub(super) fn split_created_from_existing_tenants(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<(Vec<String>, Vec<String>)> {
     let record = match client.role() {
-        Role::Target => TenantRecord::read(folder, name)?,
-        Role::Source => TenantRecord::default(),
+        Role::Target => CreatedTenantsRecord::read(folder, name)?,
+        Role::Source => CreatedTenantsRecord::default(),
     };
     Ok(tenants
         .iter()
@@ -195,7 +204,7 @@ fn obligation_to_deactivate(
 
 /// The job's obligations to deactivate tenants of this collection at this server, as one list of tenants for each
 /// obligation.
-fn tenants_of_each_obligation(
+fn tenants_to_deactivate_per_obligation(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::commands::live::identity::{Marks, Same, identify_collection, is_at_job_address};
 use crate::commands::live::obligations::may_undo_changes;
 use crate::commands::live::server::ServerHandle;
-use crate::commands::live::tenants::record::TenantRecord;
+use crate::commands::live::tenants::record::CreatedTenantsRecord;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::live::tenants::{borrowed, paused};
 use crate::commands::session::Session;
@@ -22,7 +22,7 @@ use crate::weaviate::{Client, TenantStatus};
 /// server.
 pub(crate) fn has_tenant_changes_to_undo(folder: &JobFolder, state: &State) -> Result<bool> {
     Ok(!targets_with_tenant_changes(folder, state)?.is_empty()
-        || !borrowed::read_all_records(folder)?.is_empty())
+        || !borrowed::read_borrowed_tenants_by_collection(folder)?.is_empty())
 }
 
 /// Puts back the tenant states in the targets of a job that ends: activates paused tenants, and deactivates borrowed
@@ -33,7 +33,7 @@ pub(crate) async fn restore_tenant_states(
     folder: &JobFolder,
     state: &State,
 ) -> Result<()> {
-    let policy = session.first_contact_policy();
+    let policy = session.retry_policy_for_first_server_contact();
     for name in targets_with_tenant_changes(folder, state)? {
         let marks = Marks::read(folder, state, &name)?;
         let same = identify_collection(&policy, client, &name, &marks).await?;
@@ -42,7 +42,7 @@ pub(crate) async fn restore_tenant_states(
         }
         let end_pause = || Box::pin(paused::activate_paused_tenants(folder, client, &name));
         policy.run("activate tenants", end_pause).await?;
-        let record = TenantRecord::read(folder, &name)?;
+        let record = CreatedTenantsRecord::read(folder, &name)?;
         let listed = ServerHandle::new(&policy, client)
             .tenants(&name)
             .await?
@@ -52,7 +52,7 @@ pub(crate) async fn restore_tenant_states(
             .map(|it| it.name);
         let left = Vec::from_iter(active.filter(|it| record.tenants.contains(&Tenant::named(it))));
         TenantScope::new(&policy, folder, client, &name)
-            .deactivate_tenants(&left)
+            .deactivate_tenants_activated_by_job(&left)
             .await?;
     }
     deactivate_borrowed_tenants(session, client, folder).await
@@ -65,8 +65,8 @@ pub(crate) async fn deactivate_borrowed_tenants(
     client: &Client,
     folder: &JobFolder,
 ) -> Result<()> {
-    let policy = session.first_contact_policy();
-    for (name, entry) in borrowed::read_all_records(folder)? {
+    let policy = session.retry_policy_for_first_server_contact();
+    for (name, entry) in borrowed::read_borrowed_tenants_by_collection(folder)? {
         let name = CollectionName::parse(&name)?;
         let state = folder.state()?;
         let mut marks = Marks::default();
@@ -79,13 +79,15 @@ pub(crate) async fn deactivate_borrowed_tenants(
         if same.is_yes() || is_at_job_address(&state, client) && !matches!(same, Same::No(_)) {
             let tenants = Vec::from_iter(entry.active.into_keys());
             TenantScope::new(&policy, folder, client, &name)
-                .deactivate_tenants(&tenants)
+                .deactivate_tenants_activated_by_job(&tenants)
                 .await?;
         } else if !is_at_job_address(&state, client) {
             continue;
         }
         let mut in_use = BTreeSet::new();
-        borrowed::update_record(folder, &name, |entry| in_use = std::mem::take(entry).in_use)?;
+        borrowed::update_borrowed_tenants_record(folder, &name, |entry| {
+            in_use = std::mem::take(entry).in_use
+        })?;
         if !in_use.is_empty() {
             let names = some_of(&Vec::from_iter(in_use.iter().map(String::as_str)));
             let warning = format!(
@@ -103,7 +105,7 @@ fn targets_with_tenant_changes(
     folder: &JobFolder,
     state: &State,
 ) -> Result<BTreeSet<CollectionName>> {
-    let recorded = TenantRecord::read_all(folder)?.into_keys();
+    let recorded = CreatedTenantsRecord::read_all(folder)?.into_keys();
     let mut all: BTreeSet<_> = recorded
         .map(|it| CollectionName::parse(&it))
         .collect::<Result<_>>()?;

@@ -36,10 +36,19 @@ impl TenantWindow {
 
     /// Activates the tenants of the window, unless they are known to be active. Until it has succeeded once, it also
     /// checks their replicas and records whether their vector compression is trained.
-    pub async fn activate_and_check(&mut self, live: &Handle, folder: &JobFolder) -> Result<()> {
+    pub async fn activate_tenants_and_check_replicas(
+        &mut self,
+        live: &Handle,
+        folder: &JobFolder,
+    ) -> Result<()> {
         if !self.is_active {
-            temporary_activation::activate(folder, &live.client, &live.name, &self.tenant_names())
-                .await?;
+            temporary_activation::record_and_activate_tenants(
+                folder,
+                &live.client,
+                &live.name,
+                &self.tenant_names(),
+            )
+            .await?;
             self.is_active = true;
         }
         if !self.is_checked {
@@ -59,7 +68,7 @@ impl TenantWindow {
 
     /// Deactivates those tenants of the window that the job has activated.
     pub async fn deactivate(&self, live: &Handle, folder: &JobFolder) -> Result<()> {
-        temporary_activation::deactivate_own_activations(
+        temporary_activation::undo_tenant_activations_of_job(
             folder,
             &live.client,
             &live.name,

@@ -85,9 +85,9 @@ async fn has_no_time_to_live(client: &Client, name: &CollectionName) -> bool {
 /// A file of the objects that a merge may have written, which tells its writes apart from those of applications. It has
 /// the time of each object's last write, once that write has ended. The file is local and is not copied to a
 /// checkpoint.
-pub(crate) struct OwnWrites(Versions);
+pub(crate) struct OwnWritesFile(Versions);
 
-impl OwnWrites {
+impl OwnWritesFile {
     fn path(folder: &JobFolder, name: &CollectionName) -> Result<PathBuf> {
         let file = JobFolder::file_about("sent", name.as_str());
         Ok(folder.versions_path(0)?.with_file_name(file))
@@ -103,7 +103,7 @@ impl OwnWrites {
     pub fn open(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         let path = Self::path(folder, name)?;
         let file = Versions::open(&path)?;
-        JobFolder::sync_names(&path).map(|()| OwnWrites(file))
+        JobFolder::sync_names(&path).map(|()| OwnWritesFile(file))
     }
 
     /// Records that the job is about to write these objects. The record is durable on return.
@@ -124,7 +124,10 @@ impl OwnWrites {
     }
 
     /// Returns those of `keys` that the job has recorded as its own writes.
-    pub fn recorded_among<'k>(&self, keys: impl Iterator<Item = &'k Key>) -> Result<Vec<Key>> {
+    pub fn keys_with_recorded_writes_among<'k>(
+        &self,
+        keys: impl Iterator<Item = &'k Key>,
+    ) -> Result<Vec<Key>> {
         self.0.among(keys).map(Vec::from_iter)
     }
 

@@ -13,7 +13,7 @@ use crate::commands::receiver::aliases::switch::AliasSwitch;
 use crate::commands::receiver::target::created_collection::CreatedCollection;
 use crate::commands::session::notes::{CATCH_UP, is_sync_job};
 use crate::commands::session::shares::SHARE;
-use crate::commands::session::{Session, is_forbidden, is_permanent_refusal};
+use crate::commands::session::{Session, is_missing_permission_error, is_permanent_refusal};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Pass, Phase};
 use crate::journal::{Flag, JobFolder, Note, State};
@@ -41,7 +41,7 @@ pub(in crate::commands::receiver) enum JobAction {
 /// The facts about an alias that leads to a target, and about the unfinished job that writes that target. These facts
 /// decide whether the job may be resumed or restarted, or its target deleted.
 #[derive(Clone, Copy, Debug)]
-struct AliasSituation {
+struct AliasToUnfinishedTarget {
     /// True if the alias is the one that `--switch-alias` names.
     is_switch_alias: bool,
     /// True if somebody other than the job has pointed the alias at the target since the job began.
@@ -56,9 +56,9 @@ struct AliasSituation {
     is_vouched_for: bool,
 }
 
-impl AliasSituation {
+impl AliasToUnfinishedTarget {
     /// True if the action must be refused, because it could lose what applications have written through the alias.
-    fn forbids_action(self, action: JobAction) -> bool {
+    fn action_could_lose_application_writes(self, action: JobAction) -> bool {
         let is_own = self.is_created && !self.is_merge;
         match (action, self.is_switch_alias) {
             (JobAction::Resume, true) => self.is_foreign && (is_own || self.mirrors_source),
@@ -74,7 +74,10 @@ impl AliasSituation {
 impl Target<'_> {
     /// Adds an alias to those that the job expects to lead to the target. The job calls this before it points the alias
     /// there, so that a resume does not take the alias for the work of somebody else.
-    pub(in crate::commands::receiver) fn record_expected_alias(&self, alias: &str) -> Result<()> {
+    pub(in crate::commands::receiver) fn record_that_job_points_alias_at_target(
+        &self,
+        alias: &str,
+    ) -> Result<()> {
         let note = EXPECTED_ALIASES.of_member(self.member);
         let all = note.of(&self.folder.state()?)?.unwrap_or_default() + " " + alias;
         self.folder
@@ -90,7 +93,9 @@ pub(in crate::commands) async fn visible_aliases(
     client: &Client,
 ) -> Result<BTreeMap<String, String>> {
     match policy.run("list aliases", || client.all_aliases()).await {
-        Err(error) if is_forbidden(&error) || is_permanent_refusal(&error) => Ok(BTreeMap::new()),
+        Err(error) if is_missing_permission_error(&error) || is_permanent_refusal(&error) => {
+            Ok(BTreeMap::new())
+        }
         listed => listed,
     }
 }
@@ -115,7 +120,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
         let switch = AliasSwitch::from_job_state(state, member)?;
         let name = CollectionName::parse(name)?;
         if let Some(it) = switch.as_ref().filter(|_| action == JobAction::Resume) {
-            it.check_leads_to_target(
+            it.is_switched_or_fail_if_led_elsewhere(
                 &state.job,
                 name.as_str(),
                 aliases.get(it.alias.as_str()).map(String::as_str),
@@ -127,7 +132,8 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
                 Some(all) => all.split(' ').all(|it| it != alias),
                 // The job is from an earlier release, and has not recorded its aliases.
                 None if switch.is_some() => {
-                    action == JobAction::Resume && has_passes_left(folder, &name)?
+                    action == JobAction::Resume
+                        && job_still_writes_objects_or_references(folder, &name)?
                 }
                 None => follows && !COPIES_ALIASES.is_in(state),
             };
@@ -135,16 +141,16 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
                 // Once the job has switched an alias, it expects the writes of applications and keeps them.
                 return Ok(());
             }
-            let situation = AliasSituation {
+            let situation = AliasToUnfinishedTarget {
                 is_switch_alias: switch.is_some(),
                 is_foreign,
-                is_created: CreatedCollection::creation_obligation(&owed, &name).is_some(),
+                is_created: CreatedCollection::find_record_of_creation(&owed, &name).is_some(),
                 is_merge: job.merge,
                 is_sync: is_sync_job(state),
                 mirrors_source: follows,
                 is_vouched_for: session.is_moved,
             };
-            if situation.forbids_action(action) {
+            if situation.action_could_lose_application_writes(action) {
                 refusal = Some(
                     alias_in_use_error(alias, &name)
                         .with_hint(hint_for_alias_in_use(state, action, switch, is_foreign)),
@@ -157,7 +163,10 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
 
 /// True if the job has not finished writing the objects and references of the collection `name`. A job switches its
 /// alias only after these passes, so such a job cannot have switched it yet.
-fn has_passes_left(folder: &JobFolder, name: &CollectionName) -> Result<bool> {
+fn job_still_writes_objects_or_references(
+    folder: &JobFolder,
+    name: &CollectionName,
+) -> Result<bool> {
     let job = folder.open_store()?.job;
     let marks = Marks::read(folder, &folder.state()?, name)?;
     let references = marks
@@ -238,7 +247,7 @@ mod tests {
             ("created switch foreign follows vouched", true, true),
             ("created foreign sync follows", true, false),
         ] {
-            let situation = AliasSituation {
+            let situation = AliasToUnfinishedTarget {
                 is_switch_alias: words.contains("switch"),
                 is_foreign: words.contains("foreign"),
                 is_created: words.contains("created"),
@@ -253,7 +262,7 @@ mod tests {
                 JobAction::RemoveTarget,
             ];
             assert_eq!(
-                actions.map(|it| situation.forbids_action(it)),
+                actions.map(|it| situation.action_could_lose_application_writes(it)),
                 [resume, delete, delete],
                 "{words}"
             );

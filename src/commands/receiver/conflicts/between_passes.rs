@@ -9,21 +9,21 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-use crate::commands::receiver::Content;
-use crate::commands::receiver::conflicts::lookup::ExistingObjects;
+use crate::commands::receiver::HashedContent;
+use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::error::Result;
 use crate::model::Key;
 use crate::pipe::{Mask, Masked, Page};
 use crate::weaviate::{Lookout, ReferenceSink};
 
-impl ExistingObjects {
+impl TargetObjectReader {
     /// Makes a reference sink skip the objects whose properties or references in the target have changed since the job
     /// wrote them. `self` must be set up not to read vectors.
     pub fn skip_changed_objects_in(self, sink: ReferenceSink) -> ReferenceSink {
         let existing = Arc::new(self);
         sink.watching(Box::new(move |page| {
             let objects = Arc::new(Masked(page.objects.clone(), WithoutVectors));
-            let ours = existing.source_contents(&[Page {
+            let ours = existing.hash_source_objects(&[Page {
                 objects,
                 ..page.clone()
             }])?;
@@ -36,16 +36,16 @@ impl ExistingObjects {
 /// Tells a reference sink which objects of a batch to skip, because their properties or references in the target differ
 /// from those in the source.
 pub(super) struct ChangedObjectsLookout {
-    pub existing: Arc<ExistingObjects>,
+    pub existing: Arc<TargetObjectReader>,
     /// The contents that the batch's objects have in the source.
-    pub ours: BTreeMap<Key, Content>,
+    pub ours: BTreeMap<Key, HashedContent>,
 }
 
 impl Lookout for ChangedObjectsLookout {
     fn spared(&self, mut keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>> {
         Box::pin(async move {
             keys.sort();
-            let mut stored = self.existing.read_target_contents(&keys).await?;
+            let mut stored = self.existing.read_and_hash_target_objects(&keys).await?;
             stored.retain(|key, theirs| {
                 self.ours
                     .get(key)

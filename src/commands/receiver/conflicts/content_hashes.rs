@@ -18,7 +18,7 @@ use crate::pipe::{Vector, Visit, Walk};
 /// The hashes of one object's properties, references and vectors, for comparing it with another version of the object.
 /// The default value differs from the content of every real object.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(in crate::commands) struct Content {
+pub(in crate::commands) struct HashedContent {
     /// The hash of the object's properties and vectors, except those that are ignored or hashed separately.
     hash: [u8; 32],
     /// One hash for each reference property of the object, over the property's name and its list of references.
@@ -39,7 +39,7 @@ pub(in crate::commands) struct Content {
 }
 
 /// The content hashes of several objects, by the key of each object.
-pub(in crate::commands) type Contents = HashMap<Key, Content>;
+pub(in crate::commands) type Contents = HashMap<Key, HashedContent>;
 
 /// The result of comparing an object that exists in the target with the object that the job would write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,10 +51,10 @@ pub(in crate::commands) enum ContentMatch {
     Different,
 }
 
-impl Content {
+impl HashedContent {
     /// Compares this object, which the job would write, with the one that exists in the target. Creation and update
     /// times are ignored, and so are computed vectors that only the existing object has.
-    pub fn compare_with_existing(&self, existing: &Content) -> ContentMatch {
+    pub fn compare_with_existing(&self, existing: &HashedContent) -> ContentMatch {
         let has_others = self
             .others
             .iter()
@@ -78,7 +78,7 @@ impl Content {
 
     /// True if writing this object would erase a value that the `existing` object has in a property that only the
     /// target's schema declares.
-    pub fn would_erase_values_of(&self, existing: &Content) -> bool {
+    pub fn would_erase_values_of(&self, existing: &HashedContent) -> bool {
         existing
             .others
             .keys()
@@ -99,30 +99,30 @@ impl Content {
     /// True if the `existing` object has the same properties and vectors as this one, and each of its lists of
     /// references is equal to this object's list. The existing object may lack whole lists, and computed vectors are
     /// ignored.
-    pub fn equals_except_missing_references(&self, existing: &Content) -> bool {
+    pub fn equals_except_missing_references(&self, existing: &HashedContent) -> bool {
         self.hash == existing.hash && existing.references.is_subset(&self.references)
     }
 
     /// A 63-bit hash of the object's content without its references and computed vectors. It is never `i64::MIN` or
     /// `i64::MAX`.
-    pub fn fingerprint(&self) -> i64 {
-        truncate_hash(&self.hash)
+    pub fn hash_without_references_as_i64(&self) -> i64 {
+        truncate_hash_to_63_bits(&self.hash)
     }
 
     /// A 63-bit hash of `time` and of the object's content, with its references but without computed vectors. It is
     /// never `i64::MIN` or `i64::MAX`.
-    pub fn checksum_with_time(&self, time: i64) -> i64 {
+    pub fn checksum_of_content_and_time(&self, time: i64) -> i64 {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&time.to_le_bytes()).update(&self.hash);
         for list in &self.references {
             hasher.update(list);
         }
-        truncate_hash(hasher.finalize().as_bytes())
+        truncate_hash_to_63_bits(hasher.finalize().as_bytes())
     }
 
     /// The references of this object that its `copy` lacks, as beacons (Weaviate's URLs of referenced objects). `None`
     /// if the copy differs in anything else.
-    pub fn references_missing_in_copy(&self, copy: &Content) -> Option<Vec<String>> {
+    pub fn references_missing_in_copy(&self, copy: &HashedContent) -> Option<Vec<String>> {
         if self.hash != copy.hash || !self.computed.is_subset(&copy.computed) {
             return None;
         }
@@ -154,23 +154,23 @@ impl Content {
     }
 
     /// True if both objects are equal, ignoring their times and the vectors that the server computes.
-    pub fn equals_ignoring_computed_vectors(&self, other: &Content) -> bool {
+    pub fn equals_ignoring_computed_vectors(&self, other: &HashedContent) -> bool {
         self.hash == other.hash && self.references == other.references
     }
 
     /// True if `other`, the object in the target, already equals this object of the source, so that it needs no write.
-    pub fn equals(&self, other: &Content) -> bool {
+    pub fn is_matched_by_existing_object(&self, other: &HashedContent) -> bool {
         self.compare_with_existing(other) == ContentMatch::Equal
     }
 
     /// True if both objects are equal, ignoring their times, their references and the vectors that the server computes.
-    pub fn equals_ignoring_references(&self, other: &Content) -> bool {
+    pub fn equals_ignoring_references(&self, other: &HashedContent) -> bool {
         self.hash == other.hash
     }
 }
 
 /// Shortens a hash to a signed number of 63 bits, so that it is never `i64::MIN` or `i64::MAX`.
-fn truncate_hash(hash: &[u8; 32]) -> i64 {
+fn truncate_hash_to_63_bits(hash: &[u8; 32]) -> i64 {
     i64::from_le_bytes(hash.first_chunk().copied().unwrap_or_default()) >> 1
 }
 
@@ -228,7 +228,7 @@ impl ContentHasher {
 
     /// Hashes each of the `objects`, and returns the contents by key. If a key occurs more than once, its last object
     /// counts.
-    pub fn hash_objects(&self, objects: &dyn Walk) -> Result<HashMap<Key, Content>> {
+    pub fn hash_objects(&self, objects: &dyn Walk) -> Result<HashMap<Key, HashedContent>> {
         let mut hasher = HashingVisitor {
             digester: Digester::new(self.shape.clone()),
             list_digester: Digester::new(self.shape.clone()),
@@ -249,8 +249,8 @@ struct HashingVisitor<'a> {
     list_digester: Digester,
     settings: &'a ContentHasher,
     /// The object that is being visited, with the hashes collected so far.
-    object: Option<(Key, Content)>,
-    contents: HashMap<Key, Content>,
+    object: Option<(Key, HashedContent)>,
+    contents: HashMap<Key, HashedContent>,
 }
 
 impl HashingVisitor<'_> {
@@ -270,9 +270,9 @@ impl HashingVisitor<'_> {
 
 impl Visit for HashingVisitor<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        let content = Content {
+        let content = HashedContent {
             times,
-            ..Content::default()
+            ..HashedContent::default()
         };
         self.object = Some((key.clone(), content));
         self.digester.object(key, times)
@@ -327,7 +327,7 @@ impl Visit for HashingVisitor<'_> {
         self.digester.end()?;
         let hash = self.digester.last();
         if let Some((key, content)) = self.object.take() {
-            self.contents.insert(key, Content { hash, ..content });
+            self.contents.insert(key, HashedContent { hash, ..content });
         }
         Ok(())
     }

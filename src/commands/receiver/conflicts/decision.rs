@@ -16,9 +16,11 @@ use super::original_times::OriginalUpdateTimes;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::receiver::conflicts::conflict_error;
-use crate::commands::receiver::conflicts::content_hashes::{Content, ContentMatch};
-use crate::commands::receiver::conflicts::lookup::ExistingObjects;
-use crate::commands::receiver::conflicts::policy::{self, ConflictFacts, Decision, STAYS_DELETED};
+use crate::commands::receiver::conflicts::content_hashes::{ContentMatch, HashedContent};
+use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
+use crate::commands::receiver::conflicts::policy::{
+    self, ConflictDecision, ConflictFacts, STAYS_DELETED,
+};
 use crate::commands::receiver::{Target, TargetRules};
 use crate::commands::session::notes::{self, RECORDS_WRITES};
 use crate::error::Result;
@@ -55,7 +57,7 @@ pub(in crate::commands::receiver) enum PassScope {
 pub(in crate::commands::receiver) struct ConflictResolver {
     rules: TargetRules,
     scope: PassScope,
-    existing: ExistingObjects,
+    existing: TargetObjectReader,
     /// The original update times of the objects that earlier merges have written; set only with `--on-conflict newer`.
     ages: Option<OriginalUpdateTimes>,
     /// The start of the job in Unix milliseconds. An object with an earlier update time was not written by this job.
@@ -97,7 +99,7 @@ struct ObjectHistory {
 pub(super) struct BatchDecisions {
     resolver: Arc<ConflictResolver>,
     /// The contents that the batch's objects have in the source.
-    ours: BTreeMap<Key, Content>,
+    ours: BTreeMap<Key, HashedContent>,
 
     /// The keys of existing objects that need no write, but that an interrupted or failed write may have stored without
     /// indexing them.
@@ -108,7 +110,7 @@ pub(super) struct BatchDecisions {
 /// The part of a batch's decisions that changes while the batch is being written.
 struct DecisionState {
     /// The decision about each object that exists or has existed in the target. New objects have no entry.
-    decided: BTreeMap<Key, Decision>,
+    decided: BTreeMap<Key, ConflictDecision>,
     /// The update time of each existing object when it was last looked up.
     updated: HashMap<Key, i64>,
     /// The keys of the objects that a request of this job may already have written.
@@ -122,7 +124,7 @@ impl ConflictResolver {
     /// existing objects. If `updated_until` is set, objects that were updated after that time are kept.
     pub fn new(
         target: &Target<'_>,
-        existing: ExistingObjects,
+        existing: TargetObjectReader,
         updated_until: Option<i64>,
         scope: PassScope,
     ) -> Result<Self> {
@@ -132,14 +134,19 @@ impl ConflictResolver {
             is_by_age.then(|| OriginalUpdateTimes::open(&target.session.state, &target.name));
         let spares = rules.on_conflict != ConflictPolicy::Overwrite
             || rules.retried_since.or(updated_until).is_some();
-        let seen = || Versions::open(&super::seen_objects_path(&target.folder, target.member)?);
+        let seen = || {
+            Versions::open(&super::path_of_keys_found_in_target(
+                &target.folder,
+                target.member,
+            )?)
+        };
         let seen = spares.then(seen).transpose()?.map(Arc::new);
-        let compared = super::compared_versions_path(&target.folder, target.member)?;
+        let compared = super::path_of_update_times_read_by_replace(&target.folder, target.member)?;
         let state = target.folder.state()?;
         Ok(ConflictResolver {
             tenants: target.inactive.clone(),
             knows_own_writes: RECORDS_WRITES.is_in(&state) && target.has_references(),
-            unlinked: target.open_unlinked_keys()?,
+            unlinked: target.open_file_of_keys_kept_without_references()?,
             compared: compared
                 .exists()
                 .then(|| Versions::open(&compared))
@@ -148,7 +155,7 @@ impl ConflictResolver {
             ages: ages.transpose()?,
             rules,
             scope,
-            existing: existing.recording_seen_keys_in(seen.clone()),
+            existing: existing.recording_found_keys_in(seen.clone()),
             began: notes::job_start_millis(&state)?,
             updated_until,
             failed_since: rules.retried_since.filter(|_| target.has_replicas()),
@@ -159,13 +166,13 @@ impl ConflictResolver {
 
     /// Gives the resolver a file with the update times of existing objects that are known to equal the source's, so
     /// that their contents need not be read.
-    pub fn with_known_equal_versions(self, equal: Option<Versions>) -> Self {
+    pub fn with_update_times_of_equal_objects(self, equal: Option<Versions>) -> Self {
         ConflictResolver { equal, ..self }
     }
 
     /// Returns the keys of the batch's objects that an earlier comparison has found equal to the source, and whose
     /// update time in the target has not changed since.
-    async fn keys_still_known_equal(&self, pages: &[Page]) -> Result<BTreeSet<Key>> {
+    async fn keys_found_equal_and_unchanged_since(&self, pages: &[Page]) -> Result<BTreeSet<Key>> {
         let Some(equal) = &self.equal else {
             return Ok(BTreeSet::new());
         };
@@ -187,17 +194,17 @@ impl ConflictResolver {
 
     /// Looks up which objects of a batch exist in the target, decides about each, and records the objects that are
     /// about to be written. `is_repeated` is true if an earlier attempt of the job may have sent the batch.
-    pub(super) async fn decide_batch(
+    pub(super) async fn decide_which_objects_to_write(
         self: &Arc<Self>,
         pages: &[Page],
         is_repeated: bool,
     ) -> Result<BatchDecisions> {
-        let equal = self.keys_still_known_equal(pages).await?;
+        let equal = self.keys_found_equal_and_unchanged_since(pages).await?;
         let ours = if equal.is_empty() {
-            self.existing.source_contents(pages)?
+            self.existing.hash_source_objects(pages)?
         } else {
             let others = pages.iter().map(|it| it.only(|key| !equal.contains(key)));
-            self.existing.source_contents(&Vec::from_iter(others))?
+            self.existing.hash_source_objects(&Vec::from_iter(others))?
         };
         let keys = Vec::from_iter(ours.keys().cloned());
         let began = Instant::now();
@@ -208,19 +215,24 @@ impl ConflictResolver {
             .as_ref()
             .filter(|_| self.knows_own_writes);
         let sent: HashSet<Key> = match own_writes {
-            Some(own) if !is_unread => own.recorded_among(keys.iter())?.into_iter().collect(),
+            Some(own) if !is_unread => own
+                .keys_with_recorded_writes_among(keys.iter())?
+                .into_iter()
+                .collect(),
             _ => keys.iter().filter(|_| is_repeated).cloned().collect(),
         };
         let stored = if is_unread {
-            self.existing.read_update_times_as_contents(&keys).await?
+            self.existing
+                .read_contents_with_only_update_times(&keys)
+                .await?
         } else {
             self.existing
-                .read_target_contents_among_others(&keys, equal.len())
+                .read_and_hash_scattered_target_objects(&keys, equal.len())
                 .await?
         };
         let mut absent = keys;
         absent.retain(|key| !stored.contains_key(key));
-        let mut decided = self.reject_keys_in_deleted_tenants(&absent);
+        let mut decided = self.rejections_for_keys_in_deleted_tenants(&absent);
         // The first pass, an earlier attempt or the comparison of `--replace` may have seen the absent objects.
         let were_seen = self.scope == PassScope::Existing;
         if let Some(seen) = &self.seen
@@ -230,7 +242,7 @@ impl ConflictResolver {
             for key in &absent {
                 if were_seen || seen.of(key)?.is_some() {
                     self.is_contended.store(true, Ordering::Relaxed);
-                    decided.insert(key.clone(), Decision::Reject(STAYS_DELETED));
+                    decided.insert(key.clone(), ConflictDecision::Reject(STAYS_DELETED));
                 }
             }
         }
@@ -238,36 +250,50 @@ impl ConflictResolver {
         let mut written = Vec::from_iter(absent.iter().map(|key| (key, &ours[key])));
         let mut doubted = Vec::new();
         let since = self.failed_since.or(is_repeated.then_some(self.began));
-        for ((key, theirs), history) in stored.iter().zip(self.read_object_histories(&stored)?) {
+        for ((key, theirs), history) in stored
+            .iter()
+            .zip(self.look_up_original_times_and_changes(&stored)?)
+        {
             let ours = &ours[key];
             let decision =
                 self.decide_existing_object(key, ours, theirs, history, sent.contains(key))?;
-            let is_renewed = decision == Decision::AlreadyEqual
+            let is_renewed = decision == ConflictDecision::AlreadyEqual
                 && history.original.is_some_and(|it| it < ours.times.updated);
-            if is_renewed || matches!(decision, Decision::Overwrite | Decision::AddReferences) {
+            if is_renewed
+                || matches!(
+                    decision,
+                    ConflictDecision::Overwrite | ConflictDecision::AddReferences
+                )
+            {
                 written.push((key, ours));
             }
             let may_be_ours = since.is_some_and(|since| theirs.times.updated >= since);
-            if may_be_ours && matches!(decision, Decision::AlreadyEqual | Decision::Adopt) {
+            if may_be_ours
+                && matches!(
+                    decision,
+                    ConflictDecision::AlreadyEqual | ConflictDecision::Adopt
+                )
+            {
                 doubted.push(key.clone());
             }
-            let is_later = self.scope == PassScope::Missing && decision == Decision::AlreadyEqual;
+            let is_later =
+                self.scope == PassScope::Missing && decision == ConflictDecision::AlreadyEqual;
             decided.insert(
                 key.clone(),
                 if is_later {
-                    Decision::DeferToSecondPass
+                    ConflictDecision::DeferToSecondPass
                 } else {
                     decision
                 },
             );
         }
         let of_equal = match self.scope {
-            PassScope::Missing => Decision::DeferToSecondPass,
-            PassScope::All | PassScope::Existing => Decision::AlreadyEqual,
+            PassScope::Missing => ConflictDecision::DeferToSecondPass,
+            PassScope::All | PassScope::Existing => ConflictDecision::AlreadyEqual,
         };
         decided.extend(equal.into_iter().map(|key| (key, of_equal)));
         if let Some(ages) = &self.ages {
-            ages.record(&written)?;
+            ages.record_for_objects_to_write(&written)?;
         }
         let written = Vec::from_iter(written.into_iter().map(|it| it.0.clone()));
         match own_writes {
@@ -292,9 +318,12 @@ impl ConflictResolver {
 
     /// Looks up each existing object in the records of earlier merges and in the comparison of `--replace`. The result
     /// has the order of `stored`.
-    fn read_object_histories(&self, stored: &BTreeMap<Key, Content>) -> Result<Vec<ObjectHistory>> {
+    fn look_up_original_times_and_changes(
+        &self,
+        stored: &BTreeMap<Key, HashedContent>,
+    ) -> Result<Vec<ObjectHistory>> {
         let originals = match &self.ages {
-            Some(ages) => ages.look_up(&Vec::from_iter(stored))?,
+            Some(ages) => ages.look_up_for_unchanged_objects(&Vec::from_iter(stored))?,
             None => vec![None; stored.len()],
         };
         let keys = Vec::from_iter(stored.keys().cloned());
@@ -319,10 +348,13 @@ impl ConflictResolver {
 
     /// Returns a rejection for each key whose tenant was found deleted. Such objects are not sent, because a write
     /// would create the tenant again if the collection allows that.
-    fn reject_keys_in_deleted_tenants(&self, keys: &[Key]) -> BTreeMap<Key, Decision> {
+    fn rejections_for_keys_in_deleted_tenants(
+        &self,
+        keys: &[Key],
+    ) -> BTreeMap<Key, ConflictDecision> {
         let deleted = self.existing.deleted.lock();
         let keys = keys.iter().filter(|key| deleted.contains(&key.tenant));
-        keys.map(|key| (key.clone(), Decision::Reject(STAYS_DELETED)))
+        keys.map(|key| (key.clone(), ConflictDecision::Reject(STAYS_DELETED)))
             .collect()
     }
 
@@ -332,13 +364,13 @@ impl ConflictResolver {
     fn decide_existing_object(
         &self,
         key: &Key,
-        ours: &Content,
-        theirs: &Content,
+        ours: &HashedContent,
+        theirs: &HashedContent,
         history: ObjectHistory,
         is_sent: bool,
-    ) -> Result<Decision> {
+    ) -> Result<ConflictDecision> {
         if self.scope == PassScope::Missing && !is_sent {
-            return Ok(Decision::DeferToSecondPass);
+            return Ok(ConflictDecision::DeferToSecondPass);
         }
         let found = ours.compare_with_existing(theirs);
         let retried_since = self.rules.retried_since;
@@ -362,9 +394,9 @@ impl ConflictResolver {
             has_other_values: ours.would_erase_values_of(theirs),
         };
         let refusal = || conflict_error(&self.existing.name, self.rules.words, 1, Some(key));
-        let decision =
-            policy::decide_by_policy(self.rules.on_conflict, found, past).ok_or_else(refusal)?;
-        if decision.leaves_object_untouched()
+        let decision = policy::apply_conflict_policy_to_object(self.rules.on_conflict, found, past)
+            .ok_or_else(refusal)?;
+        if decision.is_kept_rejected_or_deferred()
             && updated
                 > self
                     .updated_until
@@ -373,8 +405,10 @@ impl ConflictResolver {
             self.is_contended.store(true, Ordering::Relaxed);
         }
         Ok(match decision {
-            Decision::AlreadyEqual | Decision::Adopt | Decision::Reject(_) => decision,
-            _ if self.scope == PassScope::Missing => Decision::DeferToSecondPass,
+            ConflictDecision::AlreadyEqual
+            | ConflictDecision::Adopt
+            | ConflictDecision::Reject(_) => decision,
+            _ if self.scope == PassScope::Missing => ConflictDecision::DeferToSecondPass,
             _ => decision,
         })
     }
@@ -383,16 +417,18 @@ impl ConflictResolver {
 impl BatchDecisions {
     /// A copy of the decisions as they are now; the check before a write request may still change them. New objects
     /// have no entry unless they are rejected.
-    pub fn current_decisions(&self) -> BTreeMap<Key, Decision> {
+    pub fn current_decisions(&self) -> BTreeMap<Key, ConflictDecision> {
         self.state.lock().decided.clone()
     }
 
     /// Returns the final decisions once the batch is written, and records the objects that were kept although they lack
     /// references.
-    pub fn finish(&self) -> Result<BTreeMap<Key, Decision>> {
+    pub fn record_unlinked_and_return_decisions(&self) -> Result<BTreeMap<Key, ConflictDecision>> {
         let decided = self.current_decisions();
         if let Some(file) = &self.resolver.unlinked {
-            let unlinked = decided.iter().filter(|it| it.1.lacks_only_references());
+            let unlinked = decided
+                .iter()
+                .filter(|it| it.1.is_rejection_for_missing_references());
             file.add(unlinked.map(|it| (it.0.clone(), Version::Uncertain)))?;
         }
         Ok(decided)
@@ -401,7 +437,7 @@ impl BatchDecisions {
     /// Looks up the objects of the next write request again, and changes the decision about those that another program
     /// has meanwhile changed or deleted. If the job overwrites whatever applications do, it looks only for deleted
     /// tenants. `keys` must be sorted.
-    async fn recheck_before_request(&self, keys: &[Key]) -> Result<()> {
+    async fn revise_for_concurrent_target_changes(&self, keys: &[Key]) -> Result<()> {
         let resolver = &self.resolver;
         if resolver.seen.is_none() {
             // Only a deleted tenant matters, and one read in each tenant shows that.
@@ -412,16 +448,19 @@ impl BatchDecisions {
             self.state
                 .lock()
                 .decided
-                .extend(resolver.reject_keys_in_deleted_tenants(keys));
+                .extend(resolver.rejections_for_keys_in_deleted_tenants(keys));
             return Ok(());
         }
         let now = resolver.existing.read_update_times(keys).await?;
         let mut changed = keys.to_vec();
         changed.retain(|key| self.state.lock().updated.get(key) != now.get(key));
-        let stored = resolver.existing.read_target_contents(&changed).await?;
-        let histories = resolver.read_object_histories(&stored)?;
+        let stored = resolver
+            .existing
+            .read_and_hash_target_objects(&changed)
+            .await?;
+        let histories = resolver.look_up_original_times_and_changes(&stored)?;
         let mut state = self.state.lock();
-        let mut spared = Vec::from_iter(resolver.reject_keys_in_deleted_tenants(keys));
+        let mut spared = Vec::from_iter(resolver.rejections_for_keys_in_deleted_tenants(keys));
         for ((key, theirs), history) in stored.iter().zip(histories) {
             let is_sent = state.sent.contains(key);
             let decision =
@@ -429,7 +468,7 @@ impl BatchDecisions {
             // An equal object may come from our own last request, whose outcome is unknown. That request is repeated.
             spared.extend(
                 decision
-                    .leaves_object_untouched()
+                    .is_kept_rejected_or_deferred()
                     .then(|| (key.clone(), decision)),
             );
             state.updated.insert(key.clone(), theirs.times.updated);
@@ -438,7 +477,7 @@ impl BatchDecisions {
         spared.extend(
             changed
                 .into_iter()
-                .map(|key| (key, Decision::Reject(STAYS_DELETED))),
+                .map(|key| (key, ConflictDecision::Reject(STAYS_DELETED))),
         );
         resolver
             .is_contended
@@ -455,14 +494,14 @@ impl Lookout for BatchDecisions {
             keys.dedup();
             let first_look = self.state.lock().first_lookup_start.take();
             if first_look.is_none_or(|began| began.elapsed() > MAX_LOOKUP_AGE) {
-                self.recheck_before_request(&keys).await?;
+                self.revise_for_concurrent_target_changes(&keys).await?;
             }
             let mut state = self.state.lock();
             let is_spared = |key: &mut Key| {
                 state
                     .decided
                     .get(key)
-                    .is_some_and(|it| it.leaves_object_untouched())
+                    .is_some_and(|it| it.is_kept_rejected_or_deferred())
             };
             let spared = Vec::from_iter(keys.extract_if(.., is_spared));
             if spared.is_empty() {

@@ -11,7 +11,7 @@ use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::tenants::presence::none_if_tenant_deleted;
 use crate::commands::receiver::conflicts::content_hashes::{
-    Content, ContentHasher, ContentMatch, Contents,
+    ContentHasher, ContentMatch, Contents, HashedContent,
 };
 use crate::error::Result;
 use crate::format::Shape;
@@ -44,7 +44,7 @@ fn next_page_budget(expected: usize, read: usize) -> Budget {
 
 /// Reads the objects of a target collection by their keys, and hashes them and the source's objects so that both can be
 /// compared.
-pub(in crate::commands) struct ExistingObjects {
+pub(in crate::commands) struct TargetObjectReader {
     live: Handle,
     /// Knows the nudges of the job, which the comparison must ignore. `None` before the job has begun, when no object
     /// has a nudge.
@@ -62,7 +62,7 @@ pub(in crate::commands) struct ExistingObjects {
     seen: Option<Arc<Versions>>,
 }
 
-impl ExistingObjects {
+impl TargetObjectReader {
     /// Creates a reader for the existing objects of the collection `live`. `ours` hashes the source's objects; the
     /// target's objects are hashed by the same rules, with the target's schema.
     pub fn new(
@@ -71,7 +71,7 @@ impl ExistingObjects {
         with_vectors: bool,
         mender: Option<Arc<Mender>>,
     ) -> Result<Self> {
-        Ok(ExistingObjects {
+        Ok(TargetObjectReader {
             name: live.name.clone(),
             fields: Fields::whole_objects(with_vectors),
             theirs: ContentHasher {
@@ -101,13 +101,13 @@ impl ExistingObjects {
     }
 
     /// Makes every lookup add the requested keys that it finds in the target to the file `seen`.
-    pub(super) fn recording_seen_keys_in(self, seen: Option<Arc<Versions>>) -> Self {
-        ExistingObjects { seen, ..self }
+    pub(super) fn recording_found_keys_in(self, seen: Option<Arc<Versions>>) -> Self {
+        TargetObjectReader { seen, ..self }
     }
 
     /// Adds the `wanted` keys that the page contains to the file of seen objects, if there is one. Returns the page
     /// unchanged.
-    fn record_seen_keys(&self, wanted: &[Key], page: Page) -> Result<Page> {
+    fn record_keys_found_in_target(&self, wanted: &[Key], page: Page) -> Result<Page> {
         if let Some(seen) = &self.seen {
             let shown = page
                 .keys
@@ -121,7 +121,7 @@ impl ExistingObjects {
 
     /// Returns the keys of those objects of a source page that the target has, but without some of their references.
     pub async fn keys_lacking_references(&self, page: &Page) -> Result<HashSet<Key>> {
-        let (ours, mut stored) = self.source_and_target_contents(page).await?;
+        let (ours, mut stored) = self.hash_source_page_and_target_objects(page).await?;
         stored.retain(|key, theirs| {
             ours[key].compare_with_existing(theirs) == ContentMatch::LacksReferences
         });
@@ -129,16 +129,22 @@ impl ExistingObjects {
     }
 
     /// Returns the hashed contents of a source page's objects, and those of the target's objects with the same keys.
-    pub async fn source_and_target_contents(&self, page: &Page) -> Result<(Contents, Contents)> {
-        let ours = self.source_contents(std::slice::from_ref(page))?;
+    pub async fn hash_source_page_and_target_objects(
+        &self,
+        page: &Page,
+    ) -> Result<(Contents, Contents)> {
+        let ours = self.hash_source_objects(std::slice::from_ref(page))?;
         let stored = self
-            .read_target_contents(&Vec::from_iter(ours.keys().cloned()))
+            .read_and_hash_target_objects(&Vec::from_iter(ours.keys().cloned()))
             .await?;
         Ok((ours.into_iter().collect(), stored.into_iter().collect()))
     }
 
     /// Hashes the source's objects in these pages, and returns their contents by key.
-    pub(super) fn source_contents(&self, pages: &[Page]) -> Result<BTreeMap<Key, Content>> {
+    pub(super) fn hash_source_objects(
+        &self,
+        pages: &[Page],
+    ) -> Result<BTreeMap<Key, HashedContent>> {
         let mut ours = BTreeMap::new();
         for page in pages {
             ours.extend(self.ours.hash_objects(&*page.objects)?);
@@ -148,18 +154,21 @@ impl ExistingObjects {
 
     /// Reads the target's objects with these keys, and returns the hashed contents of those that exist. `keys` must be
     /// sorted.
-    pub async fn read_target_contents(&self, keys: &[Key]) -> Result<BTreeMap<Key, Content>> {
-        self.read_target_contents_among_others(keys, 0).await
+    pub async fn read_and_hash_target_objects(
+        &self,
+        keys: &[Key],
+    ) -> Result<BTreeMap<Key, HashedContent>> {
+        self.read_and_hash_scattered_target_objects(keys, 0).await
     }
 
     /// Reads the target's objects with these sorted keys, and returns the hashed contents of those that exist. `others`
     /// is the number of other objects that are known to lie between the keys; if there are many, the objects are
     /// requested by their ids.
-    pub(super) async fn read_target_contents_among_others(
+    pub(super) async fn read_and_hash_scattered_target_objects(
         &self,
         keys: &[Key],
         others: usize,
-    ) -> Result<BTreeMap<Key, Content>> {
+    ) -> Result<BTreeMap<Key, HashedContent>> {
         let mut stored = BTreeMap::new();
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
             let read = if others > keys.len() * MAX_DENSITY {
@@ -174,7 +183,7 @@ impl ExistingObjects {
                 let readable = self.theirs.hash_objects(&*page.objects)?;
                 // An object that cannot be read cannot be compared, so it counts as different.
                 let unreadable = page.unreadable.into_iter();
-                let unreadable = unreadable.map(|reject| (reject.key, Content::default()));
+                let unreadable = unreadable.map(|reject| (reject.key, HashedContent::default()));
                 let all = readable.into_iter().chain(unreadable);
                 stored.extend(all.filter(|it| of_tenant.binary_search(&it.0).is_ok()));
             }
@@ -184,13 +193,13 @@ impl ExistingObjects {
 
     /// Finds which of these sorted keys exist in the target, without reading properties or vectors. The content that is
     /// returned for each object holds only its update time.
-    pub(super) async fn read_update_times_as_contents(
+    pub(super) async fn read_contents_with_only_update_times(
         &self,
         keys: &[Key],
-    ) -> Result<BTreeMap<Key, Content>> {
+    ) -> Result<BTreeMap<Key, HashedContent>> {
         let times = self.read_update_times(keys).await?;
         let unread = |key: &Key| {
-            let mut content = Content::default();
+            let mut content = HashedContent::default();
             content.times.updated = *times.get(key)?;
             Some((key.clone(), content))
         };
@@ -209,12 +218,13 @@ impl ExistingObjects {
             let read = async {
                 let expected = of_tenant.len() + of_tenant.len() / 16;
                 let Some(mut pages) = self
-                    .fetch_key_range(&ids, of_tenant, expected, most)
+                    .fetch_key_range_unless_too_many(&ids, of_tenant, expected, most)
                     .await?
                 else {
-                    return Ok(vec![
-                        self.record_seen_keys(of_tenant, ids.these(of_tenant).await?)?,
-                    ]);
+                    return Ok(vec![self.record_keys_found_in_target(
+                        of_tenant,
+                        ids.these(of_tenant).await?,
+                    )?]);
                 };
                 pages.extend(
                     self.fetch_keys_missing_from_listing(&ids, of_tenant, &pages)
@@ -237,7 +247,7 @@ impl ExistingObjects {
     async fn fetch_by_ids(&self, keys: &[Key]) -> Result<Vec<Page>> {
         let tenant = keys.first().map(|it| it.tenant.clone());
         let page = self.live.source(self.fields, tenant).these(keys).await?;
-        Ok(vec![self.record_seen_keys(keys, page)?])
+        Ok(vec![self.record_keys_found_in_target(keys, page)?])
     }
 
     /// Fetches the target's objects with these keys, as an id range or by their ids, whichever is cheaper. The keys
@@ -250,7 +260,7 @@ impl ExistingObjects {
         let most = keys.len() * MAX_DENSITY + 100;
         let ids = self.live.source(Fields::Keys, [first.tenant.clone()]);
         let Some(listed) = self
-            .fetch_key_range(&ids, keys, keys.len() + keys.len() / 16, most)
+            .fetch_key_range_unless_too_many(&ids, keys, keys.len() + keys.len() / 16, most)
             .await?
         else {
             return self.fetch_by_ids(keys).await;
@@ -265,7 +275,7 @@ impl ExistingObjects {
             0 => Vec::new(),
             // A range is one request; single objects may be one request each.
             count if there.len() <= 2 * count => self
-                .fetch_key_range(&objects, keys, there.len(), usize::MAX)
+                .fetch_key_range_unless_too_many(&objects, keys, there.len(), usize::MAX)
                 .await?
                 .unwrap_or_default(),
             _ => vec![objects.these(&both).await?],
@@ -296,12 +306,12 @@ impl ExistingObjects {
             return Ok(None);
         }
         let page = Box::pin(source.these(&others)).await?;
-        self.record_seen_keys(keys, page).map(Some)
+        self.record_keys_found_in_target(keys, page).map(Some)
     }
 
     /// Fetches all objects of the target from the first to the last of `keys`; `None` if there are more than `most`.
     /// The `expected` number of objects sets the size of the pages.
-    async fn fetch_key_range(
+    async fn fetch_key_range_unless_too_many(
         &self,
         source: &CollectionSource,
         keys: &[Key],
@@ -322,7 +332,7 @@ impl ExistingObjects {
         let mut pages = Vec::new();
         let mut count = 0;
         loop {
-            let page = self.record_seen_keys(
+            let page = self.record_keys_found_in_target(
                 keys,
                 source
                     .fetch(&lane, &lane.cursor, next_page_budget(expected, count))

@@ -20,8 +20,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::receiver::Wording;
-use crate::commands::receiver::conflicts::policy::Decision;
+use crate::commands::receiver::RestoreOrCopyWording;
+use crate::commands::receiver::conflicts::policy::ConflictDecision;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Job, Lane, Member, Pass, Receipt, TenantTally};
@@ -41,7 +41,7 @@ pub(in crate::commands) const OTHER_WRITERS_PLAN_LINE: (&str, &str) = (
 
 /// The path of the job's file that lists the objects which a merge has seen in its target. After a power failure, or on
 /// another machine, the file may lack some of them.
-pub(in crate::commands) fn seen_objects_path(
+pub(in crate::commands) fn path_of_keys_found_in_target(
     folder: &JobFolder,
     member: Member,
 ) -> Result<PathBuf> {
@@ -50,7 +50,7 @@ pub(in crate::commands) fn seen_objects_path(
 
 /// The path of the job's file with the update times that the comparison of `--replace` has read from the target. The
 /// file is missing on another machine, and in jobs of earlier releases.
-pub(in crate::commands) fn compared_versions_path(
+pub(in crate::commands) fn path_of_update_times_read_by_replace(
     folder: &JobFolder,
     member: Member,
 ) -> Result<PathBuf> {
@@ -88,7 +88,7 @@ impl ConflictSink {
 
     /// Makes the sink call `on_left` with the keys of each batch's existing objects that were not written. The call
     /// comes before the batch is committed.
-    pub fn reporting_unwritten_to(
+    pub fn with_callback_for_unwritten_keys(
         self,
         on_left: impl Fn(&[Key]) -> Result<()> + Send + Sync + 'static,
     ) -> Self {
@@ -108,7 +108,7 @@ impl ConflictSink {
     ) -> Result<<CollectionSink as Sink>::Batch> {
         let decided = decisions.current_decisions().into_iter();
         let unsent = decided
-            .filter(|it| it.1 != Decision::Overwrite)
+            .filter(|it| it.1 != ConflictDecision::Overwrite)
             .map(|it| it.0);
         let unsent = Arc::new(HashSet::from_iter(unsent));
         let mut sent = self.sink.begin(&batch.lane);
@@ -142,21 +142,23 @@ pub(in crate::commands) struct ConflictBatch {
 
 /// Adds the final decision about one object to the result of its batch, which has so far counted the object as
 /// accepted. Updates the receipt's counts, and the lists of rejected and unwritten objects.
-fn add_decision_to_receipt(applied: &mut Applied, key: Key, decision: Decision) {
+fn add_decision_to_receipt(applied: &mut Applied, key: Key, decision: ConflictDecision) {
     let receipt = &mut applied.receipt;
     match decision {
-        Decision::AlreadyEqual | Decision::Adopt => receipt.conflicts.equal += 1,
-        Decision::AddReferences | Decision::Overwrite => receipt.conflicts.overwritten += 1,
-        Decision::Keep => receipt.conflicts.kept += 1,
-        Decision::DeferToSecondPass => {}
-        Decision::Reject(reason) => {
+        ConflictDecision::AlreadyEqual | ConflictDecision::Adopt => receipt.conflicts.equal += 1,
+        ConflictDecision::AddReferences | ConflictDecision::Overwrite => {
+            receipt.conflicts.overwritten += 1
+        }
+        ConflictDecision::Keep => receipt.conflicts.kept += 1,
+        ConflictDecision::DeferToSecondPass => {}
+        ConflictDecision::Reject(reason) => {
             receipt.accepted = receipt.accepted.saturating_sub(1);
             receipt.rejected += 1;
             let reason = reason.to_owned();
             return applied.rejects.push(Reject { key, reason });
         }
     }
-    if decision == Decision::AlreadyEqual || decision.leaves_object_untouched() {
+    if decision == ConflictDecision::AlreadyEqual || decision.is_kept_rejected_or_deferred() {
         applied.left.push(key);
     }
 }
@@ -165,7 +167,7 @@ fn add_decision_to_receipt(applied: &mut Applied, key: Key, decision: Decision) 
 /// source. `first` is one of these objects, if one is known.
 pub(in crate::commands) fn conflict_error(
     name: &CollectionName,
-    words: Wording,
+    words: RestoreOrCopyWording,
     count: u64,
     first: Option<&Key>,
 ) -> Error {
@@ -204,7 +206,7 @@ pub(in crate::commands) fn policy_suffix_for_conflict_count(
 
 /// How many objects a job has found equal, overwritten, kept and added in one target collection.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::commands) struct FoundConflicts {
+pub(in crate::commands) struct MergeOutcomeCounts {
     pub equal: u64,
     overwritten: u64,
     /// The number of existing objects that differ from the source and were not changed.
@@ -212,14 +214,14 @@ pub(in crate::commands) struct FoundConflicts {
     added: u64,
 }
 
-impl FoundConflicts {
+impl MergeOutcomeCounts {
     /// Sums the counts of one target collection from the receipts in the job's journal.
     pub fn from_receipts(job: &Job, member: Member) -> Self {
         let is_its = |receipt: &&Receipt| {
             let lane = job.lane(receipt.lane);
             lane.is_some_and(|lane| lane.member == member)
         };
-        let mut found = FoundConflicts::default();
+        let mut found = MergeOutcomeCounts::default();
         let mut written = 0;
         for receipt in job.receipts.iter().filter(is_its) {
             found.equal += u64::from(receipt.conflicts.equal);
@@ -287,7 +289,9 @@ impl Sink for ConflictSink {
     async fn apply(&self, batch: &mut ConflictBatch) -> Result<Applied> {
         if let (Some(resolver), None) = (&self.resolver, &batch.batch) {
             let is_repeated = batch.lane.intent.is_some();
-            let decisions = resolver.decide_batch(&batch.pages, is_repeated).await?;
+            let decisions = resolver
+                .decide_which_objects_to_write(&batch.pages, is_repeated)
+                .await?;
             batch.batch = Some(self.build_batch_to_send(batch, Arc::new(decisions))?);
         }
         let Some(sent) = &mut batch.batch else {
@@ -302,7 +306,7 @@ impl Sink for ConflictSink {
             applied.receipt.accepted += tally.count as u32;
         }
         if let Some(decisions) = &batch.decisions {
-            for (key, decision) in decisions.finish()? {
+            for (key, decision) in decisions.record_unlinked_and_return_decisions()? {
                 add_decision_to_receipt(&mut applied, key, decision);
             }
         }

@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::receiver::conflicts::content_hashes::Content;
+use crate::commands::receiver::conflicts::content_hashes::HashedContent;
 use crate::error::Result;
 use crate::journal::{MergeFolder, StateDir};
 use crate::model::{CollectionName, Key};
@@ -17,13 +17,13 @@ use crate::sync::Mutex;
 pub(super) struct OriginalUpdateTimes {
     folder: MergeFolder,
     /// The records of the merges that ran before this one was opened.
-    earlier: Vec<MergeRecord>,
+    earlier: Vec<OriginalTimesOfOneMerge>,
     /// The record of the current merge; `None` until that merge records its first objects.
-    own: Mutex<Option<MergeRecord>>,
+    own: Mutex<Option<OriginalTimesOfOneMerge>>,
 }
 
 /// What one attempt of a merge has recorded about the objects that it wrote.
-struct MergeRecord {
+struct OriginalTimesOfOneMerge {
     /// The update time that each object had in the source.
     times: Versions,
     /// For each object, a checksum of its contents and its original update time, which shows whether the object has
@@ -31,9 +31,9 @@ struct MergeRecord {
     checksums: Versions,
 }
 
-impl MergeRecord {
+impl OriginalTimesOfOneMerge {
     fn open(folder: &Path) -> Result<Self> {
-        Ok(MergeRecord {
+        Ok(OriginalTimesOfOneMerge {
             times: Versions::open(&folder.join("times"))?,
             checksums: Versions::open(&folder.join("checksums"))?,
         })
@@ -47,7 +47,10 @@ impl OriginalUpdateTimes {
         let runs: Vec<PathBuf> = folder.runs()?;
         Ok(OriginalUpdateTimes {
             // Another process may just be deleting an old record. Without a record, the existing object is kept.
-            earlier: runs.iter().flat_map(|run| MergeRecord::open(run)).collect(),
+            earlier: runs
+                .iter()
+                .flat_map(|run| OriginalTimesOfOneMerge::open(run))
+                .collect(),
             own: Mutex::default(),
             folder,
         })
@@ -55,7 +58,10 @@ impl OriginalUpdateTimes {
 
     /// Returns for each existing object the update time that it had in its source, if an earlier merge has written
     /// exactly these contents. `objects` must be sorted by key.
-    pub fn look_up(&self, objects: &[(&Key, &Content)]) -> Result<Vec<Option<i64>>> {
+    pub fn look_up_for_unchanged_objects(
+        &self,
+        objects: &[(&Key, &HashedContent)],
+    ) -> Result<Vec<Option<i64>>> {
         let keys = Vec::from_iter(objects.iter().map(|(key, _)| (*key).clone()));
         let mut found = vec![None; keys.len()];
         for run in &self.earlier {
@@ -64,7 +70,7 @@ impl OriginalUpdateTimes {
             for ((key, content), found) in objects.iter().zip(&mut found) {
                 if let Some(Version::Updated(time)) = times.of(key)?
                     && checksums.of(key)?
-                        == Some(Version::Updated(content.checksum_with_time(time)))
+                        == Some(Version::Updated(content.checksum_of_content_and_time(time)))
                 {
                     *found = Some(time).max(*found);
                 }
@@ -74,16 +80,16 @@ impl OriginalUpdateTimes {
     }
 
     /// Durably records the source's update times and the checksums of objects that the merge is about to write.
-    pub fn record(&self, objects: &[(&Key, &Content)]) -> Result<()> {
+    pub fn record_for_objects_to_write(&self, objects: &[(&Key, &HashedContent)]) -> Result<()> {
         if objects.is_empty() {
             return Ok(());
         }
         let mut own = self.own.lock();
         let own = match &mut *own {
             Some(own) => own,
-            none => none.insert(MergeRecord::open(&self.folder.add_run()?)?),
+            none => none.insert(OriginalTimesOfOneMerge::open(&self.folder.add_run()?)?),
         };
-        let add = |file: &Versions, number: fn(&Content) -> i64| {
+        let add = |file: &Versions, number: fn(&HashedContent) -> i64| {
             file.add(
                 objects
                     .iter()
@@ -92,6 +98,8 @@ impl OriginalUpdateTimes {
             file.make_durable()
         };
         add(&own.times, |it| it.times.updated)?;
-        add(&own.checksums, |it| it.checksum_with_time(it.times.updated))
+        add(&own.checksums, |it| {
+            it.checksum_of_content_and_time(it.times.updated)
+        })
     }
 }

@@ -14,7 +14,7 @@ use super::decision::PassScope;
 use super::pending_references::PendingReferences;
 use super::{ConflictBatch, ConflictSink};
 use crate::commands::receiver::conflicts::content_hashes::ContentHasher;
-use crate::commands::receiver::conflicts::policy::Decision;
+use crate::commands::receiver::conflicts::policy::ConflictDecision;
 use crate::commands::receiver::writing::sinks::SinkFactory;
 use crate::error::{Error, Kind, Result};
 use crate::job::Lane;
@@ -42,13 +42,16 @@ impl SinkFactory<'_> {
     /// Builds the sink with which the second pass overwrites the existing objects that the first pass did not write.
     pub(in crate::commands::receiver) fn overwrite_sink(&self) -> Result<OverwriteSink> {
         let target = self.target;
-        let resolver = self.conflict_resolver(PassScope::Existing)?;
+        let resolver = self.conflict_resolver_if_merging(PassScope::Existing)?;
         let renaming = Renaming::new(self.made, target.renames.clone())?;
         let whole =
             self.sink_without_properties(&self.references - &target.definition.reference_names()?)?;
         Ok(OverwriteSink {
             whole: ConflictSink::new(whole.with_references(renaming.clone()), resolver.clone()),
-            without_references: ConflictSink::new(self.object_sink()?, resolver),
+            without_references: ConflictSink::new(
+                self.sink_for_objects_without_references()?,
+                resolver,
+            ),
             references: self.second_pass_reference_sink()?,
             renaming,
             hasher: ContentHasher::with_separate_reference_lists(self.made)?,
@@ -84,7 +87,7 @@ impl OverwriteSink {
     /// Plans the steps that follow the write of whole objects: objects that lack only references get them, and refused
     /// objects are written again without references. The objects that get this second try are removed from the rejects
     /// in `applied`.
-    fn plan_remaining_steps(
+    fn plan_reference_writes_and_retries(
         &self,
         batch: &ConflictBatch,
         page: &Page,
@@ -95,7 +98,11 @@ impl OverwriteSink {
             .as_ref()
             .map(|it| it.current_decisions())
             .unwrap_or_default();
-        let was_sent = |key: &Key| decided.get(key).is_none_or(|it| *it == Decision::Overwrite);
+        let was_sent = |key: &Key| {
+            decided
+                .get(key)
+                .is_none_or(|it| *it == ConflictDecision::Overwrite)
+        };
         let mut refused = BTreeSet::new();
         let receipt = &mut applied.receipt;
         applied.rejects.retain(|reject| {
@@ -115,11 +122,11 @@ impl OverwriteSink {
         let lacks_references = |key: &Key| {
             matches!(
                 decided.get(key),
-                Some(Decision::Adopt | Decision::AddReferences)
+                Some(ConflictDecision::Adopt | ConflictDecision::AddReferences)
             )
         };
         let mut steps =
-            vec![self.step_to_add_references(&batch.lane, page.only(lacks_references))?];
+            vec![self.prepare_write_of_page_references(&batch.lane, page.only(lacks_references))?];
         for keys in Vec::from_iter(refused).chunks(MAX_UNLINKED_AT_ONCE) {
             let part = page.only(|key| keys.binary_search(key).is_ok());
             let mut next = self.without_references.begin(&batch.lane);
@@ -130,7 +137,7 @@ impl OverwriteSink {
     }
 
     /// Prepares the step that writes the references of the objects in `page`.
-    fn step_to_add_references(&self, lane: &Lane, page: Page) -> Result<OverwriteStep> {
+    fn prepare_write_of_page_references(&self, lane: &Lane, page: Page) -> Result<OverwriteStep> {
         let mut batch = self.references.begin(lane);
         self.references.append(&mut batch, &page)?;
         Ok(OverwriteStep::References(page, batch))
@@ -147,7 +154,7 @@ impl OverwriteSink {
 
 /// Adds the result of a later step to the batch's result `sum`, which has so far counted the objects of that step as
 /// accepted.
-fn add_step_outcome(sum: &mut Applied, later: Applied) {
+fn add_write_outcome_to_batch_result(sum: &mut Applied, later: Applied) {
     let receipt = &mut sum.receipt;
     let conflicts = later.receipt.conflicts;
     receipt.accepted = receipt.accepted.saturating_sub(later.receipt.rejected);
@@ -190,7 +197,7 @@ impl Sink for OverwriteSink {
             let (applied, next) = match step {
                 OverwriteStep::Whole(whole) => {
                     let mut applied = Box::pin(self.whole.apply(whole)).await?;
-                    let next = self.plan_remaining_steps(whole, page, &mut applied)?;
+                    let next = self.plan_reference_writes_and_retries(whole, page, &mut applied)?;
                     (applied, next)
                 }
                 OverwriteStep::WithoutReferences(part, objects) => {
@@ -201,7 +208,7 @@ impl Sink for OverwriteSink {
                     let written = part.only(|key| !unwritten.contains(key));
                     (
                         applied,
-                        vec![self.step_to_add_references(&batch.lane, written)?],
+                        vec![self.prepare_write_of_page_references(&batch.lane, written)?],
                     )
                 }
                 OverwriteStep::References(part, references) => {
@@ -210,12 +217,17 @@ impl Sink for OverwriteSink {
                     (applied, Vec::new())
                 }
             };
-            batch.done += batch.steps.pop_front().as_ref().map_or(0, progress_of_step) + 1;
+            batch.done += batch
+                .steps
+                .pop_front()
+                .as_ref()
+                .map_or(0, progress_of_one_write)
+                + 1;
             next.into_iter()
                 .rev()
                 .for_each(|it| batch.steps.push_front(it));
             match &mut batch.applied {
-                Some(sum) => add_step_outcome(sum, applied),
+                Some(sum) => add_write_outcome_to_batch_result(sum, applied),
                 None => batch.applied = Some(applied),
             }
         }
@@ -224,7 +236,7 @@ impl Sink for OverwriteSink {
     }
 
     fn done(batch: &OverwriteBatch) -> usize {
-        batch.done + batch.steps.front().map_or(0, progress_of_step)
+        batch.done + batch.steps.front().map_or(0, progress_of_one_write)
     }
 
     fn barrier(&self) -> Result<()> {
@@ -233,7 +245,7 @@ impl Sink for OverwriteSink {
 }
 
 /// How much of a step's batch is written, in the unit in which `Sink::done` reports progress.
-fn progress_of_step(step: &OverwriteStep) -> usize {
+fn progress_of_one_write(step: &OverwriteStep) -> usize {
     match step {
         OverwriteStep::Whole(batch) | OverwriteStep::WithoutReferences(_, batch) => {
             ConflictSink::done(batch)

@@ -14,8 +14,8 @@ use crate::commands::live::identity::{Guard, Marks, check_address, identify_acti
 use crate::commands::live::indexes::open_mender;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::receiver::conflicts::content_hashes::{Content, ContentHasher};
-use crate::commands::receiver::conflicts::lookup::ExistingObjects;
+use crate::commands::receiver::conflicts::content_hashes::{ContentHasher, HashedContent};
+use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::commands::receiver::writing::direct_batch::write_page_with_retries;
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
@@ -30,7 +30,7 @@ use crate::sync::Mutex;
 use crate::weaviate::{Collection, ReferenceSink, Role};
 
 /// The record of the overwritten objects of one collection that still lack their references.
-const PENDING_REFERENCES: JobRecord<FilePerCollection, Vec<(Key, Content)>> = JobRecord {
+const PENDING_REFERENCES: JobRecord<FilePerCollection, Vec<(Key, HashedContent)>> = JobRecord {
     file: FilePerCollection::Topic("references"),
     encoding: Encoding::SORTED_JSON,
     on_restart: OnRestart::Dropped,
@@ -42,7 +42,7 @@ const PENDING_REFERENCES: JobRecord<FilePerCollection, Vec<(Key, Content)>> = Jo
 pub(super) struct PendingReferences {
     folder: Arc<JobFolder>,
     collection: CollectionName,
-    objects: Mutex<BTreeMap<Key, Content>>,
+    objects: Mutex<BTreeMap<Key, HashedContent>>,
 }
 
 impl PendingReferences {
@@ -57,7 +57,7 @@ impl PendingReferences {
     }
 
     /// Records the references of more objects as pending. The record is durable on return.
-    pub fn add(&self, more: impl IntoIterator<Item = (Key, Content)>) -> Result<()> {
+    pub fn add(&self, more: impl IntoIterator<Item = (Key, HashedContent)>) -> Result<()> {
         let mut objects = self.objects.lock();
         objects.extend(more);
         self.save(&objects)
@@ -72,7 +72,7 @@ impl PendingReferences {
         }
     }
 
-    fn save(&self, objects: &BTreeMap<Key, Content>) -> Result<()> {
+    fn save(&self, objects: &BTreeMap<Key, HashedContent>) -> Result<()> {
         let file = PENDING_REFERENCES.in_folder(&self.folder, self.collection.as_str());
         file.save(&Vec::from_iter(objects.clone()))
     }
@@ -94,7 +94,7 @@ pub(in crate::commands) async fn add_pending_references(
             continue;
         }
         let client = server.new_client(Role::Target)?;
-        let policy = session.first_contact_policy();
+        let policy = session.retry_policy_for_first_server_contact();
         check_address(session, &state, &client)?;
         ServerHandle::new(&policy, &client).meta().await?;
         let found = ServerHandle::new(&policy, &client).collection(&name);
@@ -145,12 +145,12 @@ async fn write_recorded_references(
     live: &Handle,
     folder: &Arc<JobFolder>,
     guard: Arc<Guard>,
-    ours: BTreeMap<Key, Content>,
+    ours: BTreeMap<Key, HashedContent>,
 ) -> Result<usize> {
     let client = &live.client;
     let mender = open_mender(client, folder, &live.definition)?;
     let hasher = ContentHasher::with_separate_reference_lists(&live.definition)?;
-    let existing = Arc::new(ExistingObjects::new(
+    let existing = Arc::new(TargetObjectReader::new(
         live.clone(),
         hasher,
         false,
@@ -180,7 +180,7 @@ async fn write_recorded_references(
 
 /// Presents recorded references as objects that have only their reference properties, so that a reference sink can
 /// write them.
-struct ReferenceLists(BTreeMap<Key, Content>);
+struct ReferenceLists(BTreeMap<Key, HashedContent>);
 
 impl Walk for ReferenceLists {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {

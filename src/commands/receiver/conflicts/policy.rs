@@ -28,7 +28,7 @@ const WOULD_LOSE_PROPERTY: &str = "it is kept, because it would lose the value o
 
 /// What a merge does with an object that exists in the target, or that existed there and was deleted during the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Decision {
+pub(super) enum ConflictDecision {
     /// The existing object equals the source's, so nothing is written.
     AlreadyEqual,
     /// The existing object counts as written by this job, so only its references are written.
@@ -45,19 +45,21 @@ pub(super) enum Decision {
     DeferToSecondPass,
 }
 
-impl Decision {
+impl ConflictDecision {
     /// True if the object is rejected because it lacks references and differs in nothing else. A merge with
     /// `--on-conflict overwrite` would add these references.
-    pub fn lacks_only_references(self) -> bool {
-        self == Decision::Reject(LACKS_REFERENCES)
+    pub fn is_rejection_for_missing_references(self) -> bool {
+        self == ConflictDecision::Reject(LACKS_REFERENCES)
     }
 
     /// True if the current pass must not write the object, because it is kept, rejected or deferred to the second pass.
     /// False for an object that is already equal.
-    pub fn leaves_object_untouched(self) -> bool {
+    pub fn is_kept_rejected_or_deferred(self) -> bool {
         matches!(
             self,
-            Decision::Keep | Decision::Reject(_) | Decision::DeferToSecondPass
+            ConflictDecision::Keep
+                | ConflictDecision::Reject(_)
+                | ConflictDecision::DeferToSecondPass
         )
     }
 }
@@ -84,14 +86,14 @@ pub(super) struct ConflictFacts {
 
 /// Decides what a merge does with one existing object, from the conflict policy, the comparison with the source
 /// (`found`) and the object's history. `None` if the job must stop because of `--on-conflict fail`.
-pub(super) fn decide_by_policy(
+pub(super) fn apply_conflict_policy_to_object(
     policy: ConflictPolicy,
     found: ContentMatch,
     past: ConflictFacts,
-) -> Option<Decision> {
+) -> Option<ConflictDecision> {
     let keeps = match policy {
-        _ if found == ContentMatch::Equal => return Some(Decision::AlreadyEqual),
-        _ if past.is_own => return Some(Decision::Adopt),
+        _ if found == ContentMatch::Equal => return Some(ConflictDecision::AlreadyEqual),
+        _ if past.is_own => return Some(ConflictDecision::Adopt),
         _ if past.is_protected => true,
         ConflictPolicy::Overwrite => false,
         ConflictPolicy::Skip => true,
@@ -102,12 +104,12 @@ pub(super) fn decide_by_policy(
     // Only a write after the user's confirmation is known to come from an application.
     let may_be_unfinished = past.is_left_unlinked || !past.is_protected;
     Some(match (keeps, found) {
-        (true, _) if is_intact && may_be_unfinished => Decision::Reject(LACKS_REFERENCES),
-        (true, _) if past.is_left_unlinked => Decision::Reject(CHANGED_WITHOUT_REFERENCES),
-        (true, _) => Decision::Keep,
-        (false, ContentMatch::LacksReferences) => Decision::AddReferences,
-        (false, _) if past.has_other_values => Decision::Reject(WOULD_LOSE_PROPERTY),
-        (false, _) => Decision::Overwrite,
+        (true, _) if is_intact && may_be_unfinished => ConflictDecision::Reject(LACKS_REFERENCES),
+        (true, _) if past.is_left_unlinked => ConflictDecision::Reject(CHANGED_WITHOUT_REFERENCES),
+        (true, _) => ConflictDecision::Keep,
+        (false, ContentMatch::LacksReferences) => ConflictDecision::AddReferences,
+        (false, _) if past.has_other_values => ConflictDecision::Reject(WOULD_LOSE_PROPERTY),
+        (false, _) => ConflictDecision::Overwrite,
     })
 }
 
@@ -119,45 +121,55 @@ mod tests {
 
     #[test]
     fn each_policy_decides_by_the_past_of_the_object() {
-        let lacks = Decision::Reject(LACKS_REFERENCES);
-        let loses = Decision::Reject(WOULD_LOSE_PROPERTY);
+        let lacks = ConflictDecision::Reject(LACKS_REFERENCES);
+        let loses = ConflictDecision::Reject(WOULD_LOSE_PROPERTY);
         for (policy, found, words, expected) in [
-            (Fail, Equal, "values", Some(Decision::AlreadyEqual)),
+            (Fail, Equal, "values", Some(ConflictDecision::AlreadyEqual)),
             (Fail, Different, "", None),
-            (Fail, LacksReferences, "own", Some(Decision::Adopt)),
-            (Skip, Different, "older", Some(Decision::Keep)),
+            (Fail, LacksReferences, "own", Some(ConflictDecision::Adopt)),
+            (Skip, Different, "older", Some(ConflictDecision::Keep)),
             (Skip, LacksReferences, "", Some(lacks)),
-            (Skip, LacksReferences, "values", Some(Decision::Keep)),
+            (
+                Skip,
+                LacksReferences,
+                "values",
+                Some(ConflictDecision::Keep),
+            ),
             (Skip, LacksReferences, "unlinked", Some(lacks)),
-            (Newer, Different, "values", Some(Decision::Keep)),
-            (Newer, Different, "older", Some(Decision::Overwrite)),
+            (Newer, Different, "values", Some(ConflictDecision::Keep)),
+            (Newer, Different, "older", Some(ConflictDecision::Overwrite)),
             (Newer, Different, "older values", Some(loses)),
             (
                 Newer,
                 Different,
                 "unlinked",
-                Some(Decision::Reject(CHANGED_WITHOUT_REFERENCES)),
+                Some(ConflictDecision::Reject(CHANGED_WITHOUT_REFERENCES)),
             ),
             (Newer, LacksReferences, "", Some(lacks)),
             (
                 Newer,
                 LacksReferences,
                 "older values",
-                Some(Decision::AddReferences),
+                Some(ConflictDecision::AddReferences),
             ),
-            (Overwrite, Different, "", Some(Decision::Overwrite)),
-            (Overwrite, Different, "protected", Some(Decision::Keep)),
+            (Overwrite, Different, "", Some(ConflictDecision::Overwrite)),
+            (
+                Overwrite,
+                Different,
+                "protected",
+                Some(ConflictDecision::Keep),
+            ),
             (
                 Overwrite,
                 LacksReferences,
                 "unlinked",
-                Some(Decision::AddReferences),
+                Some(ConflictDecision::AddReferences),
             ),
             (
                 Overwrite,
                 LacksReferences,
                 "protected",
-                Some(Decision::Keep),
+                Some(ConflictDecision::Keep),
             ),
             (
                 Overwrite,
@@ -174,7 +186,7 @@ mod tests {
                 has_other_values: words.contains("values"),
             };
             assert_eq!(
-                decide_by_policy(policy, found, past),
+                apply_conflict_policy_to_object(policy, found, past),
                 expected,
                 "{policy:?} {found:?} {words}"
             );

@@ -10,7 +10,7 @@ use crate::commands::live::indexes::{
     keys_of_misses,
 };
 use crate::commands::receiver::Target;
-use crate::commands::receiver::plan::time_to_live::Expiry;
+use crate::commands::receiver::plan::time_to_live::TimeToLiveRule;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::Verdict;
@@ -27,13 +27,13 @@ const MAX_NAMED_OBJECTS: usize = 3;
 /// and what could not be checked.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Findability {
-    pub unfindable: Unfindable,
+pub(super) struct SearchCheckResult {
+    pub unfindable: UnfindableObjects,
     /// The number of objects that searches missed at first, and find after they were indexed again.
     pub mended: u64,
     /// The number of objects that the server had acknowledged but did not have, and that the job has written again.
     pub lost: u64,
-    pub absent: AbsentObjects,
+    pub absent: ObjectsMissingFromTarget,
     /// The number of objects that a graph index does not lead to, however often they are inserted. That is the limited
     /// recall of such an index, and does not lower the verdict.
     pub cut_off: u64,
@@ -52,15 +52,15 @@ pub(super) struct Findability {
 
 /// The number of objects that are stored in the target but that some search does not find, with a few examples.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Unfindable {
+pub(super) struct UnfindableObjects {
     count: u64,
     first: Vec<String>,
 }
 
-impl Unfindable {
+impl UnfindableObjects {
     /// Counts the objects that searches have missed, and keeps the first few as examples, each with the index that
     /// missed it.
-    pub fn add(&mut self, misses: &[Miss]) {
+    pub fn count_misses_and_keep_examples(&mut self, misses: &[Miss]) {
         self.count += keys_of_misses(misses).len() as u64;
         let named = misses
             .iter()
@@ -73,14 +73,14 @@ impl Unfindable {
 /// The number of objects that are missing from the target although the job has written or found them, and that the job
 /// has not written again, with a few examples.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(in crate::commands) struct AbsentObjects {
+pub(in crate::commands) struct ObjectsMissingFromTarget {
     pub count: u64,
     pub first: Vec<String>,
 }
 
-impl AbsentObjects {
+impl ObjectsMissingFromTarget {
     /// Counts the objects with these keys as missing from the target, and keeps the first few as examples.
-    pub(in crate::commands::receiver) fn add(&mut self, keys: &[Key]) {
+    pub(in crate::commands::receiver) fn count_keys_and_keep_examples(&mut self, keys: &[Key]) {
         self.count += keys.len() as u64;
         let named = keys
             .iter()
@@ -91,12 +91,12 @@ impl AbsentObjects {
 
 impl Target<'_> {
     /// The objects that the search check has found missing from the target, and that the job has not written again.
-    pub fn absent_objects(&self) -> Result<AbsentObjects> {
-        Ok(self.read_findability()?.absent)
+    pub fn objects_recorded_as_missing(&self) -> Result<ObjectsMissingFromTarget> {
+        Ok(self.read_search_check_result()?.absent)
     }
 
     /// Reads the result of the target's search check from the job's state. The result is empty if nothing is recorded.
-    pub(super) fn read_findability(&self) -> Result<Findability> {
+    pub(super) fn read_search_check_result(&self) -> Result<SearchCheckResult> {
         let text = FINDABILITY
             .of_member(self.member)
             .of(&self.folder.state()?)?;
@@ -110,8 +110,8 @@ impl Target<'_> {
     }
 
     /// Saves the result of the target's search check in the job's state, if it has changed.
-    pub(super) fn record_findability(&self, found: &Findability) -> Result<()> {
-        if *found != self.read_findability()? {
+    pub(super) fn save_search_check_result(&self, found: &SearchCheckResult) -> Result<()> {
+        if *found != self.read_search_check_result()? {
             let note = FINDABILITY.of_member(self.member);
             let text = serde_json::json!(found).to_string();
             self.folder.update_state(|state| note.set(state, &text))?;
@@ -121,17 +121,17 @@ impl Target<'_> {
 
     /// False if, by the recorded search check, applications would miss objects of the target in their searches, or
     /// vectors still wait to be indexed.
-    pub fn is_searchable(&self) -> Result<bool> {
-        let is_queued = self.read_findability()?.queued.is_some();
+    pub fn has_passed_search_check(&self) -> Result<bool> {
+        let is_queued = self.read_search_check_result()?.queued.is_some();
         Ok(!is_queued && self.search_verdict_with_notes(&mut Vec::new())? == Verdict::Complete)
     }
 
     /// The report's remarks on expected effects that do not lower the verdict: that the lifetimes of expiring objects
     /// start again, and that `--skip-references` has left references out.
-    pub fn remarks_for_report(&self) -> Result<Vec<String>> {
+    pub fn notes_on_expiry_and_skipped_references(&self) -> Result<Vec<String>> {
         let references = "cross-references were left out because of --skip-references";
         let references = self.rules.skip_references.then_some(references);
-        let all = Expiry::lifetime_restart_note(&self.definition)?
+        let all = TimeToLiveRule::note_that_writing_restarts_lifetimes(&self.definition)?
             .into_iter()
             .chain(references);
         Ok(all.map(str::to_owned).collect())
@@ -140,7 +140,7 @@ impl Target<'_> {
     /// Returns the target's verdict as far as the search check decides it: different if stored objects cannot be found,
     /// and incomplete if searches fail. Adds a sentence for each finding to `notes`.
     pub fn search_verdict_with_notes(&self, notes: &mut Vec<String>) -> Result<Verdict> {
-        let found = self.read_findability()?;
+        let found = self.read_search_check_result()?;
         let mut verdict = Verdict::Complete;
         let check = format!(
             "`elysiactl col check {} --url {}`",
@@ -150,7 +150,7 @@ impl Target<'_> {
         if !found.gaps.failures.is_empty() {
             verdict = Verdict::Incomplete;
         }
-        if let Unfindable {
+        if let UnfindableObjects {
             count: count @ 1..,
             first,
         } = found.unfindable

@@ -54,7 +54,7 @@ pub(super) struct SearchProgress<'a> {
 
 impl<'a> SearchProgress<'a> {
     /// Creates an empty search progress that is never saved to the job's folder.
-    pub fn never_saved(target: &'a Target<'a>) -> Self {
+    pub fn new_without_saving(target: &'a Target<'a>) -> Self {
         SearchProgress {
             server: None,
             found: BTreeMap::new(),
@@ -68,7 +68,7 @@ impl<'a> SearchProgress<'a> {
     /// Loads the saved progress of a search check over `total` objects. The progress is empty if there are few objects,
     /// if no record can be read, or if the server may have restarted since the record was saved.
     pub async fn open(target: &'a Target<'a>, total: u64) -> Result<Self> {
-        let mut searched = SearchProgress::never_saved(target);
+        let mut searched = SearchProgress::new_without_saving(target);
         if total <= MIN_OBJECTS_BETWEEN_SAVES {
             return Ok(searched);
         }
@@ -89,7 +89,10 @@ impl<'a> SearchProgress<'a> {
 
     /// For each of these tenants, the key up to which searches have found all written objects. A tenant without
     /// progress has no entry.
-    pub fn last_found_keys(&self, tenants: &BTreeSet<Tenant>) -> BTreeMap<Tenant, Key> {
+    pub fn last_found_key_of_each_tenant(
+        &self,
+        tenants: &BTreeSet<Tenant>,
+    ) -> BTreeMap<Tenant, Key> {
         let last = |it: &Tenant| Some((it.clone(), self.found.get(it)?.clone()));
         tenants.iter().filter_map(last).collect()
     }

@@ -18,7 +18,7 @@ use crate::commands::live::indexes::{
 };
 use crate::commands::live::tenants::paused;
 use crate::commands::receiver::Target;
-use crate::commands::receiver::indexes::findability::Findability;
+use crate::commands::receiver::indexes::findability::SearchCheckResult;
 use crate::commands::receiver::indexes::search_progress::SearchProgress;
 use crate::commands::receiver::indexes::state::RecentWrites;
 use crate::commands::session::Running;
@@ -83,9 +83,11 @@ impl Target<'_> {
                 Some(RecentWrites { keys: None, .. }) => return Ok(()),
                 Some(RecentWrites { tenants, keys }) => (Some(tenants), keys),
             };
-            let mut stage = self.open_index_stage(writer, keys.as_deref()).await?;
+            let mut stage = self
+                .prepare_make_searchable_stage(writer, keys.as_deref())
+                .await?;
             if keys.is_none() {
-                stage.result = Findability::default();
+                stage.result = SearchCheckResult::default();
                 let end_pause = || {
                     Box::pin(paused::activate_paused_tenants(
                         &self.folder,
@@ -99,9 +101,9 @@ impl Target<'_> {
                     .policy
                     .run("activate tenants", end_pause)
                     .await?;
-                Box::pin(stage.load_total_and_progress()).await?;
+                Box::pin(stage.count_keys_and_load_search_progress()).await?;
             }
-            for mut window in self.tenant_windows().await? {
+            for mut window in self.divide_tenants_into_activation_windows().await? {
                 window.retain(|it| {
                     *it == Tenant::NONE || only.as_ref().is_none_or(|only| only.contains(it))
                 });
@@ -109,13 +111,13 @@ impl Target<'_> {
                     let tenants = window.iter().cloned().collect();
                     self.with_tenants_active(
                         &window,
-                        Box::pin(stage.check_and_repair_tenants(&tenants)),
+                        Box::pin(stage.check_and_repair_indexes_of_tenants(&tenants)),
                     )
                     .await?;
                 }
             }
             stage.searched.save()?;
-            stage.record_result()?;
+            stage.save_findings_in_job_state()?;
             self.indexing.mender.forget_outages()?;
             *self.indexing.recent.lock() = Some(RecentWrites::default());
             Ok(())
@@ -130,19 +132,19 @@ impl Target<'_> {
         tenants: &'s BTreeSet<Tenant>,
     ) -> Running<'s, ()> {
         Box::pin(async move {
-            let mut stage = self.open_index_stage(writer, None).await?;
-            stage.check_and_repair_tenants(tenants).await?;
-            stage.record_result()
+            let mut stage = self.prepare_make_searchable_stage(writer, None).await?;
+            stage.check_and_repair_indexes_of_tenants(tenants).await?;
+            stage.save_findings_in_job_state()
         })
     }
 
     /// Checks that the target is still the job's collection, and prepares a run of the stage `MakeSearchable` with its
     /// current schema. If `recent` is given, that run checks only these keys.
-    async fn open_index_stage<'s>(
+    async fn prepare_make_searchable_stage<'s>(
         &'s self,
         writer: &'s dyn IndexStageJob,
         recent: Option<&'s Versions>,
-    ) -> Result<IndexStage<'s>> {
+    ) -> Result<MakeSearchableStage<'s>> {
         let policy = self.session.context().policy;
         let look = async || {
             let (same, definition) = tokio::join!(self.guard.check(), self.fetch_current_schema());
@@ -155,10 +157,10 @@ impl Target<'_> {
             // The writes of applications may be blocked by now, so the check ignores the rate limit.
             check.live.rate.lift();
         }
-        Ok(IndexStage {
+        Ok(MakeSearchableStage {
             check,
-            result: self.read_findability()?,
-            searched: SearchProgress::never_saved(self),
+            result: self.read_search_check_result()?,
+            searched: SearchProgress::new_without_saving(self),
             done: 0,
             total: None,
             refilled: 0,
@@ -171,14 +173,14 @@ impl Target<'_> {
 
 /// One run of the stage `MakeSearchable` for one target: it searches for the written objects, repairs the indexes and
 /// collects the findings.
-struct IndexStage<'a> {
+struct MakeSearchableStage<'a> {
     target: &'a Target<'a>,
     writer: &'a dyn IndexStageJob,
     /// If set, the keys that were written since the stage last ran. Only these are checked, and not all written
     /// objects.
     recent: Option<&'a Versions>,
     check: IndexCheck<'a>,
-    result: Findability,
+    result: SearchCheckResult,
     searched: SearchProgress<'a>,
     /// The number of written objects in the tenants that are already checked.
     done: u64,
@@ -188,10 +190,10 @@ struct IndexStage<'a> {
     refilled: u64,
 }
 
-impl<'a> IndexStage<'a> {
+impl<'a> MakeSearchableStage<'a> {
     /// If the job must search for its objects, counts them and loads how far an earlier attempt has come with the
     /// search.
-    async fn load_total_and_progress(&mut self) -> Result<()> {
+    async fn count_keys_and_load_search_progress(&mut self) -> Result<()> {
         if self.target.needs_search_check()? {
             let total = self.keys_to_check().await?.count().await?;
             self.searched = SearchProgress::open(self.target, total).await?;
@@ -202,14 +204,18 @@ impl<'a> IndexStage<'a> {
 
     /// Makes the written objects of these active tenants searchable. Resolves the doubts and waits for the indexing
     /// queues; then searches and repairs in rounds, until a round repairs nothing or the rounds stop converging.
-    async fn check_and_repair_tenants(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    async fn check_and_repair_indexes_of_tenants(
+        &mut self,
+        tenants: &BTreeSet<Tenant>,
+    ) -> Result<()> {
         let target = self.target;
         let mender = &self.target.indexing.mender;
         let mut doubted = mender.doubted();
         doubted.retain(|key| tenants.contains(&key.tenant));
         if !doubted.is_empty() {
             self.searched.reset_for_tenants(tenants)?;
-            self.prepare_for_reindexing(&doubted).await?;
+            self.record_writes_and_activate_referred_tenants(&doubted)
+                .await?;
             Box::pin(self.check.repair_interrupted_writes(mender, &doubted)).await?;
         }
         if SKIPS_INDEX_WAIT.of(&target.folder.state()?)? == Some(true) {
@@ -225,7 +231,7 @@ impl<'a> IndexStage<'a> {
         }
         if self.recent.is_none() {
             // In a later run of the stage, writes may be blocked, and the job only repeats those of applications.
-            self.check.note_unsettled_writes();
+            self.check.mark_indexes_as_unsettled();
         }
         let before = self.result.clone();
         let progress = &target.session.policy.progress;
@@ -240,14 +246,16 @@ impl<'a> IndexStage<'a> {
             self.result.unfindable.clone_from(&before.unfindable);
             (self.result.cut_off, self.done) = (before.cut_off, done);
             self.result.absent.clone_from(&before.absent);
-            self.check.forget_reachable_ids();
+            self.check.clear_cache_of_reachable_ids();
             let mut is_changed = Box::pin(self.reindex_unreachable_objects(tenants)).await?;
             if target.needs_search_check()? {
-                is_changed |= Box::pin(self.search_for_all_and_repair(tenants, round == 0)).await?;
+                is_changed |=
+                    Box::pin(self.search_for_written_objects_and_repair(tenants, round == 0))
+                        .await?;
             }
             let is_stable = self.result.mended == mended;
-            let is_last =
-                is_stable || !rounds.is_another_round_worthwhile(self.result.mended - mended);
+            let is_last = is_stable
+                || !rounds.record_round_and_decide_to_continue(self.result.mended - mended);
             if is_last {
                 is_changed |= Box::pin(self.train_quantizers(tenants)).await?;
             }
@@ -261,7 +269,7 @@ impl<'a> IndexStage<'a> {
                     .insert(UNSTABLE_INDEX_MESSAGE.to_owned());
             } else if is_last && !is_stable {
                 let note = format!("after each repair, other objects are {UNREACHED_BY_SEARCH}");
-                self.check.note_gap(note);
+                self.check.add_note_on_what_was_not_checked(note);
             }
             // A crash of the server between a change and its flush may undo the change.
             let may_be_undone = is_stable && is_changed && progress.retries() > retries;
@@ -283,19 +291,19 @@ impl<'a> IndexStage<'a> {
             return Ok(false);
         };
         let source = self.writer.source_training_state()?;
-        let is_created = target.is_created_and_unreleased()?;
+        let is_created = target.is_created_by_job_and_not_handed_over()?;
         let Some(source) = source.filter(|_| is_created) else {
             return Ok(false);
         };
         let outcome = trainer
-            .train(&source, Some(tenants), FillProgress::Wholly)
+            .train_tenants_that_are_due(&source, Some(tenants), FillProgress::Wholly)
             .await?;
         outcome
             .notes
             .into_iter()
-            .for_each(|it| self.check.note_gap(it));
+            .for_each(|it| self.check.add_note_on_what_was_not_checked(it));
         if outcome.is_changed {
-            self.check.announce_again();
+            self.check.mark_stage_as_not_announced();
         }
         Ok(outcome.is_changed)
     }
@@ -318,7 +326,7 @@ impl<'a> IndexStage<'a> {
         let mut outages = look().await?;
         let mut mended = 0;
         loop {
-            let is_flushed = check.drain_queue_and_flush(tenants).await?;
+            let is_flushed = check.await_indexing_queue_and_flush(tenants).await?;
             let now = look().await?;
             if std::mem::replace(&mut outages, now) != now {
                 continue;
@@ -344,7 +352,7 @@ impl<'a> IndexStage<'a> {
              for a copy), only the missing ones would be",
             target.name
         )));
-        let mut keys = KeysInTenants::new(self.keys_to_check().await?, tenants);
+        let mut keys = WrittenKeysToSearchFor::new(self.keys_to_check().await?, tenants);
         loop {
             let mut some = Vec::new();
             while some.len() < OBJECTS_PER_REINDEX_GROUP
@@ -358,7 +366,7 @@ impl<'a> IndexStage<'a> {
             policy
                 .run("check the collection", || target.guard.check())
                 .await?;
-            if target.rules.merge || !target.is_created_and_unreleased()? {
+            if target.rules.merge || !target.is_created_by_job_and_not_handed_over()? {
                 // Objects that the job has found equal stay untouched.
                 some = Box::pin(
                     self.check
@@ -366,9 +374,10 @@ impl<'a> IndexStage<'a> {
                 )
                 .await?;
             }
-            self.prepare_for_reindexing(&some).await?;
+            self.record_writes_and_activate_referred_tenants(&some)
+                .await?;
             self.check
-                .index_again(&target.indexing.mender, &some)
+                .reindex_objects_without_checking(&target.indexing.mender, &some)
                 .await?;
         }
     }
@@ -384,27 +393,27 @@ impl<'a> IndexStage<'a> {
     /// Prepares for indexing these objects again, which rewrites them with their references: records the writes,
     /// activates their tenants in the referenced collections, and tells the job. Those tenants stay active until others
     /// must be activated in their place.
-    async fn prepare_for_reindexing(&self, keys: &[Key]) -> Result<()> {
+    async fn record_writes_and_activate_referred_tenants(&self, keys: &[Key]) -> Result<()> {
         self.target.inactive.record_intended_writes(keys)?;
         let tenants = Vec::from_iter(keys.iter().map(|it| it.tenant.clone()));
         self.target
-            .activate_tenants_in(&self.target.referred, &tenants)
+            .activate_tenants_in_collections(&self.target.referred, &tenants)
             .await?;
         self.writer.before_reindexing(keys).await
     }
 
     /// True if the job has created the target collection, and nothing shows that applications use it.
-    async fn is_unused_by_applications(&self) -> Result<bool> {
+    async fn is_target_unused_by_applications(&self) -> Result<bool> {
         let target = self.target;
         let server = self.check.live.server();
         Ok(self.writer.is_only_writer()
-            && target.is_created_and_unreleased()?
+            && target.is_created_by_job_and_not_handed_over()?
             && !server.is_behind_alias(&target.name).await?)
     }
 
     /// Searches once for every written object of these tenants that has not been found yet, and repairs those that are
     /// missed. `is_first` is true in the first round. Returns true if any object needed a repair.
-    async fn search_for_all_and_repair(
+    async fn search_for_written_objects_and_repair(
         &mut self,
         tenants: &BTreeSet<Tenant>,
         is_first: bool,
@@ -417,24 +426,26 @@ impl<'a> IndexStage<'a> {
                 .run("check gRPC", || target.confirm_grpc_reaches_same_server())
                 .await?;
         }
-        let mut keys = KeysInTenants::new(written, tenants);
+        let mut keys = WrittenKeysToSearchFor::new(written, tenants);
         let mut is_changed = false;
-        keys.found = self.searched.last_found_keys(tenants);
+        keys.found = self.searched.last_found_key_of_each_tenant(tenants);
         self.check.set_progress(
-            self.done + keys.count_found_earlier(written).await?,
+            self.done + keys.count_keys_found_by_earlier_search(written).await?,
             self.total,
         );
         loop {
             let check = &self.check;
             let searched = &mut self.searched;
             let mut on_found = |keys: &[Key]| {
-                let gaps = check.gaps();
+                let gaps = check.notes_on_what_was_not_checked();
                 if is_changed || !gaps.failures.is_empty() || !gaps.refusals.is_empty() {
                     return Ok(());
                 }
                 searched.add_found_keys(keys, gaps.notes)
             };
-            let Some(found) = Box::pin(check.next_findings(&mut keys, &mut on_found)).await? else {
+            let Some(found) =
+                Box::pin(check.check_next_portion_of_keys(&mut keys, &mut on_found)).await?
+            else {
                 break;
             };
             self.searched.reset_for_tenants(tenants)?;
@@ -453,15 +464,18 @@ impl<'a> IndexStage<'a> {
         let mut is_changed = false;
         let mut keys = mender.indexed_again(tenants);
         for attempt in 0..MAX_MENDS {
-            let mut misses = check.find_unreachable_objects(&keys).await?;
+            let mut misses = check.find_objects_unreachable_in_graphs(&keys).await?;
             misses.retain(|it| attempt == 0 || it.is_worth_rewriting_again());
             keys = keys_of_misses(&misses);
             if keys.is_empty() {
                 break;
             }
             self.searched.reset_for_tenants(tenants)?;
-            self.prepare_for_reindexing(&keys).await?;
-            check.index_again(mender, &keys).await?;
+            self.record_writes_and_activate_referred_tenants(&keys)
+                .await?;
+            check
+                .reindex_objects_without_checking(mender, &keys)
+                .await?;
             check.wait_for_indexing_queue(tenants).await?;
             is_changed = true;
         }
@@ -477,7 +491,9 @@ impl<'a> IndexStage<'a> {
         let check = &self.check;
         let mender = &self.target.indexing.mender;
         let policy = target.session.context().policy;
-        let mut misses = check.confirm_misses(found.misses, Duration::ZERO).await?;
+        let mut misses = check
+            .confirm_misses_by_searching_again(found.misses, Duration::ZERO)
+            .await?;
         let holes = |misses: &[Miss]| misses.iter().filter(|it| !it.is_cut_off).count();
         let holes_before = holes(&misses);
         let missed = keys_of_misses(&misses);
@@ -496,28 +512,39 @@ impl<'a> IndexStage<'a> {
                 .iter()
                 .any(|it| !it.is_cut_off && !matches!(it.index, Index::Geo(_)));
             if !(has_holes && check.has_unchecked_replicas()) {
-                let mut cut_off = check.find_unreachable_objects(&around).await?;
+                let mut cut_off = check.find_objects_unreachable_in_graphs(&around).await?;
                 cut_off.retain(|it| is_first || it.is_worth_rewriting_again());
                 around = keys_of_misses(&cut_off);
             }
-            self.prepare_for_reindexing(&missed).await?;
-            self.prepare_for_reindexing(&around).await?;
-            check.index_again(mender, &around).await?;
+            self.record_writes_and_activate_referred_tenants(&missed)
+                .await?;
+            self.record_writes_and_activate_referred_tenants(&around)
+                .await?;
+            check
+                .reindex_objects_without_checking(mender, &around)
+                .await?;
             misses = check.reindex_until_found(mender, misses, is_first).await?;
         }
         let mut cut_off: Vec<Miss> = misses.extract_if(.., |it| it.is_cut_off).collect();
         let is_open = !(misses.is_empty() && lost.is_empty());
-        let may_write = is_open && !target.rules.merge && self.is_unused_by_applications().await?;
+        let may_write =
+            is_open && !target.rules.merge && self.is_target_unused_by_applications().await?;
         if !(may_write && target.server_may_have_restarted().await?) {
             // Another program may have deleted the missing objects.
-            target.open_absent_keys()?.set(&lost, Version::Uncertain)?;
-            self.result.absent.add(&std::mem::take(&mut lost));
+            target
+                .open_key_file_of_missing_objects()?
+                .set(&lost, Version::Uncertain)?;
+            self.result
+                .absent
+                .count_keys_and_keep_examples(&std::mem::take(&mut lost));
         }
         if may_write && !(misses.is_empty() && lost.is_empty()) {
             self.result.lost += lost.len() as u64;
             lost.extend(keys_of_misses(&misses));
             lost.sort();
-            misses = self.delete_and_write_again(&lost, &misses).await?;
+            misses = self
+                .delete_unfindable_and_write_from_source(&lost, &misses)
+                .await?;
         }
         cut_off.extend(misses.extract_if(.., |it| it.is_cut_off));
         let duplicates = cut_off.iter().map(|it| it.duplicates);
@@ -529,13 +556,19 @@ impl<'a> IndexStage<'a> {
             .len()
             .saturating_sub(keys_of_misses(&misses).len() + cut_off)
             as u64;
-        self.result.unfindable.add(&misses);
+        self.result
+            .unfindable
+            .count_misses_and_keep_examples(&misses);
         Ok(())
     }
 
     /// Deletes the `stuck` objects, which searches still miss after a repair, unless the API key may not delete. Then
     /// writes all of `keys` again from the source. Returns what searches miss afterwards.
-    async fn delete_and_write_again(&self, keys: &[Key], stuck: &[Miss]) -> Result<Vec<Miss>> {
+    async fn delete_unfindable_and_write_from_source(
+        &self,
+        keys: &[Key],
+        stuck: &[Miss],
+    ) -> Result<Vec<Miss>> {
         let target = self.target;
         let stuck = keys_of_misses(stuck);
         if target.guard.knows_any(&mut stuck.iter()) {
@@ -552,21 +585,23 @@ impl<'a> IndexStage<'a> {
             }
         }
         self.writer.write_again_from_source(keys).await?;
-        self.check.note_unsettled_writes();
-        self.check.search_again(keys).await
+        self.check.mark_indexes_as_unsettled();
+        self.check.await_indexing_and_search_again(keys).await
     }
 
     /// Saves the findings of this run of the stage in the job's state, with the notes on what could not be checked.
-    fn record_result(mut self) -> Result<()> {
-        self.result.gaps.add(self.check.gaps());
+    fn save_findings_in_job_state(mut self) -> Result<()> {
+        self.result
+            .gaps
+            .add(self.check.notes_on_what_was_not_checked());
         self.result.gaps.notes.append(&mut self.searched.notes);
         self.result.unmended = self.target.indexing.mender.unmended();
-        self.target.record_findability(&self.result)
+        self.target.save_search_check_result(&self.result)
     }
 }
 
 /// A stream of the written keys that belong to some tenants, without those that searches have already found.
-struct KeysInTenants<'a> {
+struct WrittenKeysToSearchFor<'a> {
     keys: VersionReader<'a>,
     tenants: &'a BTreeSet<Tenant>,
     /// For each tenant, the last key that searches have already found. The stream skips the keys up to and including
@@ -576,7 +611,7 @@ struct KeysInTenants<'a> {
     seen: u64,
 }
 
-impl<'a> KeysInTenants<'a> {
+impl<'a> WrittenKeysToSearchFor<'a> {
     fn new(all: &'a Versions, tenants: &'a BTreeSet<Tenant>) -> Self {
         let end_of = |tenant: &Tenant| Key::of(ObjectId::MAX).in_tenant(tenant);
         // The first tenant's name without its last letter sorts shortly before that name.
@@ -586,7 +621,7 @@ impl<'a> KeysInTenants<'a> {
             end_of(&Tenant::named(letters.as_str()))
         });
         let keys = all.between(before, tenants.last().map(end_of));
-        KeysInTenants {
+        WrittenKeysToSearchFor {
             found: BTreeMap::new(),
             seen: 0,
             keys,
@@ -594,24 +629,24 @@ impl<'a> KeysInTenants<'a> {
         }
     }
 
-    fn was_found_earlier(&self, key: &Key) -> bool {
+    fn was_found_by_earlier_search(&self, key: &Key) -> bool {
         self.found.get(&key.tenant).is_some_and(|last| key <= last)
     }
 
     /// Counts the keys of the tenants that the stream skips, because searches have already found their objects.
-    async fn count_found_earlier(&self, all: &Versions) -> Result<u64> {
-        let mut keys = KeysInTenants::new(all, self.tenants);
+    async fn count_keys_found_by_earlier_search(&self, all: &Versions) -> Result<u64> {
+        let mut keys = WrittenKeysToSearchFor::new(all, self.tenants);
         let mut count = 0;
         if self.tenants.iter().any(|it| self.found.contains_key(it)) {
             while let Some((key, ())) = keys.next().await? {
-                count += u64::from(self.was_found_earlier(&key));
+                count += u64::from(self.was_found_by_earlier_search(&key));
             }
         }
         Ok(count)
     }
 }
 
-impl KeyStream for KeysInTenants<'_> {
+impl KeyStream for WrittenKeysToSearchFor<'_> {
     type Value = ();
     type Error = Error;
 
@@ -619,7 +654,7 @@ impl KeyStream for KeysInTenants<'_> {
         while let Some((key, _)) = self.keys.next().await? {
             let is_wanted = self.tenants.contains(&key.tenant);
             self.seen += u64::from(is_wanted);
-            if is_wanted && !self.was_found_earlier(&key) {
+            if is_wanted && !self.was_found_by_earlier_search(&key) {
                 return Ok(Some((key, ())));
             }
         }

@@ -61,29 +61,31 @@ impl IndexingState {
 impl Target<'_> {
     /// True if the job has created the target collection, or has recorded that it is about to, and has not yet handed
     /// it over to the user.
-    pub(in crate::commands::receiver) fn is_created_and_unreleased(&self) -> Result<bool> {
+    pub(in crate::commands::receiver) fn is_created_by_job_and_not_handed_over(
+        &self,
+    ) -> Result<bool> {
         Ok(
-            CreatedCollection::creation_obligation(&self.folder.obligations()?, &self.name)
+            CreatedCollection::find_record_of_creation(&self.folder.obligations()?, &self.name)
                 .is_some(),
         )
     }
 
     /// Opens a file in the job's folder that holds a set of this target's object keys; `name` is the file's extension.
     /// After a power failure, or on another machine, the file may lack some keys.
-    pub fn keys(&self, name: &str) -> Result<Versions> {
+    pub fn open_key_file(&self, name: &str) -> Result<Versions> {
         Versions::open(&self.folder.versions_path(self.member)?.with_extension(name))
     }
 
     /// Opens the job's file of object keys with the extension `name` for this target, and empties it.
     pub fn open_emptied_key_file(&self, name: &str) -> Result<Versions> {
-        let keys = self.keys(name)?;
+        let keys = self.open_key_file(name)?;
         keys.clear().map(|()| keys)
     }
 
     /// Opens the job's file with the keys of the objects that the search check has found missing from the target, and
     /// that were not written again.
-    pub fn open_absent_keys(&self) -> Result<Versions> {
-        self.keys("absent")
+    pub fn open_key_file_of_missing_objects(&self) -> Result<Versions> {
+        self.open_key_file("absent")
     }
 
     /// Records that these objects are about to be written outside the passes, and discards the saved progress of the
@@ -108,16 +110,17 @@ impl Target<'_> {
     }
 
     /// True once the stage `MakeSearchable` has run for this target in this attempt of the job.
-    pub fn has_run_index_stage(&self) -> bool {
+    pub fn has_run_make_searchable_in_this_attempt(&self) -> bool {
         self.indexing.recent.lock().is_some()
     }
 
     /// True if this attempt has yet to check that searches find the objects which were written before it. That is
     /// necessary after a resume, after the job has replaced an unfinished one, and with `--verify`.
-    pub fn must_check_earlier_writes(&self) -> Result<bool> {
+    pub fn must_still_search_for_earlier_writes(&self) -> Result<bool> {
         let state = self.folder.state()?;
         let is_later = RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state);
-        Ok((is_later || stage::WANTED.is_in(&state)) && !self.has_run_index_stage())
+        Ok((is_later || stage::WANTED.is_in(&state))
+            && !self.has_run_make_searchable_in_this_attempt())
     }
 
     /// True if the job has a rate limit. It may then pause for so long that the server can restart without a request
@@ -139,10 +142,10 @@ impl Target<'_> {
 
     /// True if the job has been out of touch with the server: between two attempts, unless the indexes were checked
     /// since, or through a retried request or a node's outage in this attempt.
-    fn was_interrupted(&self) -> Result<bool> {
+    fn was_job_out_of_touch_with_server(&self) -> Result<bool> {
         let state = self.folder.state()?;
         Ok((RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state))
-            && !self.has_run_index_stage()
+            && !self.has_run_make_searchable_in_this_attempt()
             || self.session.policy.progress.retries() > 0
             || self.indexing.mender.outages() > Some(0))
     }
@@ -151,7 +154,7 @@ impl Target<'_> {
     /// with it, or has a rate limit and the server's uptime does not rule out a restart. False means only that the job
     /// has seen no sign of one; without a rate limit the server is not asked.
     pub(super) async fn server_may_have_restarted(&self) -> Result<bool> {
-        Ok(self.was_interrupted()?
+        Ok(self.was_job_out_of_touch_with_server()?
             || match self.indexing.uptime.get() {
                 Some(then @ Some(_)) => {
                     self.session.server_handle(&self.client).uptime().await? != *then
@@ -164,7 +167,7 @@ impl Target<'_> {
     /// asks for it. Besides interruptions and rate limits, the causes are a merge, which may meet gaps that others have
     /// left, and further replicas, which may restart unnoticed.
     pub(super) fn needs_search_check(&self) -> Result<bool> {
-        Ok(self.was_interrupted()?
+        Ok(self.was_job_out_of_touch_with_server()?
             || self.is_rate_limited()
             || stage::WANTED.is_in(&self.folder.state()?)
             || self.rules.merge

@@ -7,7 +7,9 @@
 use std::collections::BTreeMap;
 
 use crate::archive::Training;
-use crate::commands::live::indexes::{EarlyTraining, SourceTraining, Trainer, TrainingSink};
+use crate::commands::live::indexes::{
+    CompressionTrainer, SourceTraining, TrainingDuringWrites, TrainingSink,
+};
 use crate::commands::live::tenants::paused;
 use crate::commands::live::tenants::sink::ActivatingSink;
 use crate::commands::receiver::Target;
@@ -20,7 +22,7 @@ use crate::weaviate::Quantizers;
 /// How far the training state of a source's quantizers (vector compression) applies to the target of a restore or a
 /// copy.
 #[derive(Clone, Copy)]
-pub(in crate::commands) enum TrainingLikeness {
+pub(in crate::commands) enum QuantizerLikenessToSource {
     /// The target has the same quantizers as the source, and gets all its objects.
     Same,
     /// The target has the same quantizers as the source but gets only some of its objects, which may be too few to
@@ -31,13 +33,13 @@ pub(in crate::commands) enum TrainingLikeness {
     Other,
 }
 
-impl TrainingLikeness {
+impl QuantizerLikenessToSource {
     /// Reduces the training state of the source's quantizers to the part that applies to the target.
-    pub fn adapt_source_training(self, source: Training) -> Training {
+    pub fn part_of_source_training_that_applies(self, source: Training) -> Training {
         match self {
-            TrainingLikeness::Same => source,
-            TrainingLikeness::Selection => source.of_selection(),
-            TrainingLikeness::Other => Training::default(),
+            QuantizerLikenessToSource::Same => source,
+            QuantizerLikenessToSource::Selection => source.of_selection(),
+            QuantizerLikenessToSource::Other => Training::default(),
         }
     }
 }
@@ -45,24 +47,24 @@ impl TrainingLikeness {
 impl Target<'_> {
     /// Compares the target's quantizers with those in the source's schema, to tell how far the source's training state
     /// applies. `is_selection` is true if the job writes only some of the source's objects.
-    pub fn training_likeness_to_source(
+    pub fn compare_quantizers_with_source(
         &self,
         source: &Definition,
         is_selection: bool,
-    ) -> Result<TrainingLikeness> {
+    ) -> Result<QuantizerLikenessToSource> {
         let both = Quantizers::of(source)?.zip(Quantizers::of(&self.definition)?);
         let is_alike = both.is_some_and(|(theirs, ours)| ours.are_like(&theirs));
         Ok(match (is_alike, is_selection) {
-            (true, false) => TrainingLikeness::Same,
-            (true, true) => TrainingLikeness::Selection,
-            (false, _) => TrainingLikeness::Other,
+            (true, false) => QuantizerLikenessToSource::Same,
+            (true, true) => QuantizerLikenessToSource::Selection,
+            (false, _) => QuantizerLikenessToSource::Other,
         })
     }
 
     /// Builds the trainer for the target's quantizers (vector compression). `None` if the target, whose schema on the
     /// server is `made`, has nothing to train.
-    pub fn quantizer_trainer(&self, made: &Definition) -> Result<Option<Trainer>> {
-        Ok(Quantizers::of(made)?.map(|quantizers| Trainer {
+    pub fn quantizer_trainer(&self, made: &Definition) -> Result<Option<CompressionTrainer>> {
+        Ok(Quantizers::of(made)?.map(|quantizers| CompressionTrainer {
             session: self.session.clone(),
             live: self.collection_handle(made),
             folder: self.folder.clone(),
@@ -75,7 +77,7 @@ impl Target<'_> {
     /// Wraps the sink of the first pass so that it activates tenants as they are needed and, in a collection that the
     /// job has created, has the quantizers trained while objects are written. `totals` has the final number of objects
     /// of each tenant, where that is known.
-    pub fn wrap_sink_with_training<K: Sink>(
+    pub fn wrap_sink_to_train_and_activate_tenants<K: Sink>(
         &self,
         sink: K,
         job: &Job,
@@ -85,15 +87,17 @@ impl Target<'_> {
     ) -> Result<ActivatingSink<TrainingSink<K>>> {
         self.discard_saved_search_progress()?;
         // The other processes of a partitioned job would not wait.
-        let may_train =
-            self.is_created_and_unreleased()? && !self.inactive.is_share_of_partitioned_job();
+        let may_train = self.is_created_by_job_and_not_handed_over()?
+            && !self.inactive.is_share_of_partitioned_job();
         let mut early = None;
         if let Some(trainer) = self.quantizer_trainer(made)?.filter(|_| may_train) {
             let totals = BTreeMap::from_iter(totals.iter().cloned());
             // The journal may have been lost during a training.
             let has_begun = self.may_have_received_batches(job)
                 || !paused::paused_tenants(&self.folder, &self.name)?.is_empty();
-            early = Some(EarlyTraining::new(trainer, source, totals, has_begun)?);
+            early = Some(TrainingDuringWrites::new(
+                trainer, source, totals, has_begun,
+            )?);
         }
         let sink = TrainingSink::new(sink, early);
         Ok(ActivatingSink::new(sink, &self.inactive, &[]))

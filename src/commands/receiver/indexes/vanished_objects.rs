@@ -11,7 +11,7 @@ use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::Fields;
 use crate::commands::receiver::Target;
-use crate::commands::receiver::indexes::findability::AbsentObjects;
+use crate::commands::receiver::indexes::findability::ObjectsMissingFromTarget;
 use crate::error::Result;
 use crate::model::{Definition, Key, ObjectId, Tenant};
 
@@ -26,11 +26,11 @@ impl Target<'_> {
         made: &Definition,
         written: &Versions,
     ) -> Result<()> {
-        let absent = self.open_absent_keys()?;
-        if self.absent_objects()?.count == 0 {
+        let absent = self.open_key_file_of_missing_objects()?;
+        if self.objects_recorded_as_missing()?.count == 0 {
             absent.clear()?;
         }
-        for window in self.tenant_windows().await? {
+        for window in self.divide_tenants_into_activation_windows().await? {
             let list = async {
                 for tenant in &window {
                     self.record_missing_objects_of_tenant(made, tenant, written, &absent)
@@ -40,22 +40,22 @@ impl Target<'_> {
             };
             self.with_tenants_active(&window, Box::pin(list)).await?;
         }
-        let mut result = self.read_findability()?;
-        let mut found = AbsentObjects::default();
+        let mut result = self.read_search_check_result()?;
+        let mut found = ObjectsMissingFromTarget::default();
         let mut keys = absent.between(None, None);
         while let Some((key, _)) = keys.next().await? {
-            found.add(&[key]);
+            found.count_keys_and_keep_examples(&[key]);
         }
         if found.count > result.absent.count {
             result.absent = found;
         }
-        self.record_findability(&result)
+        self.save_search_check_result(&result)
     }
 
     /// Adds the keys of the objects that were recorded as missing from the target to `keys`. A comparison with the
     /// source leaves these objects out, because the job reports them already.
     pub async fn add_missing_object_keys_to(&self, keys: &mut BTreeSet<Key>) -> Result<()> {
-        let absent = self.open_absent_keys()?;
+        let absent = self.open_key_file_of_missing_objects()?;
         let mut recorded = absent.between(None, None);
         while let Some((key, _)) = recorded.next().await? {
             keys.insert(key);

@@ -13,7 +13,7 @@ use crate::commands::live::permissions::{self, Step};
 use crate::commands::live::tenants::presence::visible_tenants;
 use crate::commands::receiver::plan::curl_command::curl_put_command;
 use crate::commands::receiver::plan::missing_modules::find_missing_modules;
-use crate::commands::receiver::{Caution, TargetPlan, Wording, incompatible_error};
+use crate::commands::receiver::{Caution, RestoreOrCopyWording, TargetPlan, incompatible_error};
 use crate::commands::session::Session;
 use crate::commands::session::question::{Question, Risk};
 use crate::count::{counted, some_of};
@@ -44,7 +44,7 @@ impl TargetPlan {
         session: &Session,
         is_new: bool,
     ) -> Result<()> {
-        self.check_unsupported_settings(session)?;
+        self.refuse_unsupported_settings_unless_forced(session)?;
         self.check_reserved_property_names(is_new)?;
         if !is_new {
             return Ok(());
@@ -66,7 +66,8 @@ impl TargetPlan {
             let hint = format!("enable the module on the server, or {without}");
             return Err(incompatible_error(lacking.message, hint).advising(&[option]));
         }
-        if let Some((nodes, error)) = too_few_nodes_error(session, &self.client, definition).await?
+        if let Some((nodes, error)) =
+            error_if_fewer_nodes_than_replicas(session, &self.client, definition).await?
         {
             return Err(error
                 .with_nothing_written()
@@ -109,7 +110,7 @@ impl TargetPlan {
 
     /// Adds a caution to the plan that names the inactive tenants of collection `name` that the job will activate for a
     /// while. Refuses the job if such a tenant is offloaded, or if the API key may not activate tenants.
-    async fn plan_tenant_activation(
+    async fn plan_activation_of_inactive_tenants(
         &mut self,
         session: &Session,
         name: &CollectionName,
@@ -153,7 +154,7 @@ impl TargetPlan {
 /// Checks whether the cluster has fewer nodes than the replication factor of the schema. If so, returns the number of
 /// nodes and the error that refuses the job. Returns `None` also if the API key may not list the nodes; the server then
 /// decides.
-pub(in crate::commands) async fn too_few_nodes_error(
+pub(in crate::commands) async fn error_if_fewer_nodes_than_replicas(
     session: &Session,
     client: &Client,
     definition: &Definition,
@@ -179,7 +180,7 @@ pub(in crate::commands) async fn too_few_nodes_error(
 /// Finds the inactive tenants that the job must activate, in the existing collections that it writes to or refers to,
 /// and adds cautions about them to the plan of each target. Also warns if references to objects that are not selected
 /// will be refused. Fails if a needed tenant cannot be activated.
-pub(in crate::commands) async fn plan_tenant_activations(
+pub(in crate::commands) async fn plan_tenant_activation_for_all_targets(
     session: &Session,
     group: Vec<&mut TargetPlan>,
 ) -> Result<()> {
@@ -201,7 +202,9 @@ pub(in crate::commands) async fn plan_tenant_activations(
         }
         needed.insert(target.name.clone());
         for name in &needed - &created {
-            let planned = target.plan_tenant_activation(session, &name).await;
+            let planned = target
+                .plan_activation_of_inactive_tenants(session, &name)
+                .await;
             planned.map_err(|error| error.of_member(target.member))?;
         }
     }
@@ -211,7 +214,7 @@ pub(in crate::commands) async fn plan_tenant_activations(
 /// Finds the first reference property of the schema that the server would refuse, because the collection that it points
 /// to is missing, or has tenants while the referring one has none. Returns the name of that collection and a message.
 /// `others` are the collections that are created at the same time, which count as existing.
-pub(in crate::commands) async fn find_invalid_reference(
+pub(in crate::commands) async fn find_reference_property_server_refuses(
     session: &Session,
     client: &Client,
     definition: &Definition,
@@ -241,7 +244,7 @@ pub(in crate::commands) async fn find_invalid_reference(
 
 /// Refuses the job if one of its target collections has a reference property that the server would not accept, for
 /// example because it points to a collection that neither exists nor is created by the job.
-pub(in crate::commands) async fn check_referenced_collections(
+pub(in crate::commands) async fn check_reference_properties_of_targets(
     session: &Session,
     group: &[&TargetPlan],
 ) -> Result<()> {
@@ -250,9 +253,9 @@ pub(in crate::commands) async fn check_referenced_collections(
         let client = &target.client;
         let definition = &target.fitted.definition;
         if let Some((other, why)) =
-            find_invalid_reference(session, client, definition, &all).await?
+            find_reference_property_server_refuses(session, client, definition, &all).await?
         {
-            let Wording {
+            let RestoreOrCopyWording {
                 verb,
                 how_to_add_collection: together,
                 ..

@@ -11,7 +11,7 @@ use crate::commands::receiver::conflicts::{
 };
 use crate::commands::receiver::plan::server_compatibility::describe_unsupported_settings;
 use crate::commands::receiver::schema::merge_compatibility::{
-    MissingProperties, describe_tolerated_differences,
+    MissingProperties, describe_schema_differences_merge_allows,
 };
 use crate::count::{counted, grouped};
 use crate::error::Result;
@@ -24,7 +24,7 @@ const NAME_IS_ALIAS_TEXT: &str = "no, but an alias has this name";
 
 impl TargetPlan {
     /// Adds lines to the displayed plan that name the target's server and say whether the collection exists there.
-    pub fn describe_server_and_existence(&self, plan: &mut Plan) {
+    pub fn add_server_and_existence_to_plan(&self, plan: &mut Plan) {
         plan.server(self.client.address(), &self.version);
         match self.current_collection {
             Collection::Alias(_) => plan.typed("exists", NAME_IS_ALIAS_TEXT, false),
@@ -34,7 +34,7 @@ impl TargetPlan {
 
     /// Adds lines about the target's schema to the displayed plan: a summary, the user's changes, the settings that the
     /// server does not support, and how the collection to merge into differs.
-    pub fn describe_schema(&self, plan: &mut Plan) {
+    pub fn add_schema_lines_to_plan(&self, plan: &mut Plan) {
         let wanted = &self.wanted;
         let fitted = &self.fitted;
         let rules = self.rules;
@@ -59,10 +59,11 @@ impl TargetPlan {
             } else {
                 "missing properties"
             };
-            plan.field(field, missing.describe());
+            plan.field(field, missing.describe_names_and_types());
         }
         if let Some(found) = self.schema_to_merge_into()
-            && let Ok(Some(settings)) = describe_tolerated_differences(&fitted.definition, found)
+            && let Ok(Some(settings)) =
+                describe_schema_differences_merge_allows(&fitted.definition, found)
         {
             plan.field("settings kept", settings);
         }
@@ -98,7 +99,7 @@ pub(in crate::commands) struct ConflictCounts {
 
 impl ConflictCounts {
     /// Fails with the same error as the real job if existing objects differ and the job has `--on-conflict fail`.
-    pub fn refuse_if_conflicts_must_fail(&self, target: &TargetPlan) -> Result<()> {
+    pub fn refuse_differences_if_on_conflict_fail(&self, target: &TargetPlan) -> Result<()> {
         let name = &target.name;
         let rules = target.rules;
         if self.different > 0 && rules.on_conflict == ConflictPolicy::Fail {
@@ -109,7 +110,7 @@ impl ConflictCounts {
 
     /// The numbers of different, equal and new objects as a line of the plan, which also says what the conflict
     /// `policy` does with the different ones.
-    pub fn describe(&self, policy: ConflictPolicy) -> String {
+    pub fn describe_counts_for_plan(&self, policy: ConflictPolicy) -> String {
         format!(
             "different: {}{}; equal: {}; new: {}",
             counted(self.different, "existing object"),

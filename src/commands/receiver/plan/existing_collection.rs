@@ -15,7 +15,7 @@ use crate::commands::live::identity::{
 use crate::commands::live::obligations;
 use crate::commands::receiver::schema::merge_compatibility::check_schemas_can_merge;
 use crate::commands::receiver::target::created_collection::{
-    has_only_active_tenants, hint_for_replaced_collection, identify_target,
+    check_collection_is_still_job_target, has_only_active_tenants, hint_for_replaced_collection,
 };
 use crate::commands::receiver::{CreatedCollection, TargetPlan};
 use crate::commands::session::Session;
@@ -30,7 +30,7 @@ use crate::weaviate::Collection;
 
 impl TargetPlan {
     /// A handle for reading the existing target collection on its server. `found` is the schema that it has there.
-    pub fn collection_handle(&self, session: &Session, found: &Definition) -> Handle {
+    pub fn handle_for_existing_collection(&self, session: &Session, found: &Definition) -> Handle {
         Handle::new(session, &self.client, &self.name, found)
     }
 
@@ -44,7 +44,11 @@ impl TargetPlan {
     /// Refuses the job before anything is written if the target's name belongs to an alias, to an existing collection
     /// without a merge, or to a collection that cannot be merged into. `own` is the unfinished job that this command
     /// continues or starts over, which does not count as another writer.
-    pub async fn check_writable(&self, session: &Session, own: Option<&JobId>) -> Result<()> {
+    pub async fn check_target_is_new_or_mergeable(
+        &self,
+        session: &Session,
+        own: Option<&JobId>,
+    ) -> Result<()> {
         let name = &self.name;
         let words = self.rules.words;
         match &self.current_collection {
@@ -109,7 +113,7 @@ impl TargetPlan {
         for state in unfinished_writers(session, &self.client, name, own).await? {
             let job = &state.job;
             let source = &state.spec.identity.source;
-            if !self.was_created_by_job(session, job)? {
+            if !self.was_collection_created_by_job(session, job)? {
                 let warning = format!(
                     "job {job} is unfinished and merges `{source}` into `{name}`, too; \
                      objects that both jobs write may end up in either version"
@@ -141,7 +145,7 @@ impl TargetPlan {
         own: Option<&JobId>,
     ) -> Result<Option<State>> {
         for state in unfinished_writers(session, &self.client, &self.name, own).await? {
-            if self.was_created_by_job(session, &state.job)? {
+            if self.was_collection_created_by_job(session, &state.job)? {
                 return Ok(Some(state));
             }
         }
@@ -149,14 +153,14 @@ impl TargetPlan {
     }
 
     /// True if the obligations of `job` record that it created the target collection, or was about to.
-    fn was_created_by_job(&self, session: &Session, job: &JobId) -> Result<bool> {
+    fn was_collection_created_by_job(&self, session: &Session, job: &JobId) -> Result<bool> {
         let owed = session.state.obligations_of(job)?;
-        Ok(CreatedCollection::creation_obligation(&owed, &self.name).is_some())
+        Ok(CreatedCollection::find_record_of_creation(&owed, &self.name).is_some())
     }
 
     /// True if the target collection exists and may hold objects that a merge could overwrite. A collection with
     /// tenants is assumed to hold some, without a count.
-    pub async fn may_hold_objects(&self, session: &Session) -> Result<bool> {
+    pub async fn collection_may_hold_objects(&self, session: &Session) -> Result<bool> {
         let Collection::Found(definition) = &self.current_collection else {
             return Ok(false);
         };
@@ -179,7 +183,7 @@ impl TargetPlan {
         };
         let marks = Marks::read(&earlier.folder, &earlier.state, &self.name)?;
         match self
-            .compare_with_recorded_identity(session, &earlier.folder, &marks)
+            .decide_if_collection_is_still_the_same(session, &earlier.folder, &marks)
             .await?
         {
             same if is_vouched_for_at_job_address(session, &earlier.state, &self.client, &same) => {
@@ -194,7 +198,7 @@ impl TargetPlan {
     /// Decides whether the target collection is still the one that an unfinished job has recorded in its `marks`. For a
     /// merge, except in a dry run, this may activate a few inactive tenants for a moment. If the marks are then still
     /// not conclusive, the age of the objects decides, and outdated witnesses are removed from the job's `folder`.
-    async fn compare_with_recorded_identity(
+    async fn decide_if_collection_is_still_the_same(
         &self,
         session: &Session,
         folder: &JobFolder,
@@ -218,7 +222,7 @@ impl TargetPlan {
         }
         let was_empty = matches!(doubt, IdentityDoubt::NoMarks(_))
             && is_at_job_address(&folder.state()?, client);
-        let live = self.collection_handle(session, found);
+        let live = self.handle_for_existing_collection(session, found);
         let read_age = || Box::pin(age_of_collection(client, name, folder, true));
         let is_same = match policy.run("check the collection", read_age).await? {
             CollectionAge::OlderThanJob => true,
@@ -266,19 +270,20 @@ impl TargetPlan {
                 return Ok(Fate::Continues);
             }
             Collection::Alias(_) => {
-                self.check_writable(session, Some(&state.job)).await?;
+                self.check_target_is_new_or_mergeable(session, Some(&state.job))
+                    .await?;
                 return Ok(Fate::Continues);
             }
         };
         let policy = session.context().policy;
         let is_claimed =
-            CreatedCollection::creation_obligation(&folder.obligations()?, name).is_some();
+            CreatedCollection::find_record_of_creation(&folder.obligations()?, name).is_some();
 
         let is_own = is_claimed || state.spec.identity.kind == JobKind::Copy;
         let same = if is_own && marks.left.is_some() {
-            identify_target(session, client, name, &marks, folder).await?
+            check_collection_is_still_job_target(session, client, name, &marks, folder).await?
         } else {
-            self.compare_with_recorded_identity(session, folder, &marks)
+            self.decide_if_collection_is_still_the_same(session, folder, &marks)
                 .await?
         };
 
@@ -332,7 +337,8 @@ impl TargetPlan {
             // The job has finished this collection, and does not write to it any more.
             Resumption::PlanAgain if !is_claimed && marks.left.is_some() => Ok(Fate::Continues),
             Resumption::PlanAgain if !is_claimed => {
-                self.check_writable(session, Some(&state.job)).await?;
+                self.check_target_is_new_or_mergeable(session, Some(&state.job))
+                    .await?;
                 Ok(Fate::Continues)
             }
             Resumption::PlanAgain => {

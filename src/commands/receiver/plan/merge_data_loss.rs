@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use crate::commands::listing::pages::Pages;
-use crate::commands::receiver::conflicts::content_hashes::{Content, ContentHasher};
-use crate::commands::receiver::conflicts::lookup::ExistingObjects;
+use crate::commands::receiver::conflicts::content_hashes::{ContentHasher, HashedContent};
+use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::commands::receiver::schema::computed_vectors;
 use crate::commands::receiver::schema::computed_vectors::vector_names;
 use crate::commands::receiver::target::creation::PreparedCollection;
@@ -52,7 +52,7 @@ impl TargetRules {
 
     /// The properties of the existing collection (`found`) that the job does not write, and that a comparison therefore
     /// ignores. An existing object that is equal in everything else keeps its values for them.
-    pub fn properties_not_written(
+    pub fn target_properties_job_does_not_write(
         &self,
         wanted: &Definition,
         found: &Definition,
@@ -66,7 +66,7 @@ impl TargetPlan {
     /// Adds cautions to the plan that say which vectors and references existing objects lose when the merge overwrites
     /// them. Each entry of `lacking` is the name of a vector that the source lacks, and a phrase for the objects that
     /// lack it.
-    pub async fn warn_of_data_lost_by_overwriting(
+    pub async fn add_cautions_for_data_lost_by_overwrite(
         &mut self,
         session: &Session,
         lacking: Vec<(String, String)>,
@@ -88,12 +88,12 @@ impl TargetPlan {
             lost.push("references, because of --skip-references".to_owned());
         }
         for (vector, of) in lacking.iter().filter(|it| !computed.contains(&it.0)) {
-            let vectors = computed_vectors::describe_vectors(vector);
+            let vectors = computed_vectors::plural_vector_name_for_message(vector);
             lost.push(format!(
                 "{vectors}, if they have any, because {origin} has none for {of}"
             ));
         }
-        if !lost.is_empty() && self.may_hold_objects(session).await? {
+        if !lost.is_empty() && self.collection_may_hold_objects(session).await? {
             let name = &self.name;
             for what in lost {
                 let text = format!(
@@ -111,7 +111,7 @@ impl TargetPlan {
     ///
     /// `source` lists the keys that the job writes. It is `None` if they are not known in advance, and then any
     /// possible loss is refused. Inactive tenants are not read; there the merge keeps and reports such objects.
-    pub async fn check_partial_merge_erases_nothing(
+    pub async fn check_merge_keeps_unselected_properties(
         &self,
         session: &Session,
         source: Option<impl Source>,
@@ -135,17 +135,17 @@ impl TargetPlan {
             hasher
                 .hidden_vectors
                 .iter()
-                .map(|it| computed_vectors::describe_vectors(it)),
+                .map(|it| computed_vectors::plural_vector_name_for_message(it)),
         );
         if lost.is_empty() {
             return Ok(());
         }
         if let Some(source) = source {
-            let live = self.collection_handle(session, found);
+            let live = self.handle_for_existing_collection(session, found);
             let with_vectors = !hasher.hidden_vectors.is_empty();
             let policy = live.policy.clone();
             let active = BTreeSet::from_iter(live.active_tenants().await?);
-            let existing = ExistingObjects::new(live, hasher, with_vectors, None)?;
+            let existing = TargetObjectReader::new(live, hasher, with_vectors, None)?;
             let mut pages = Pages::of(
                 &policy,
                 "list ids",
@@ -161,11 +161,13 @@ impl TargetPlan {
                 keys.retain(|key| active.contains(&key.tenant));
                 keys.sort();
                 let stored = policy
-                    .run("read objects", || existing.read_target_contents(&keys))
+                    .run("read objects", || {
+                        existing.read_and_hash_target_objects(&keys)
+                    })
                     .await?;
                 if stored
                     .values()
-                    .any(Content::has_values_the_job_does_not_write)
+                    .any(HashedContent::has_values_the_job_does_not_write)
                 {
                     break;
                 }
@@ -186,8 +188,11 @@ impl TargetPlan {
 
 impl Target<'_> {
     /// The properties of the target collection that the job does not write, and that its comparisons therefore ignore.
-    pub fn properties_not_written(&self, made: &PreparedCollection) -> Result<BTreeSet<String>> {
+    pub fn target_properties_job_does_not_write(
+        &self,
+        made: &PreparedCollection,
+    ) -> Result<BTreeSet<String>> {
         self.rules
-            .properties_not_written(&self.definition, &made.definition)
+            .target_properties_job_does_not_write(&self.definition, &made.definition)
     }
 }

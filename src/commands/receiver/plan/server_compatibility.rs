@@ -29,7 +29,9 @@ pub(in crate::commands) fn describe_unsupported_settings(fitted: &Fitted) -> Str
 
 /// A warning that names the properties of type `blobHash`, which stay empty in the target: the server keeps only hashes
 /// of their values, and would hash these again if a client wrote them back. `None` if the schema has no such property.
-pub(in crate::commands) fn blob_hash_warning(definition: &Definition) -> Result<Option<String>> {
+pub(in crate::commands) fn warning_that_blob_hashes_stay_empty(
+    definition: &Definition,
+) -> Result<Option<String>> {
     let hashes = definition
         .properties()?
         .into_iter()
@@ -87,7 +89,10 @@ impl TargetPlan {
 
     /// Refuses the job if the target's schema has settings that the server's version does not support. With
     /// `--force-schema` the settings are dropped with a warning instead, unless that would lose data.
-    pub(super) fn check_unsupported_settings(&self, session: &Session) -> Result<()> {
+    pub(super) fn refuse_unsupported_settings_unless_forced(
+        &self,
+        session: &Session,
+    ) -> Result<()> {
         let fitted = &self.fitted;
         let rules = self.rules;
         let lacks = &fitted.lacks;

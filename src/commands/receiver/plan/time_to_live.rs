@@ -13,7 +13,7 @@ use crate::model::{Definition, Filter, Times};
 use crate::pipe::Selection;
 
 /// The time-to-live rule of a collection, evaluated at one moment: tells which objects had expired by then.
-pub(in crate::commands) struct Expiry<'a> {
+pub(in crate::commands) struct TimeToLiveRule<'a> {
     definition: &'a Definition,
     /// The filter expression that matches expired objects, in the syntax of `--where`.
     expired_filter: String,
@@ -24,10 +24,10 @@ pub(in crate::commands) struct Expiry<'a> {
     pub limit: i64,
 }
 
-impl<'a> Expiry<'a> {
+impl<'a> TimeToLiveRule<'a> {
     /// Evaluates the time-to-live rule of the schema at `time`, in Unix milliseconds by the server's clock. `None` if
     /// the collection has no time to live.
-    pub fn evaluated_at(time: i64, definition: &'a Definition) -> Result<Option<Self>> {
+    pub fn from_schema_at_time(time: i64, definition: &'a Definition) -> Result<Option<Self>> {
         if !definition.has_ttl()? {
             return Ok(None);
         }
@@ -38,7 +38,7 @@ impl<'a> Expiry<'a> {
             .saturating_mul(1_000);
         let limit = Timestamp::from_millisecond(time.saturating_sub(lifetime)).ok();
         let rule = settings["deleteOn"].as_str().zip(limit);
-        Ok(rule.map(|(field, limit)| Expiry {
+        Ok(rule.map(|(field, limit)| TimeToLiveRule {
             definition,
             expired_filter: format!("{field} <= \"{limit}\""),
             field: field.to_owned(),
@@ -48,7 +48,7 @@ impl<'a> Expiry<'a> {
 
     /// The time at which the lifetime of an object with these creation and update `times` started; `None` if lifetimes
     /// count from a date property instead.
-    pub fn lifetime_start(&self, times: Times) -> Option<i64> {
+    pub fn start_of_object_lifetime(&self, times: Times) -> Option<i64> {
         match self.field.as_str() {
             "_creationTimeUnix" => Some(times.created),
             "_lastUpdateTimeUnix" => Some(times.updated),
@@ -57,27 +57,31 @@ impl<'a> Expiry<'a> {
     }
 
     /// Narrows the selection to the objects whose time to live has expired.
-    pub fn select_expired(&self, selection: Selection) -> Result<Selection> {
-        self.add_filter(selection, &self.expired_filter)
+    pub fn narrow_selection_to_expired(&self, selection: Selection) -> Result<Selection> {
+        self.add_filter_to_selection(selection, &self.expired_filter)
     }
 
     /// Narrows the selection to the objects whose time to live had not expired at `time`. The server lists expired
     /// objects until it deletes them, and writing them to a target would give them new lifetimes.
-    pub fn select_unexpired(
+    pub fn narrow_selection_to_unexpired(
         selection: Selection,
         definition: &'a Definition,
         time: i64,
     ) -> Result<Selection> {
-        match Expiry::evaluated_at(time, definition)? {
-            Some(it) => it.add_filter(selection, &format!("not {}", it.expired_filter)),
+        match TimeToLiveRule::from_schema_at_time(time, definition)? {
+            Some(it) => {
+                it.add_filter_to_selection(selection, &format!("not {}", it.expired_filter))
+            }
             None => Ok(selection),
         }
     }
 
     /// The note that the time to live of every written object starts again. `None` unless the `target` schema counts
     /// lifetimes from the creation or update time, which a write resets.
-    pub fn lifetime_restart_note(target: &Definition) -> Result<Option<&'static str>> {
-        let restarts = target.has_ttl()? && !Expiry::counts_from_date_property(target)?;
+    pub fn note_that_writing_restarts_lifetimes(
+        target: &Definition,
+    ) -> Result<Option<&'static str>> {
+        let restarts = target.has_ttl()? && !TimeToLiveRule::counts_from_date_property(target)?;
         Ok(restarts.then_some(
             "the time to live starts again for every written object, because it gets new times",
         ))
@@ -93,20 +97,21 @@ impl<'a> Expiry<'a> {
 
     /// Narrows the selection to the objects that are already expired when they are written to `target` at `time`.
     /// `None` if there can be no such objects, because the target has no time to live that counts from a date property.
-    pub fn select_expired_when_written(
+    pub fn select_objects_expired_on_arrival(
         selection: Selection,
         target: &'a Definition,
         time: i64,
     ) -> Result<Option<Selection>> {
-        if !Expiry::counts_from_date_property(target)? {
+        if !TimeToLiveRule::counts_from_date_property(target)? {
             return Ok(None);
         }
         // The filter fails for a rule that names no date property. The server refuses such a rule itself, and says why.
-        Ok(Expiry::evaluated_at(time, target)?.and_then(|it| it.select_expired(selection).ok()))
+        Ok(TimeToLiveRule::from_schema_at_time(time, target)?
+            .and_then(|it| it.narrow_selection_to_expired(selection).ok()))
     }
 
     /// Adds the filter expression `test` to the selection.
-    fn add_filter(&self, mut selection: Selection, test: &str) -> Result<Selection> {
+    fn add_filter_to_selection(&self, mut selection: Selection, test: &str) -> Result<Selection> {
         selection.filters.push(Filter::new(test, self.definition)?);
         Ok(selection)
     }

@@ -16,7 +16,7 @@ use crate::model::Definition;
 
 /// All names under which an object of the source may carry this vector of the `target` schema. A collection's only
 /// vector, and the vector `default`, may come with or without a name; the empty name stands for none.
-pub(in crate::commands) fn equivalent_vector_names(
+pub(in crate::commands) fn possible_source_names_of_vector(
     target: &Definition,
     vector: &str,
 ) -> Result<Vec<String>> {
@@ -48,7 +48,7 @@ fn vector_name_in_source(
     vector: &str,
 ) -> Result<Option<String>> {
     let names = vector_names(source)?;
-    let mut spellings = equivalent_vector_names(target, vector)?.into_iter();
+    let mut spellings = possible_source_names_of_vector(target, vector)?.into_iter();
     Ok(spellings.find(|name| names.contains(name)))
 }
 
@@ -67,7 +67,7 @@ pub(in crate::commands) fn vectors_missing_in_source(
 }
 
 /// Names the values of a vector in a message: "vectors" for the unnamed vector, and otherwise "vectors" with the name.
-pub(in crate::commands::receiver) fn describe_vectors(vector: &str) -> String {
+pub(in crate::commands::receiver) fn plural_vector_name_for_message(vector: &str) -> String {
     match vector {
         "" => "vectors".to_owned(),
         name => format!("vectors `{name}`"),
@@ -77,7 +77,10 @@ pub(in crate::commands::receiver) fn describe_vectors(vector: &str) -> String {
 impl TargetRules {
     /// The warning that `--skip-references` also loses the vectors that a `ref2vec` module of the `target` schema
     /// computes from the references. `None` without that flag or such a module.
-    pub fn lost_centroids_warning(&self, target: &Definition) -> Result<Option<Caution>> {
+    pub fn warning_that_ref2vec_vectors_are_lost(
+        &self,
+        target: &Definition,
+    ) -> Result<Option<Caution>> {
         let mut all = target.vectorizers()?.into_iter();
         let found = all.find(|(_, module)| self.skip_references && is_ref2vec_module(module));
         Ok(found.map(|(vector, module)| Caution {
@@ -85,7 +88,7 @@ impl TargetRules {
             text: format!(
                 "with --skip-references the objects lose their {}, because `{module}` \
                  computes them from the references; --vectorizer none keeps them",
-                describe_vectors(&vector)
+                plural_vector_name_for_message(&vector)
             ),
         }))
     }
@@ -110,7 +113,7 @@ impl VectorModelChange {
     /// Finds the vectors that the target computes differently from the source. The target's schema is `there` for a
     /// merge into an existing collection, and otherwise `wanted`. The properties of `source` must have their new names
     /// already. `is_edited` is true for an edited archive, in which no vector is known to fit its object's text.
-    pub fn find_all(
+    pub fn find_between_source_and_target(
         source: &Definition,
         wanted: &Definition,
         there: Option<&Definition>,
@@ -120,16 +123,16 @@ impl VectorModelChange {
         let mut all = Vec::new();
         for vector in vector_names(target)? {
             let (Some(new), Some(in_source)) = (
-                Vectorizer::for_vector(target, &vector)?,
+                Vectorizer::find_for_vector_in_schema(target, &vector)?,
                 vector_name_in_source(source, target, &vector)?,
             ) else {
                 continue;
             };
-            let change = match Vectorizer::for_vector(source, &in_source)? {
+            let change = match Vectorizer::find_for_vector_in_schema(source, &in_source)? {
                 Some(old) => {
-                    let inputs = inputs_supplied_by_job(&new, wanted, target)?;
+                    let inputs = written_properties_read_by_vectorizer(&new, wanted, target)?;
                     let change = old.describe_model_change(&new, there.is_some());
-                    match change.or_else(|| old.describe_input_change(&new, inputs)) {
+                    match change.or_else(|| old.describe_change_of_vectorized_text(&new, inputs)) {
                         Some(it) => Some(format!(
                             "the vectorizer changes ({it}), \
                              so searches by text will return wrong objects"
@@ -159,18 +162,18 @@ impl VectorModelChange {
 
     /// The warning that `--revectorize` keeps a vector although a setting of its vectorizer changes, because that
     /// setting does not choose a model, as with a mistyped `model`. `changed` are the vectors whose model does change.
-    fn ineffective_setting_warning(
+    fn warning_that_setting_changes_no_model(
         source: &Definition,
         wanted: &Definition,
         changed: &[VectorModelChange],
     ) -> Result<Option<String>> {
         for new in Vectorizer::all_in_schema(wanted)? {
             if changed.iter().all(|it| it.vector != new.vector)
-                && let Some(old) = Vectorizer::for_vector(source, &new.vector)?
+                && let Some(old) = Vectorizer::find_for_vector_in_schema(source, &new.vector)?
                 && let Some(settings) = new.settings.as_object()
                 && let Some((name, _)) = settings.iter().find(|it| old.settings[it.0] != *it.1)
             {
-                let vectors = describe_vectors(&new.vector);
+                let vectors = plural_vector_name_for_message(&new.vector);
                 return Ok(Some(format!(
                     "the old {vectors} are kept, because `{name}` does not choose a model; \
                      {RECOMPUTE_ALL_HINT}"
@@ -184,7 +187,7 @@ impl VectorModelChange {
     /// vectorizer. `flags` are the flags that the warning recommends for new vectors if the old ones are known to be
     /// outdated.
     pub fn old_vectors_kept_warning(&self, flags: &str) -> Caution {
-        let vectors = describe_vectors(&self.vector);
+        let vectors = plural_vector_name_for_message(&self.vector);
         let text = match &self.change {
             Some(change) => format!(
                 "the old {vectors} are kept although {change}; \
@@ -210,7 +213,7 @@ const RECOMPUTE_ALL_HINT: &str = "add --skip-vectors to compute all vectors agai
 
 /// The properties that a vectorizer of the `target` schema will read from the objects of a job that writes the
 /// properties of the `wanted` schema.
-fn inputs_supplied_by_job(
+fn written_properties_read_by_vectorizer(
     vectorizer: &Vectorizer,
     wanted: &Definition,
     target: &Definition,
@@ -222,7 +225,7 @@ fn inputs_supplied_by_job(
     };
     let mut inputs = &vectorizer.input_properties() & &names(wanted)?;
     // A merge adds the properties that the collection lacks.
-    if let Some(own) = Vectorizer::for_vector(wanted, &vectorizer.vector)? {
+    if let Some(own) = Vectorizer::find_for_vector_in_schema(wanted, &vectorizer.vector)? {
         inputs.extend(&own.input_properties() - &names(target)?);
     }
     Ok(inputs)
@@ -241,7 +244,10 @@ pub(in crate::commands) struct VectorComputation<'a> {
 impl TargetPlan {
     /// Collects the schemas that decide which vectors the target's server will compute. The properties of the `source`
     /// schema must already have the names that the patch gives them.
-    pub fn vector_computation<'a>(&'a self, source: &'a Definition) -> VectorComputation<'a> {
+    pub fn schemas_for_vector_computation<'a>(
+        &'a self,
+        source: &'a Definition,
+    ) -> VectorComputation<'a> {
         VectorComputation {
             source,
             wanted: &self.fitted.definition,
@@ -262,22 +268,24 @@ impl VectorComputation<'_> {
     ///
     /// `computes` is the verb of the sentence. `objects` gets the names that a vector may have, and returns a phrase
     /// for the objects that need it, or `None` if there are none.
-    pub fn describe(
+    pub fn describe_vectors_server_will_compute(
         &self,
         computes: &str,
         objects: impl Fn(&[String]) -> Option<String>,
     ) -> Result<Option<String>> {
         let mut each = Vec::new();
         for new in Vectorizer::all_in_schema(self.target_schema())? {
-            let Some(objects) =
-                objects(&equivalent_vector_names(self.target_schema(), &new.vector)?)
-            else {
+            let Some(objects) = objects(&possible_source_names_of_vector(
+                self.target_schema(),
+                &new.vector,
+            )?) else {
                 continue;
             };
-            let inputs = inputs_supplied_by_job(&new, self.wanted, self.target_schema())?;
-            self.check_skipped_properties_are_not_sent(&new, &inputs)?;
+            let inputs =
+                written_properties_read_by_vectorizer(&new, self.wanted, self.target_schema())?;
+            self.check_skipped_properties_not_vectorized(&new, &inputs)?;
             let module = &new.module;
-            let vectors = describe_vectors(&new.vector);
+            let vectors = plural_vector_name_for_message(&new.vector);
             let mut said = format!("`{module}` {computes} the {vectors} of {objects}");
             if !inputs.is_empty() {
                 said += &format!(" from {}", join_property_names(&inputs));
@@ -295,7 +303,7 @@ impl VectorComputation<'_> {
     /// Refuses a merge in which the vectorizer `new` of the existing collection would send a property to its service
     /// that all vectorizers of the source skip. A new collection needs no such check, because it inherits what is
     /// skipped.
-    fn check_skipped_properties_are_not_sent(
+    fn check_skipped_properties_not_vectorized(
         &self,
         new: &Vectorizer,
         inputs: &BTreeSet<String>,
@@ -306,7 +314,7 @@ impl VectorComputation<'_> {
             return Ok(());
         }
         // A property is allowed if the wanted schema gives it to the same module: the user's patch asks for that.
-        let own = Vectorizer::for_vector(self.wanted, &new.vector)?
+        let own = Vectorizer::find_for_vector_in_schema(self.wanted, &new.vector)?
             .filter(|it| it.has_same_module_as(new));
         let inputs = inputs - &own.map(|it| it.input_properties()).unwrap_or_default();
         let Some(name) = inputs
@@ -334,17 +342,20 @@ impl VectorComputation<'_> {
     /// The lines of the plan for `--revectorize`: which vectors the server computes, or why it computes fewer than the
     /// user may expect. `keeps_vectors` is false with `--skip-vectors`. `objects` gets the names that a vector may
     /// have, and returns a phrase for the objects that need it, or `None` if there are none.
-    pub fn revectorize_cautions(
+    pub fn plan_cautions_for_revectorize_flag(
         &self,
         models: &[VectorModelChange],
         keeps_vectors: bool,
         objects: impl Fn(&[String]) -> Option<String>,
     ) -> Result<Vec<Caution>> {
-        let computed = self.describe("computes", objects)?;
+        let computed = self.describe_vectors_server_will_compute("computes", objects)?;
         let mut idle = None;
         if keeps_vectors {
-            idle =
-                VectorModelChange::ineffective_setting_warning(self.source, self.wanted, models)?;
+            idle = VectorModelChange::warning_that_setting_changes_no_model(
+                self.source,
+                self.wanted,
+                models,
+            )?;
         }
         if Vectorizer::all_in_schema(self.target_schema())?.is_empty() {
             let name = self.target_schema().name()?;

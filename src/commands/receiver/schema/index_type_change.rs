@@ -25,10 +25,10 @@ pub(super) fn settings_kept_for_new_index_type(old: &Value, patch: &Value) -> Op
         ("hnsw" | "flat", "dynamic") => json!({ from: settings }),
         ("dynamic", _) if settings[to].is_object() => settings[to].clone(),
         ("hnsw", "flat") | ("flat", "hnsw") => {
-            let mut kept = pick_settings(settings, &["vectorCacheMaxObjects"]);
+            let mut kept = copy_only_named_settings(settings, &["vectorCacheMaxObjects"]);
             for name in HNSW_AND_FLAT_COMPRESSIONS {
-                if is_feature_enabled(settings, name) {
-                    kept[name] = pick_settings(&settings[name], &["enabled", "bits"]);
+                if is_index_feature_enabled(settings, name) {
+                    kept[name] = copy_only_named_settings(&settings[name], &["enabled", "bits"]);
                 }
             }
             kept
@@ -44,20 +44,20 @@ pub(super) fn settings_kept_for_new_index_type(old: &Value, patch: &Value) -> Op
         kept["distance"] = distance.clone();
     }
     // `multivector` describes the vectors themselves. It is kept, so that a type that cannot hold them is refused.
-    if is_feature_enabled(settings, "multivector") {
+    if is_index_feature_enabled(settings, "multivector") {
         kept["multivector"] = settings["multivector"].clone();
     }
     Some(kept)
 }
 
 /// A copy of the JSON object `settings` with only the members that have these names.
-fn pick_settings(settings: &Value, names: &[&str]) -> Value {
+fn copy_only_named_settings(settings: &Value, names: &[&str]) -> Value {
     let member = |name: &&str| Some(((*name).to_owned(), settings.get(name)?.clone()));
     Value::Object(names.iter().filter_map(member).collect())
 }
 
 /// True if the feature `name`, such as a compression, has `"enabled": true` in the settings of a vector index.
-fn is_feature_enabled(settings: &Value, name: &str) -> bool {
+fn is_index_feature_enabled(settings: &Value, name: &str) -> bool {
     settings[name]["enabled"] == true
 }
 
@@ -67,7 +67,7 @@ pub(super) fn enables_compression(settings: &Value) -> bool {
     let has_one = |part: &Value| {
         COMPRESSIONS
             .iter()
-            .any(|name| is_feature_enabled(part, name))
+            .any(|name| is_index_feature_enabled(part, name))
     };
     parts.into_iter().any(has_one)
 }

@@ -6,7 +6,7 @@
 
 use serde_json::Value;
 
-use crate::commands::receiver::{Target, TargetRules, Wording, incompatible_error};
+use crate::commands::receiver::{RestoreOrCopyWording, Target, TargetRules, incompatible_error};
 use crate::commands::session::Session;
 use crate::error::{AdvisedOption, Error, Kind, Result};
 use crate::event::Event;
@@ -52,18 +52,18 @@ impl MissingProperties {
     }
 
     /// The names and types of the missing properties, as a comma-separated list for a message.
-    pub fn describe(&self) -> String {
-        let each = self.types.iter().map(describe_property);
+    pub fn describe_names_and_types(&self) -> String {
+        let each = self.types.iter().map(describe_property_name_and_type);
         each.collect::<Vec<_>>().join(", ")
     }
 
     /// The JSON bodies of the requests that create the missing properties, in the order of the schema.
-    pub fn request_bodies(&self) -> &[Value] {
+    pub fn bodies_of_add_property_requests(&self) -> &[Value] {
         &self.bodies
     }
 
     /// The schema that `found` becomes once the missing properties are added to it.
-    pub fn added_to_schema(&self, found: &Definition) -> Result<Definition> {
+    pub fn schema_with_these_properties_added(&self, found: &Definition) -> Result<Definition> {
         let mut value = found.value()?;
         let there = value["properties"].as_array().into_iter().flatten();
         let all: Vec<Value> = there.chain(&self.bodies).cloned().collect();
@@ -77,7 +77,7 @@ impl MissingProperties {
 }
 
 /// The name of a property followed by its data type in parentheses, for a message.
-fn describe_property(property: &PropertyType) -> String {
+fn describe_property_name_and_type(property: &PropertyType) -> String {
     format!("`{}` ({})", property.name, property.type_name())
 }
 
@@ -118,7 +118,7 @@ pub(in crate::commands) fn check_schemas_can_merge(
             format!(
                 "collection `{name}` lacks properties of {}: {}",
                 rules.words.origin,
-                additions.describe()
+                additions.describe_names_and_types()
             ),
             format!(
                 "pass --force-schema to add them, or {}",
@@ -126,7 +126,10 @@ pub(in crate::commands) fn check_schemas_can_merge(
             ),
         ));
     }
-    let mut differences = definition_holds(wanted, &additions.added_to_schema(found)?)?;
+    let mut differences = definition_holds(
+        wanted,
+        &additions.schema_with_these_properties_added(found)?,
+    )?;
     differences.retain(|it| !it.is_operational());
     differences
         .retain(|it| !rules.preserves_target_only_properties() || it.added_property().is_none());
@@ -136,13 +139,13 @@ pub(in crate::commands) fn check_schemas_can_merge(
 
 /// Describes the settings in which the collection to merge into differs from the `wanted` schema without preventing the
 /// merge, such as replication or the tuning of an index. The collection keeps these. `None` if there are none.
-pub(in crate::commands::receiver) fn describe_tolerated_differences(
+pub(in crate::commands::receiver) fn describe_schema_differences_merge_allows(
     wanted: &Definition,
     found: &Definition,
 ) -> Result<Option<String>> {
     let mut differences = definition_holds(wanted, found)?;
     differences.retain(SettingDifference::is_operational);
-    Ok((!differences.is_empty()).then(|| summarize_differences(&differences)))
+    Ok((!differences.is_empty()).then(|| describe_first_few_schema_differences(&differences)))
 }
 
 /// Refuses the collection `name` if its schema has `differences` from the source's schema. With `--force-schema` it
@@ -156,7 +159,7 @@ pub(in crate::commands::receiver) fn refuse_schema_differences_unless_forced(
     if differences.is_empty() {
         return Ok(());
     }
-    let list = summarize_differences(differences);
+    let list = describe_first_few_schema_differences(differences);
     let origin = rules.words.origin;
     if rules.force_schema {
         session.warn(&format!(
@@ -187,22 +190,22 @@ pub(in crate::commands::receiver) fn refuse_schema_differences_unless_forced(
 
 /// Lists at most five differences between two schemas for a message, and counts the rest. If there are more, the least
 /// deeply nested ones are shown, because one such as the type of an index explains many inner ones.
-fn summarize_differences(differences: &[SettingDifference]) -> String {
+fn describe_first_few_schema_differences(differences: &[SettingDifference]) -> String {
     const SHOWN: usize = 5;
     let mut sorted = differences.to_vec();
     if sorted.len() <= SHOWN {
-        return join_differences(&sorted);
+        return describe_all_schema_differences(&sorted);
     }
     sorted.sort_by_key(|it| it.path.matches('/').count());
     format!(
         "{}; and {} more",
-        join_differences(&sorted[..SHOWN]),
+        describe_all_schema_differences(&sorted[..SHOWN]),
         sorted.len() - SHOWN
     )
 }
 
 /// All the differences between two schemas, joined with semicolons for a message.
-fn join_differences(differences: &[SettingDifference]) -> String {
+fn describe_all_schema_differences(differences: &[SettingDifference]) -> String {
     let differences: Vec<String> = differences.iter().map(ToString::to_string).collect();
     differences.join("; ")
 }
@@ -210,7 +213,7 @@ fn join_differences(differences: &[SettingDifference]) -> String {
 /// Refuses a merge if only one of the two schemas has multi-tenancy. Objects with a tenant need a collection with
 /// tenants, and objects without one need a collection without.
 fn check_same_multi_tenancy(
-    words: Wording,
+    words: RestoreOrCopyWording,
     name: &CollectionName,
     (wanted, found): (&Definition, &Definition),
 ) -> Result<()> {
@@ -236,7 +239,8 @@ impl Target<'_> {
         self.check_types_of_added_properties(&found)?;
         let definitions = (&self.definition, &found);
         let additions = check_schemas_can_merge(self.session, self.rules, &self.name, definitions)?;
-        if let Some(settings) = describe_tolerated_differences(&self.definition, &found)? {
+        if let Some(settings) = describe_schema_differences_merge_allows(&self.definition, &found)?
+        {
             let name = &self.name;
             let origin = self.rules.words.origin;
             self.session.reporter.event(&Event::Note(&format!(
@@ -250,7 +254,7 @@ impl Target<'_> {
             "collection `{}` lacks properties of {}, which are added: {}",
             self.name,
             self.rules.words.origin,
-            additions.describe()
+            additions.describe_names_and_types()
         ));
         let mut noted = PROPERTIES_BEING_ADDED
             .of(&self.folder.state()?)?
@@ -273,15 +277,18 @@ impl Target<'_> {
             .types
             .first()
         {
-            let what = format!("does not show property {}", describe_property(lacking));
+            let what = format!(
+                "does not show property {}",
+                describe_property_name_and_type(lacking)
+            );
             return Err(self.concurrent_schema_change_error(&what));
         }
-        let expected = additions.added_to_schema(&found)?;
+        let expected = additions.schema_with_these_properties_added(&found)?;
         let differences = definition_holds(&expected, &made)?;
         if !differences.is_empty() {
             self.session.warn(&format!(
                 "the server created the added properties with differences: {}",
-                join_differences(&differences)
+                describe_all_schema_differences(&differences)
             ));
         }
         Ok(made)
@@ -371,7 +378,7 @@ mod tests {
         };
         let mut all = vec![at("/vectorIndexConfig/bq/cache"); 6];
         all.push(at("/vectorIndexType"));
-        let text = summarize_differences(&all);
+        let text = describe_first_few_schema_differences(&all);
         assert!(
             text.starts_with("/vectorIndexType") && text.ends_with("; and 2 more"),
             "{text}"
@@ -402,8 +409,10 @@ mod tests {
         ] {
             let found = definition(found);
             let additions = MissingProperties::between_schemas(&wanted, &found).unwrap();
-            assert_eq!(additions.describe(), expected);
-            let whole = additions.added_to_schema(&found).unwrap();
+            assert_eq!(additions.describe_names_and_types(), expected);
+            let whole = additions
+                .schema_with_these_properties_added(&found)
+                .unwrap();
             assert!(
                 MissingProperties::between_schemas(&wanted, &whole)
                     .unwrap()

@@ -14,7 +14,7 @@ use crate::commands::receiver::schema::computed_vectors::vector_names;
 use crate::commands::receiver::schema::patch::PropertyPatches;
 use crate::commands::receiver::schema::reshape::Reshape;
 use crate::commands::receiver::schema::unnamed_vector::{
-    DEFAULT_VECTOR_NAME, has_unnamed_vector, successor_of_unnamed_vector,
+    DEFAULT_VECTOR_NAME, has_unnamed_vector, name_of_vector_replacing_unnamed_one,
 };
 use crate::commands::receiver::schema::validation::property_settings_without_name;
 use crate::commands::receiver::{Caution, incompatible_error};
@@ -64,8 +64,8 @@ impl Reshape {
             let asks_for_unnamed =
                 patch["vectorizer"].is_string() || patch["vectorIndexType"].is_string();
             let change = match name.as_str() {
-                "" if successor_of_unnamed_vector(&old, &new).is_some() => {
-                    successor_of_unnamed_vector(&old, &new)
+                "" if name_of_vector_replacing_unnamed_one(&old, &new).is_some() => {
+                    name_of_vector_replacing_unnamed_one(&old, &new)
                 }
                 "" if names.len() > 1 && removes(patch, "vectorIndexType") => None,
                 "" => continue,
@@ -88,7 +88,7 @@ impl Reshape {
 
     /// The lines of the plan that say which properties and vectors of `source` the conversion changes or drops, and
     /// that warn of names in the patch that look misspelt.
-    pub(in crate::commands) fn describe_conversion(
+    pub(in crate::commands) fn plan_cautions_about_object_conversion(
         &self,
         source: &Definition,
         conversion: Option<&Conversion>,
@@ -102,10 +102,10 @@ impl Reshape {
                 match new {
                     Some(new) => converted.push(format!(
                         "{} becomes {}",
-                        describe_vector(old),
-                        describe_vector(new)
+                        vector_name_for_message(old),
+                        vector_name_for_message(new)
                     )),
-                    None => dropped.push(describe_vector(old)),
+                    None => dropped.push(vector_name_for_message(old)),
                 }
             }
         }
@@ -175,7 +175,7 @@ impl Reshape {
         for old in source.properties()? {
             let new = self
                 .property_patches()
-                .name_after_patch(&old.name)
+                .property_name_after_patch(&old.name)
                 .and_then(|name| find_property(&there, &name));
             if let Some(new) = new.filter(|new| new.is_reference() != old.is_reference()) {
                 let name = &old.name;
@@ -266,7 +266,7 @@ impl Reshape {
 }
 
 /// Names a vector in a message: "the unnamed vector" for the empty name, and otherwise "vector" with the name.
-fn describe_vector(name: &str) -> String {
+fn vector_name_for_message(name: &str) -> String {
     match name {
         "" => "the unnamed vector".to_owned(),
         name => format!("vector `{name}`"),
@@ -288,7 +288,7 @@ fn derive_property_changes(
 ) -> PropertyChanges {
     let mut all = PropertyChanges::new();
     for old in source {
-        let Some(name) = patch.name_after_patch(&old.name) else {
+        let Some(name) = patch.property_name_after_patch(&old.name) else {
             all.insert(old.name.clone(), PropertyChange::Dropped);
             continue;
         };
@@ -328,7 +328,7 @@ pub(in crate::commands) fn implicitly_dropped_properties(
     let mut all = Vec::new();
     for old in source {
         match patch
-            .name_after_patch(&old.name)
+            .property_name_after_patch(&old.name)
             .map(|name| find_property(target, &name))
         {
             Some(Some(new)) if new.data_type == DataType::Object => {

@@ -59,7 +59,7 @@ impl<'a> PropertyPatches<'a> {
     }
 
     /// The name that a property of the source has after the schema patch; `None` if the patch drops it.
-    pub fn name_after_patch(self, name: &str) -> Option<String> {
+    pub fn property_name_after_patch(self, name: &str) -> Option<String> {
         match self.change_for_property(name) {
             Some(Value::Null) => None,
             change => {
@@ -81,7 +81,10 @@ impl<'a> PropertyPatches<'a> {
     /// them. No property is dropped.
     pub fn rename_properties_in_schema(self, class: &mut Value) {
         let rename = |name: &mut Value| {
-            if let Some(new) = name.as_str().and_then(|old| self.name_after_patch(old)) {
+            if let Some(new) = name
+                .as_str()
+                .and_then(|old| self.property_name_after_patch(old))
+            {
                 *name = new.into();
             }
         };
@@ -108,7 +111,7 @@ pub(super) fn invalid_schema_error(message: impl Into<String>, hint: impl Into<S
 }
 
 /// True if the module setting with this name holds names of properties, as `properties` and `imageFields` do.
-pub(super) fn holds_property_names(setting: &str) -> bool {
+pub(super) fn setting_holds_property_names(setting: &str) -> bool {
     matches!(
         setting,
         "properties" | "referenceProperties" | "titleProperty"
@@ -142,7 +145,7 @@ fn settings_that_name_properties(class: &mut Value) -> Vec<(String, &mut Value)>
     for (path, modules) in of_modules {
         for (module, settings) in modules.as_object_mut().into_iter().flatten() {
             let settings = settings.as_object_mut().into_iter().flatten();
-            let settings = settings.filter(|(name, _)| holds_property_names(name));
+            let settings = settings.filter(|(name, _)| setting_holds_property_names(name));
             found.extend(settings.map(|(name, value)| (format!("{path}.{module}.{name}"), value)));
         }
     }
@@ -157,11 +160,11 @@ pub(super) fn apply_schema_patch(class: &mut Value, patch: &Value) -> Result<()>
         apply_merge_patch(class, patch);
         return Ok(());
     };
-    let properties = patched_property_list(&class["properties"], changes, "")?;
+    let properties = apply_patch_to_property_list(&class["properties"], changes, "")?;
     for (_, setting) in settings_that_name_properties(class) {
         let stays = |name: &Value| {
             name.as_str()
-                .is_none_or(|it| by_name.name_after_patch(it).is_some())
+                .is_none_or(|it| by_name.property_name_after_patch(it).is_some())
         };
         if let Some(names) = setting.as_array_mut().filter(|it| it.iter().any(stays)) {
             names.retain(stays);
@@ -172,7 +175,8 @@ pub(super) fn apply_schema_patch(class: &mut Value, patch: &Value) -> Result<()>
     patch["properties"] = properties.clone();
     apply_merge_patch(class, &patch);
     let is_gone = |name: &&str| {
-        by_name.name_after_patch(name).is_none() && index_of_property(&properties, name).is_none()
+        by_name.property_name_after_patch(name).is_none()
+            && index_of_property(&properties, name).is_none()
     };
     for (path, setting) in settings_that_name_properties(class) {
         let names = setting
@@ -190,7 +194,7 @@ pub(super) fn apply_schema_patch(class: &mut Value, patch: &Value) -> Result<()>
 
 /// True if the patch's `change` for the property `name` can add it as a new property: it has a `dataType` and is no
 /// rename.
-pub(super) fn can_add_property(name: &str, change: &Value) -> bool {
+pub(super) fn patch_entry_can_add_new_property(name: &str, change: &Value) -> bool {
     !change["dataType"].is_null() && (change["name"].is_null() || change["name"] == name)
 }
 
@@ -202,7 +206,7 @@ pub(super) fn index_of_property(list: &Value, name: &str) -> Option<usize> {
 
 /// Returns the JSON `list` of properties with the patch's `changes` by name applied, and refuses a change to a property
 /// that is not in the list. `within` is the path of the parent property with a trailing dot, or empty at the top level.
-fn patched_property_list(
+fn apply_patch_to_property_list(
     list: &Value,
     changes: &Map<String, Value>,
     within: &str,
@@ -211,11 +215,13 @@ fn patched_property_list(
     let mut all: Vec<Option<Value>> = old.iter().cloned().map(Some).collect();
     for (name, change) in changes {
         let path = format!("{within}{name}");
-        check_property_change(&path, change)?;
+        check_patch_entry_is_well_formed(&path, change)?;
         match index_of_property(list, name) {
             Some(at) if change.is_null() => all[at] = None,
-            Some(at) => all[at] = Some(patched_property(old[at].clone(), change, &path)?),
-            None if !can_add_property(name, change) => {
+            Some(at) => {
+                all[at] = Some(apply_patch_to_one_property(old[at].clone(), change, &path)?)
+            }
+            None if !patch_entry_can_add_new_property(name, change) => {
                 let names = || old.iter().filter_map(|it| it["name"].as_str());
                 let hint = match closest(name, names()) {
                     Some(meant) => format!("did you mean `{within}{meant}`?"),
@@ -226,7 +232,7 @@ fn patched_property_list(
                     format!("{hint} (a new property needs a `dataType`)"),
                 ));
             }
-            None => all.push(Some(patched_property(
+            None => all.push(Some(apply_patch_to_one_property(
                 serde_json::json!({"name": name}),
                 change,
                 &path,
@@ -238,7 +244,7 @@ fn patched_property_list(
 
 /// Refuses a malformed change to the property at `path`, such as one with a misspelt setting that the server would
 /// silently ignore.
-fn check_property_change(path: &str, change: &Value) -> Result<()> {
+fn check_patch_entry_is_well_formed(path: &str, change: &Value) -> Result<()> {
     let example = "write the settings that change, such as {\"name\": \"other\"} \
         or {\"dataType\": [\"int\"]}, or null to drop the property";
     let settings = match change {
@@ -278,11 +284,14 @@ fn check_property_change(path: &str, change: &Value) -> Result<()> {
 
 /// Returns the JSON schema of one property with the patch's `change` applied. If the change sets a data type, the old
 /// settings that this type cannot have are removed.
-fn patched_property(mut property: Value, change: &Value, path: &str) -> Result<Value> {
+fn apply_patch_to_one_property(mut property: Value, change: &Value, path: &str) -> Result<Value> {
     let mut change = change.clone();
     if let Some(nested) = change[NESTED_PROPERTIES].as_object() {
-        change[NESTED_PROPERTIES] =
-            patched_property_list(&property[NESTED_PROPERTIES], nested, &format!("{path}."))?;
+        change[NESTED_PROPERTIES] = apply_patch_to_property_list(
+            &property[NESTED_PROPERTIES],
+            nested,
+            &format!("{path}."),
+        )?;
     }
     if let Some(name) = change["name"].as_str() {
         change["name"] = stored_name(name).into();

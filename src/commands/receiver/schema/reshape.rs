@@ -95,7 +95,8 @@ impl Reshape {
     ) -> Result<Definition> {
         let back = |old: PropertyType| {
             Some((
-                self.property_patches().name_after_patch(&old.name)?,
+                self.property_patches()
+                    .property_name_after_patch(&old.name)?,
                 json!({"name": old.name}),
             ))
         };
@@ -113,13 +114,13 @@ impl Reshape {
     ) -> Result<BTreeSet<String>> {
         let names = source.reference_names()?.into_iter();
         Ok(names
-            .filter_map(|name| self.property_patches().name_after_patch(&name))
+            .filter_map(|name| self.property_patches().property_name_after_patch(&name))
             .collect())
     }
 
     /// Reduces the `changed` schema to the properties that `--property` selects and those that the patch adds by name.
     /// Without such a selection, the schema is returned as it is.
-    pub(in crate::commands) fn keep_selected_properties(
+    pub(in crate::commands) fn reduce_schema_to_selected_properties(
         &self,
         subset: &Subset,
         source: &Definition,
@@ -137,7 +138,7 @@ impl Reshape {
         with_properties(
             &changed,
             &names
-                .filter_map(|name| by_name.name_after_patch(name))
+                .filter_map(|name| by_name.property_name_after_patch(name))
                 .collect(),
         )
     }
@@ -171,7 +172,7 @@ impl Reshape {
         {
             reshape.patch = Some(with_names(&saved, renames)?.value()?);
         }
-        let definition = reshape.apply_requested_changes(base)?;
+        let definition = reshape.apply_user_changes_to_schema(base)?;
         if definition.name()? != *name {
             return Err(invalid_schema_error(
                 "the patch changes the name of the collection",
@@ -190,7 +191,7 @@ impl Reshape {
     /// has changed. If there is a patch, also refuses a result that the server would refuse.
     ///
     /// This is a step of its own, because the identity of a restore job holds the schema as it was before this step.
-    pub(in crate::commands) fn apply_implied_changes(
+    pub(in crate::commands) fn complete_and_validate_wanted_schema(
         &self,
         source: &Definition,
         wanted: &mut WantedSchema,
@@ -268,7 +269,7 @@ impl Reshape {
 
     /// Applies the user's changes to the schema `base`, in this order: the removal of vectorizers, the patch, the
     /// replication factor and the number of shards.
-    pub(in crate::commands) fn apply_requested_changes(
+    pub(in crate::commands) fn apply_user_changes_to_schema(
         &self,
         base: Definition,
     ) -> Result<Definition> {
@@ -405,14 +406,17 @@ mod tests {
             ..Reshape::default()
         };
         let base = |text: &str| Definition::parse(text.to_owned()).unwrap();
-        let made = reshape.apply_requested_changes(base(
+        let made = reshape.apply_user_changes_to_schema(base(
             r#"{"class":"A","shardingConfig":{"actualCount":1,"desiredCount":1,"key":"_id"}}"#,
         ));
         let sharding = &made.unwrap().value().unwrap()["shardingConfig"];
         assert_eq!(*sharding, json!({"desiredCount": 3, "key": "_id"}));
         let tenants = base(r#"{"class":"A","multiTenancyConfig":{"enabled":true}}"#);
         assert_eq!(
-            reshape.apply_requested_changes(tenants).unwrap_err().kind(),
+            reshape
+                .apply_user_changes_to_schema(tenants)
+                .unwrap_err()
+                .kind(),
             Kind::Usage
         );
     }
@@ -451,7 +455,7 @@ mod tests {
                 ..Reshape::default()
             };
             let base = Definition::parse(text.to_owned()).unwrap();
-            let error = reshape.apply_requested_changes(base).unwrap_err();
+            let error = reshape.apply_user_changes_to_schema(base).unwrap_err();
             assert_eq!(error.kind(), Kind::Incompatible, "{text}");
             assert!(error.message().contains(name), "{error}");
         }

@@ -8,7 +8,9 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::commands::receiver::schema::patch::{holds_property_names, invalid_schema_error};
+use crate::commands::receiver::schema::patch::{
+    invalid_schema_error, setting_holds_property_names,
+};
 use crate::error::Result;
 use crate::model::{DataType, Definition, PropertyType, is_same_setting, set_member};
 
@@ -51,7 +53,10 @@ impl Vectorizer {
 
     /// The vectorizer that computes the vector with this name in a schema; `None` if it has none, or a `ref2vec`
     /// module.
-    pub fn for_vector(definition: &Definition, vector: &str) -> Result<Option<Self>> {
+    pub fn find_for_vector_in_schema(
+        definition: &Definition,
+        vector: &str,
+    ) -> Result<Option<Self>> {
         Ok(Vectorizer::all_in_schema(definition)?
             .into_iter()
             .find(|it| it.vector == vector))
@@ -72,10 +77,10 @@ impl Vectorizer {
 
     /// The properties that the vectorizer's settings list explicitly as its inputs. The module reads them even if their
     /// own settings say `skip`.
-    fn explicitly_listed_inputs(&self) -> BTreeSet<&str> {
+    fn input_properties_listed_in_settings(&self) -> BTreeSet<&str> {
         let settings = self.settings.as_object().into_iter().flatten();
         let lists = settings
-            .filter(|it| holds_property_names(it.0))
+            .filter(|it| setting_holds_property_names(it.0))
             .filter_map(|it| it.1.as_array());
         lists.flatten().filter_map(Value::as_str).collect()
     }
@@ -83,7 +88,7 @@ impl Vectorizer {
     /// The names of the properties whose values the vectorizer sends to its service, as of Weaviate 1.39: those that
     /// its settings list, or else all texts that are not skipped.
     pub fn input_properties(&self) -> BTreeSet<String> {
-        let listed = self.explicitly_listed_inputs();
+        let listed = self.input_properties_listed_in_settings();
         let is_read = |property: &&Value| {
             let name = property["name"].as_str().unwrap_or_default();
             let data_type = property["dataType"][0].as_str().unwrap_or_default();
@@ -98,7 +103,7 @@ impl Vectorizer {
     /// True if the schema keeps this property from the vectorizer's service, whatever its type: the vectorizer lists
     /// other inputs, or it lists none and the property has `skip`.
     pub fn skips_property(&self, property: &str) -> bool {
-        let listed = self.explicitly_listed_inputs();
+        let listed = self.input_properties_listed_in_settings();
         if listed.is_empty() {
             return *self.module_setting_of_property(property, "skip") == true;
         }
@@ -133,7 +138,7 @@ impl Vectorizer {
     /// Describes how the text that is vectorized changes if the `new` vectorizer reads these `inputs` instead of this
     /// vectorizer's; `None` if the text stays the same. Inputs that the source's schema lacks are ignored, because they
     /// have no values.
-    pub fn describe_input_change(
+    pub fn describe_change_of_vectorized_text(
         &self,
         new: &Vectorizer,
         mut inputs: BTreeSet<String>,
@@ -287,7 +292,7 @@ fn inherit_settings_for_one_vectorizer(
         }
     }
     let path = module_settings_path(&new.vector, &new.module);
-    let has_list = !new.explicitly_listed_inputs().is_empty()
+    let has_list = !new.input_properties_listed_in_settings().is_empty()
         || path.iter().fold(&*class, |it, name| &it[*name])["properties"].is_array();
     // A property's settings hold for all vectors of a module, so a further vector of that module gets its own list of
     // inputs instead.
@@ -307,7 +312,7 @@ fn inherit_settings_for_one_vectorizer(
             }) == true
         };
         let skips = |old: &Vectorizer| {
-            if old.explicitly_listed_inputs().is_empty() {
+            if old.input_properties_listed_in_settings().is_empty() {
                 is_on(old, "skip")
             } else {
                 old.skips_property(&name)

@@ -85,7 +85,10 @@ impl Target<'_> {
             doing: &format!("{verb} collection `{}`", self.name),
         });
         let made = match self.client.collection(&self.name).await? {
-            Collection::Found(definition) => self.adopt_existing_collection(definition).await?,
+            Collection::Found(definition) => {
+                self.accept_or_refuse_existing_collection(definition)
+                    .await?
+            }
             _ if self.rules.retried_since.is_some() => {
                 let what = format!("collection `{}` no longer exists", self.name);
                 return Err(Error::new(Kind::TargetRefused, what));
@@ -94,7 +97,10 @@ impl Target<'_> {
         };
         let mut inactive = BTreeSet::new();
         if self.rules.merge && made.has_tenants()? {
-            inactive = self.inactive.find_existing_inactive(filled.clone()).await?;
+            inactive = self
+                .inactive
+                .load_existing_inactive_tenants(filled.clone())
+                .await?;
         }
         self.record_collection_identity(&made, &inactive & &filled)
             .await?;
@@ -125,8 +131,8 @@ impl Target<'_> {
 
     /// Takes an existing collection as the target and returns its completed schema. It must be the collection to merge
     /// into, or one that this job created before a crash or a lost reply; any other is refused.
-    async fn adopt_existing_collection(&self, found: Definition) -> Result<Definition> {
-        let is_claimed = self.is_created_and_unreleased()?;
+    async fn accept_or_refuse_existing_collection(&self, found: Definition) -> Result<Definition> {
+        let is_claimed = self.is_created_by_job_and_not_handed_over()?;
         let is_ours =
             (is_claimed || !self.rules.merge) && self.was_created_by_this_job(&found).await?;
         if self.rules.merge && !is_ours {
@@ -145,7 +151,10 @@ impl Target<'_> {
         }
         match self.count_objects_in_active_tenants(&found).await? {
             0 => self.complete_schema_or_recreate_unquantized().await,
-            _ => self.complete_schema(&self.definition).await,
+            _ => {
+                self.add_remaining_schema_parts_and_check(&self.definition)
+                    .await
+            }
         }
     }
 
@@ -204,7 +213,7 @@ impl Target<'_> {
         {
             Same::Yes(_) => Ok(true),
             Same::No(_) => Ok(false),
-            Same::Unknown(_) => Ok(self.is_created_and_unreleased()?
+            Same::Unknown(_) => Ok(self.is_created_by_job_and_not_handed_over()?
                 && has_only_active_tenants(&self.client, &self.name, found).await?
                 // A job that has lost its journal has compared the objects with its source before it continued.
                 && (!self.rules.merge && JOURNAL_LOST.is_in(&self.folder.state()?)
@@ -237,7 +246,7 @@ impl Target<'_> {
         &self,
         definition: &serde_json::Value,
     ) -> Result<()> {
-        let is_first_attempt = !self.is_created_and_unreleased()?;
+        let is_first_attempt = !self.is_created_by_job_and_not_handed_over()?;
         self.folder
             .save_obligation(&Obligation::CreatedCollection {
                 url: self.client.address().to_owned(),
@@ -247,7 +256,7 @@ impl Target<'_> {
         match self.client.create(definition).await {
             Err(error) if is_first_attempt && is_name_taken(&error) => {
                 // Another client has created the collection first. A later attempt must not take it for the job's own.
-                self.discharge_obligations()?;
+                self.forget_obligations_for_collection()?;
                 Err(error.with_hint(self.rules.words.new_target_hint))
             }
             created => created.map(|_| {
@@ -261,7 +270,7 @@ impl Target<'_> {
     /// committed batch. An empty collection with tenants cannot be identified, so it is deleted only by the process
     /// that created it, and only after an error of the kind `Incompatible`.
     async fn delete_own_empty_collection(&self, refused: &Error) -> Result<()> {
-        let is_claimed = self.is_created_and_unreleased()?;
+        let is_claimed = self.is_created_by_job_and_not_handed_over()?;
         if !is_claimed || self.folder.state()?.tally.batches > 0 {
             return Ok(());
         }
@@ -329,13 +338,13 @@ impl Target<'_> {
         if !matches!(there.await?, Collection::Missing) {
             return Ok(());
         }
-        self.discharge_obligations()
+        self.forget_obligations_for_collection()
     }
 
     /// Removes all of the job's obligations for the target collection from its records, so that a restart or a
     /// cancellation no longer deletes or changes the collection. Only obligations at the target's server are removed,
     /// because the source of a copy may have the same name.
-    pub fn discharge_obligations(&self) -> Result<()> {
+    pub fn forget_obligations_for_collection(&self) -> Result<()> {
         let is_of_it = |owed: &Obligation| {
             owed.place()
                 .is_some_and(|(_, name)| name == self.name.as_str())
@@ -351,7 +360,10 @@ impl Target<'_> {
     /// server has added a default vector quantization that the source does not have, the collection is deleted and
     /// created again without it. With `--force-schema` the quantization is kept.
     async fn complete_schema_or_recreate_unquantized(&self) -> Result<Definition> {
-        let made = match self.complete_schema(&self.definition).await {
+        let made = match self
+            .add_remaining_schema_parts_and_check(&self.definition)
+            .await
+        {
             Err(error) if error.kind() == Kind::Incompatible => error,
             outcome => return outcome,
         };
@@ -374,7 +386,9 @@ impl Target<'_> {
                 false => error,
             },
         )?;
-        let made = self.complete_schema(&declining).await?;
+        let made = self
+            .add_remaining_schema_parts_and_check(&declining)
+            .await?;
         self.session.warn(&format!(
             "{} quantizes vectors by default; `{}` is created without quantization, like {}",
             self.client.address(),
@@ -386,14 +400,16 @@ impl Target<'_> {
 
     /// Adds the reference properties and named vectors that a new collection could not be created with, checks that its
     /// schema is now the wanted one, and returns that schema. Safe to repeat.
-    async fn complete_schema(&self, asked: &Definition) -> Result<Definition> {
+    async fn add_remaining_schema_parts_and_check(&self, asked: &Definition) -> Result<Definition> {
         if !asked.references()?.is_empty()
             && let Collection::Found(found) = self.client.collection(&self.name).await?
         {
             // Named vectors beside an unnamed one are added by the update below, together with the properties' settings
             // for their modules. So the properties are taken from the schema before that update.
             let first = Definition::parse(creatable_as_it_is(asked)?.create.to_string())?;
-            for property in MissingProperties::between_schemas(&first, &found)?.request_bodies() {
+            for property in MissingProperties::between_schemas(&first, &found)?
+                .bodies_of_add_property_requests()
+            {
                 self.client.add_property(&self.name, property).await?;
             }
         }
@@ -409,7 +425,7 @@ impl Target<'_> {
                 ),
             ));
         };
-        self.check_created_schema(&definition_holds(&self.definition, &made)?)?;
+        self.refuse_created_schema_if_different(&definition_holds(&self.definition, &made)?)?;
         if let Some(lost) = self.client.repair_difference(&self.definition, &made)? {
             self.session.warn(&format!(
                 "collection `{}` differs from {} in the repair of its replicas: {lost}",
@@ -421,7 +437,7 @@ impl Target<'_> {
 
     /// Refuses the new collection if its schema has `differences` from the wanted one; with `--force-schema` only
     /// warns.
-    fn check_created_schema(&self, differences: &[SettingDifference]) -> Result<()> {
+    fn refuse_created_schema_if_different(&self, differences: &[SettingDifference]) -> Result<()> {
         refuse_schema_differences_unless_forced(self.session, self.rules, &self.name, differences)
     }
 }

@@ -158,7 +158,7 @@ fn describe_tenant_or_count_change(
 /// True if the targets are still as the finished job with this `state` has written them, so that a repeated command has
 /// nothing to do. A target to which the job has switched an alias counts as unchanged while the alias leads to it.
 /// False if none of the targets exists any more, so that a new job must run. Any other case is an error.
-pub(in crate::commands) async fn is_finished_job_still_valid(
+pub(in crate::commands) async fn are_targets_as_finished_job_left_them(
     session: &Session,
     group: &[&TargetPlan],
     state: &State,
@@ -220,12 +220,12 @@ pub(in crate::commands) fn report_job_already_done(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::live::tenants::change::states_with_status;
+    use crate::commands::live::tenants::change::pair_tenant_names_with_status;
     use crate::weaviate::TenantStatus;
 
     fn left(counts: &[(&str, u64)]) -> FinishedContents {
         FinishedContents {
-            tenants: states_with_status(counts.iter().map(|it| it.0), TenantStatus::Hot),
+            tenants: pair_tenant_names_with_status(counts.iter().map(|it| it.0), TenantStatus::Hot),
             counts: counts
                 .iter()
                 .map(|it| (Tenant::named(it.0), it.1))

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::{Marks, identify_collection};
-use crate::commands::live::indexes::recorded_doubts;
+use crate::commands::live::indexes::read_writes_with_unknown_outcome;
 use crate::commands::live::indexes::{IndexCheck, open_mender};
 use crate::commands::live::server::ServerHandle;
-use crate::commands::live::tenants::writes::OwnWrites;
+use crate::commands::live::tenants::writes::OwnWritesFile;
 use crate::commands::receiver::conflicts::pending_references::add_pending_references;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Session, notes};
@@ -60,10 +60,12 @@ async fn reindex_interrupted_batches(
         return Ok(());
     }
     let Opened { job, ids, .. } = folder.open_store()?;
-    let policy = session.first_contact_policy();
+    let policy = session.retry_policy_for_first_server_contact();
     for (member, name) in (0..).zip(state.spec.identity.targets()) {
         let lanes = Vec::from_iter(job.lanes.iter().filter(|it| it.member == member));
-        let mut keys = recorded_doubts(folder, name)?.unfinished().clone();
+        let mut keys = read_writes_with_unknown_outcome(folder, name)?
+            .unfinished()
+            .clone();
         for lane in lanes.iter().filter(|it| it.intent.is_some()) {
             keys.extend(ids.pending(lane.id)?.into_iter().flat_map(|it| it.keys));
         }
@@ -106,14 +108,14 @@ async fn reindex_interrupted_batches(
             false => i64::MIN,
         };
         let mut written = Box::pin(check.keys_updated_since(&keys, since)).await?;
-        if OwnWrites::exists(folder, &name)? {
-            let own = OwnWrites::open(folder, &name)?;
+        if OwnWritesFile::exists(folder, &name)? {
+            let own = OwnWritesFile::open(folder, &name)?;
             if has_references && notes::RECORDS_WRITES.is_in(&state) {
-                written = own.recorded_among(written.iter())?;
+                written = own.keys_with_recorded_writes_among(written.iter())?;
             }
             own.record_write_start(&written)?;
         }
-        let count = Box::pin(check.index_again(&mender, &written)).await?;
+        let count = Box::pin(check.reindex_objects_without_checking(&mender, &written)).await?;
         if count > 0 {
             let objects = counted(count as u64, "object");
             let note = format!("indexed again in `{name}`: {objects} that the job was writing");

@@ -12,7 +12,7 @@ use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{Guard, Marks, check_address};
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::live::tenants::undo;
-use crate::commands::live::tenants::writes::OwnWrites;
+use crate::commands::live::tenants::writes::OwnWritesFile;
 use crate::commands::live::{indexes, lookup, obligations};
 use crate::commands::receiver::aliases::in_use::{
     EXPECTED_ALIASES, JobAction, refuse_if_used_through_alias, visible_aliases,
@@ -24,7 +24,9 @@ use crate::commands::receiver::target::created_collection::{
 use crate::commands::receiver::target::interrupted_writes::complete_interrupted_writes;
 use crate::commands::receiver::target::tenants::version_supports_aliases;
 use crate::commands::receiver::{Target, TargetPlan};
-use crate::commands::session::cancel::{delete_job_and_report, drop_obligations_and_delete_job};
+use crate::commands::session::cancel::{
+    delete_job_folder_and_tell_user, drop_obligations_and_delete_job,
+};
 use crate::commands::session::notes::RECORDS_WRITES;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::Server;
@@ -39,7 +41,7 @@ use crate::weaviate::{Client, Collection, Role};
 
 /// Undoes the nudges and deactivates the borrowed tenants that an interrupted attempt has left behind, so that the plan
 /// sees the targets as applications do.
-pub(in crate::commands) async fn undo_temporary_changes(
+pub(in crate::commands) async fn undo_earlier_nudges_and_activations(
     session: &Session,
     client: &Arc<Client>,
     earlier: &Earlier,
@@ -81,7 +83,10 @@ pub(in crate::commands) async fn questions_before_restart(
     let noun = state.spec.identity.noun();
     let mut questions = Vec::new();
     for created in CreatedCollection::all_of_job(folder, state)? {
-        let definition = match created.check_ownership(session, client, folder).await? {
+        let definition = match created
+            .check_whether_still_the_jobs_own(session, client, folder)
+            .await?
+        {
             Ownership::Missing | Ownership::EmptyAndUnproven => continue,
             Ownership::NotIdentified(why) => return Err(created.not_identified_error(state, &why)),
             Ownership::Ours(definition) | Ownership::OnlyFirstBatches(definition) => definition,
@@ -111,7 +116,7 @@ pub(in crate::commands) async fn questions_before_restart(
 ///
 /// An empty collection that cannot be proven to be the earlier job's is kept and used. In that case no target is
 /// checked, and the earlier job's obligations are returned for the new job to take over.
-pub(in crate::commands) async fn prepare_targets_for_writing(
+pub(in crate::commands) async fn delete_targets_on_restart_and_check_writable(
     session: &Session,
     client: &Arc<Client>,
     mut targets: Vec<&mut TargetPlan>,
@@ -134,7 +139,7 @@ pub(in crate::commands) async fn prepare_targets_for_writing(
     }
     for target in targets {
         target
-            .check_writable(session, earlier.map(|it| &it.state.job))
+            .check_target_is_new_or_mergeable(session, earlier.map(|it| &it.state.job))
             .await?;
     }
     Ok(Vec::new())
@@ -188,7 +193,7 @@ pub(in crate::commands) async fn state_initializer_for_new_job<'a>(
             let own = aliases.iter().filter(|it| it.1 == target.name.as_str());
             let own = Vec::from_iter(own.map(|it| it.0.as_str())).join(" ");
             EXPECTED_ALIASES.of_member(target.member).set(state, &own);
-            target.record_planned_switch(state);
+            target.record_alias_switch_in_new_job_state(state);
             if is_local && target.rules.merge {
                 RECORDS_WRITES.set(state);
             }
@@ -232,10 +237,10 @@ impl<'a> Target<'a> {
         let definition = plan.fitted.definition.clone();
         let mut own = None;
         if plan.rules.merge && (definition.has_tenants()? || !definition.references()?.is_empty()) {
-            if claimed.is_resumed && !OwnWrites::exists(folder, name)? {
+            if claimed.is_resumed && !OwnWritesFile::exists(folder, name)? {
                 folder.update_state(|state| RECORDS_WRITES.remove(state))?;
             }
-            own = Some(OwnWrites::open(folder, name)?);
+            own = Some(OwnWritesFile::open(folder, name)?);
         }
         Ok(Target {
             inactive: InactiveTenants::open(
@@ -269,7 +274,7 @@ impl<'a> Target<'a> {
     }
 
     /// True if this target has failed and was set aside, so that the attempt continues without it.
-    pub fn has_failed(&self, job: &Job) -> bool {
+    pub fn is_set_aside_after_failure(&self, job: &Job) -> bool {
         job.set_aside.contains_key(&self.member)
     }
 }
@@ -295,7 +300,7 @@ pub(in crate::commands) async fn check_cancel_is_safe(
 
 /// Cancels a restore or a copy: undoes its temporary changes and deletes the job. The target collections are kept,
 /// unless `remove_target` is set and the job has created them.
-pub(in crate::commands) async fn cancel(
+pub(in crate::commands) async fn cancel_restore_or_copy(
     session: &Session,
     server: &Server,
     folder: JobFolder,
@@ -307,7 +312,7 @@ pub(in crate::commands) async fn cancel(
     if !remove_target {
         complete_interrupted_writes(session, server, &folder).await?;
     }
-    if indexes::has_nudges(&folder)?
+    if indexes::has_nudged_vectors_to_undo(&folder)?
         || !folder.obligations()?.is_empty()
         || undo::has_tenant_changes_to_undo(&folder, state)?
     {
@@ -339,7 +344,7 @@ pub(in crate::commands) async fn cancel(
         indexes::warn_of_unindexed_objects(session, &folder, &missing)?;
     }
     drop_obligations_and_delete_job(folder, state, |folder| {
-        delete_job_and_report(session, folder, state)
+        delete_job_folder_and_tell_user(session, folder, state)
     })
 }
 

@@ -20,7 +20,7 @@ impl Target<'_> {
     /// The first window has all tenants that are active anyway, if there are any; each of the others has a few of the
     /// job's inactive tenants, which this call deactivates if they are still active. Each window is sorted, and none is
     /// empty.
-    pub async fn tenant_windows(&self) -> Result<Vec<Vec<Tenant>>> {
+    pub async fn divide_tenants_into_activation_windows(&self) -> Result<Vec<Vec<Tenant>>> {
         if !self.definition.has_tenants()? {
             return Ok(vec![vec![Tenant::NONE]]);
         }
@@ -46,23 +46,23 @@ impl Target<'_> {
         tenants: &[Tenant],
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        if self.inactive.is_empty() {
+        if self.inactive.manages_no_tenants() {
             return work.await;
         }
         self.session.stop.check()?;
         let policy = self.session.context().policy;
-        let activate = || Box::pin(self.inactive.activate(tenants));
+        let activate = || Box::pin(self.inactive.activate_and_hold_tenants(tenants));
         let in_use = policy.run("activate tenants", activate).await?;
         let done = work.await?;
         drop(in_use);
-        let deactivate = || self.inactive.deactivate(tenants);
+        let deactivate = || self.inactive.deactivate_idle_tenants_among(tenants);
         policy.run("deactivate tenants", deactivate).await?;
         Ok(done)
     }
 
     /// The inactive tenants that a reader of the whole target must activate, with the job folder in which the reader
     /// records that. Those that are still active are deactivated first.
-    pub async fn tenants_to_activate(&self) -> Result<TenantsToActivate> {
+    pub async fn inactive_tenants_for_reader_to_activate(&self) -> Result<TenantsToActivate> {
         Ok(TenantsToActivate {
             tenants: self.deactivate_and_list_inactive_tenants().await?,
             folder: self.folder.clone(),
@@ -73,7 +73,7 @@ impl Target<'_> {
     /// of them that the job writes objects to.
     pub async fn deactivate_and_list_inactive_tenants(&self) -> Result<BTreeSet<Tenant>> {
         let policy = self.session.context().policy;
-        let deactivate = || Box::pin(self.inactive.deactivate_all());
+        let deactivate = || Box::pin(self.inactive.deactivate_all_idle_tenants());
         policy.run("deactivate tenants", deactivate).await
     }
 
@@ -95,7 +95,7 @@ impl Target<'_> {
     }
 
     /// Activates these tenants in each of `collections`. The tenants stay active at least until the result is dropped.
-    pub async fn activate_tenants_in(
+    pub async fn activate_tenants_in_collections(
         &self,
         collections: &[Arc<InactiveTenants>],
         tenants: &[Tenant],
@@ -103,7 +103,7 @@ impl Target<'_> {
         let policy = self.session.context().policy;
         let mut in_use = Vec::new();
         for inactive in collections {
-            let activate = || Box::pin(inactive.activate(tenants));
+            let activate = || Box::pin(inactive.activate_and_hold_tenants(tenants));
             in_use.extend(policy.run("activate tenants", activate).await?);
         }
         Ok(in_use)

@@ -13,7 +13,7 @@ use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::inactive::TENANTS_CREATED_AT_ONCE;
 use crate::commands::live::tenants::{change, presence};
 use crate::commands::live::{lookup, obligations};
-use crate::commands::receiver::{PreparedCollection, Target, Wording};
+use crate::commands::receiver::{PreparedCollection, RestoreOrCopyWording, Target};
 use crate::commands::session::{self, Session};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
@@ -82,7 +82,7 @@ impl SkippedAliases {
 impl Target<'_> {
     /// Creates the target's tenants before the objects are written. If many of them are to end up inactive, those are
     /// created and activated only when they are needed.
-    pub async fn prepare_tenants(
+    pub async fn create_tenants_or_defer_inactive_ones(
         &self,
         made: &PreparedCollection,
         mut tenants: Vec<TenantState>,
@@ -144,7 +144,7 @@ impl Target<'_> {
             return Ok(left);
         }
         for alias in aliases {
-            self.record_expected_alias(alias)?;
+            self.record_that_job_points_alias_at_target(alias)?;
             if !self.client.make_alias(alias, &self.name).await? {
                 refuse_collection_named_like_alias(
                     self.session,
@@ -194,14 +194,14 @@ impl Target<'_> {
     /// tenants are recorded first.
     pub(in crate::commands::receiver) async fn hand_over_to_user(&self) -> Result<()> {
         self.record_final_schema_and_tenants().await?;
-        self.inactive.clear_record()?;
-        self.discharge_obligations()
+        self.inactive.clear_record_of_created_tenants()?;
+        self.forget_obligations_for_collection()
     }
 
     /// The flags with which a command that is shown to the user reaches the target's server. A copy spells out `--url`,
     /// because the connection flags that it was given lead to its source.
     pub fn connection_flags_for_hints(&self) -> String {
-        if self.rules.words.verb == Wording::COPY.verb {
+        if self.rules.words.verb == RestoreOrCopyWording::COPY.verb {
             return format!(" --url {}", self.client.address());
         }
         SAME_SERVER.to_owned()
@@ -209,7 +209,9 @@ impl Target<'_> {
 
     /// True if the target may have existing inactive tenants that the job must activate, as in a merge or a resumed
     /// job. Otherwise all tenants are the job's own, and nobody has had the time to deactivate one.
-    pub(in crate::commands::receiver) fn may_need_to_borrow_tenants(&self) -> Result<bool> {
+    pub(in crate::commands::receiver) fn may_need_to_activate_existing_tenants(
+        &self,
+    ) -> Result<bool> {
         Ok((self.rules.merge || self.is_resumed) && self.definition.has_tenants()?)
     }
 

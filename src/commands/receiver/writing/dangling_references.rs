@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 
 use crate::commands::live::server::ServerHandle;
-use crate::commands::receiver::conflicts::content_hashes::{Content, Contents};
+use crate::commands::receiver::conflicts::content_hashes::{Contents, HashedContent};
 use crate::count::counted;
 use crate::error::{Kind, Result};
 use crate::model::{Beacon, CollectionName, Key, ObjectId, Renames, Tenant};
@@ -68,7 +68,9 @@ impl<'a> DanglingReferenceFinder<'a> {
     ) -> Result<Vec<Key>> {
         let mut found = Vec::new();
         for (key, original) in originals {
-            if let Some(copy) = copies.get(key).filter(|it| !original.equals(it))
+            if let Some(copy) = copies
+                .get(key)
+                .filter(|it| !original.is_matched_by_existing_object(it))
                 && self
                     .lacks_only_dangling_references(key, original, copy)
                     .await?
@@ -84,8 +86,8 @@ impl<'a> DanglingReferenceFinder<'a> {
     async fn lacks_only_dangling_references(
         &mut self,
         key: &Key,
-        original: &Content,
-        copy: &Content,
+        original: &HashedContent,
+        copy: &HashedContent,
     ) -> Result<bool> {
         let Some(lacking) = original
             .references_missing_in_copy(copy)

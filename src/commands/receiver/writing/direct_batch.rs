@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::commands::live::tenants::inactive::divide_into_windows;
+use crate::commands::live::tenants::inactive::group_tenants_to_activate_together;
 use crate::commands::receiver::Target;
 use crate::error::Result;
 use crate::job::{Bounds, Lane};
@@ -50,8 +50,13 @@ impl Target<'_> {
             };
             let is_inactive =
                 |tenant: &Tenant| self.referred.iter().any(|it| it.manages_tenant(tenant));
-            for window in divide_into_windows(page.keys.iter().map(|it| &it.tenant), is_inactive) {
-                let _in_use = self.activate_tenants_in(&self.referred, &window).await?;
+            for window in group_tenants_to_activate_together(
+                page.keys.iter().map(|it| &it.tenant),
+                is_inactive,
+            ) {
+                let _in_use = self
+                    .activate_tenants_in_collections(&self.referred, &window)
+                    .await?;
                 let part = stored.only(|key| window.binary_search(&key.tenant).is_ok());
                 unlinked.extend(write_page_with_retries(policy, sink, &part).await?);
             }

@@ -32,9 +32,11 @@ impl Target<'_> {
 
     /// Opens the job's file with the keys of the existing objects that a merge has kept although they lack references.
     /// `None` if the job keeps no existing objects, or the target has no references.
-    pub(in crate::commands::receiver) fn open_unlinked_keys(&self) -> Result<Option<Versions>> {
+    pub(in crate::commands::receiver) fn open_file_of_keys_kept_without_references(
+        &self,
+    ) -> Result<Option<Versions>> {
         let may_keep = self.rules.may_keep_existing() && self.has_references();
-        may_keep.then(|| self.keys("unlinked")).transpose()
+        may_keep.then(|| self.open_key_file("unlinked")).transpose()
     }
 
     /// Warns of the existing objects that a merge has kept although they lack references. The warning has their number,
@@ -47,7 +49,7 @@ impl Target<'_> {
         made: &PreparedCollection,
         command: &(dyn Fn(&Tenant) -> String + Sync),
     ) -> Result<()> {
-        let Some(file) = self.open_unlinked_keys()? else {
+        let Some(file) = self.open_file_of_keys_kept_without_references()? else {
             return Ok(());
         };
         let others = self

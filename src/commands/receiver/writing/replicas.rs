@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::lookup;
-use crate::commands::live::tenants::inactive::divide_into_windows;
+use crate::commands::live::tenants::inactive::group_tenants_to_activate_together;
 use crate::commands::receiver::Target;
 use crate::error::{Error, Result};
 use crate::event::{Event, Notice};
@@ -27,7 +27,7 @@ impl Target<'_> {
 
     /// Makes sure that every replica of the target has all `written` objects, whose keys may come in any order. Waits
     /// for a node that is down.
-    pub async fn replicate_all_written(
+    pub async fn ensure_replicas_have_all_written_objects(
         &self,
         mut written: impl KeyStream<Error = Error>,
     ) -> Result<()> {
@@ -39,28 +39,33 @@ impl Target<'_> {
         lookup::wait_for_shard_names(self.session, &self.client, &self.name, &self.definition)
             .await?;
         // Tenants that others have deactivated or deleted are skipped here; the job reports them elsewhere.
-        let tenants: BTreeSet<Tenant> =
-            self.tenant_windows().await?.into_iter().flatten().collect();
+        let tenants: BTreeSet<Tenant> = self
+            .divide_tenants_into_activation_windows()
+            .await?
+            .into_iter()
+            .flatten()
+            .collect();
         let mut keys = Vec::new();
         let mut done = 0;
         while let Some((key, _)) = written.next().await? {
             keys.extend(tenants.contains(&key.tenant).then_some(key));
             if keys.len() == OBJECTS_PER_REPLICA_CHECK {
-                self.replicate_activating_tenants(&std::mem::take(&mut keys))
+                self.activate_tenants_and_replicate_objects(&std::mem::take(&mut keys))
                     .await?;
                 done += OBJECTS_PER_REPLICA_CHECK as u64;
                 self.session.reporter.notice(Notice::Counted(done, None));
             }
         }
-        self.replicate_activating_tenants(&keys).await
+        self.activate_tenants_and_replicate_objects(&keys).await
     }
 
     /// Makes sure that every replica has these written objects. Their inactive tenants are activated for the check, a
     /// few at a time.
-    async fn replicate_activating_tenants(&self, keys: &[Key]) -> Result<()> {
-        let windows = divide_into_windows(keys.iter().map(|key| &key.tenant), |it| {
-            self.inactive.manages_tenant(it)
-        });
+    async fn activate_tenants_and_replicate_objects(&self, keys: &[Key]) -> Result<()> {
+        let windows =
+            group_tenants_to_activate_together(keys.iter().map(|key| &key.tenant), |it| {
+                self.inactive.manages_tenant(it)
+            });
         for window in windows {
             let mut some = keys.to_vec();
             some.retain(|key| window.binary_search(&key.tenant).is_ok());

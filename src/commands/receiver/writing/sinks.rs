@@ -13,7 +13,7 @@ use crate::commands::receiver::Target;
 use crate::commands::receiver::conflicts::ConflictSink;
 use crate::commands::receiver::conflicts::content_hashes::ContentHasher;
 use crate::commands::receiver::conflicts::decision::{ConflictResolver, PassScope};
-use crate::commands::receiver::conflicts::lookup::ExistingObjects;
+use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::error::Result;
 use crate::job::Job;
 use crate::model::Definition;
@@ -56,14 +56,14 @@ impl SinkFactory<'_> {
             target.guard.clone(),
         )?;
         mender.follow(self.made)?;
-        let may_delete = !target.rules.merge && target.is_created_and_unreleased()?;
+        let may_delete = !target.rules.merge && target.is_created_by_job_and_not_handed_over()?;
         let sink = sink.mending_with(mender.clone(), may_delete);
         Ok(sink.requiring(self.requirements.clone().without(properties)))
     }
 
     /// Builds a sink that writes objects without their references, and does not check whether they already exist in the
     /// target.
-    pub fn object_sink(&self) -> Result<CollectionSink> {
+    pub fn sink_for_objects_without_references(&self) -> Result<CollectionSink> {
         self.sink_without_properties(self.references.clone())
     }
 
@@ -80,7 +80,7 @@ impl SinkFactory<'_> {
 
     /// Builds a reader that finds objects of the source in the target and hashes both versions for a comparison.
     /// Vectors are read only `with_vectors`.
-    pub fn existing_objects_reader(&self, with_vectors: bool) -> Result<ExistingObjects> {
+    pub fn existing_objects_reader(&self, with_vectors: bool) -> Result<TargetObjectReader> {
         let target = self.target;
         let made = self.made;
         let mut ours = self.hasher.clone();
@@ -92,12 +92,12 @@ impl SinkFactory<'_> {
             .rules
             .preserved_target_only_properties(&target.definition, made)?;
         let mender = Some(target.indexing.mender.clone());
-        ExistingObjects::new(target.collection_handle(made), ours, with_vectors, mender)
+        TargetObjectReader::new(target.collection_handle(made), ours, with_vectors, mender)
     }
 
     /// Builds the resolver that decides about the existing objects in one pass of a merge. `None` if the job is no
     /// merge, because a new collection has no such objects.
-    pub(in crate::commands::receiver) fn conflict_resolver(
+    pub(in crate::commands::receiver) fn conflict_resolver_if_merging(
         &self,
         scope: PassScope,
     ) -> Result<Option<Arc<ConflictResolver>>> {
@@ -108,7 +108,7 @@ impl SinkFactory<'_> {
         let resolver = ConflictResolver::new(self.target, existing, self.updated_until, scope)?;
         let equal = self.known_equal.as_deref().map(Versions::open);
         Ok(Some(Arc::new(
-            resolver.with_known_equal_versions(equal.transpose()?),
+            resolver.with_update_times_of_equal_objects(equal.transpose()?),
         )))
     }
 
@@ -121,7 +121,7 @@ impl SinkFactory<'_> {
         expected: Option<u64>,
         has_second_pass: bool,
     ) -> Result<ConflictSink> {
-        let mut sink = self.object_sink()?;
+        let mut sink = self.sink_for_objects_without_references()?;
         if expected.is_none() {
             sink = sink.counting_tenants();
         }
@@ -134,7 +134,10 @@ impl SinkFactory<'_> {
         } else {
             PassScope::All
         };
-        Ok(ConflictSink::new(sink, self.conflict_resolver(scope)?))
+        Ok(ConflictSink::new(
+            sink,
+            self.conflict_resolver_if_merging(scope)?,
+        ))
     }
 
     /// Builds the sink with which the second pass adds references to the objects that the job has written without them.

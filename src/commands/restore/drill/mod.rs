@@ -25,7 +25,8 @@ use crate::commands::live::identity::{Marks, Same, Witness, check_address, ident
 use crate::commands::live::lookup;
 use crate::commands::live::permissions::{self, Step};
 use crate::commands::receiver::{
-    Reshape, display_names_of_group, non_vectorizer_modules, patch_removing_module_settings,
+    Reshape, join_collection_names_for_display, non_vectorizer_modules,
+    patch_removing_module_settings,
 };
 use crate::commands::request::{DrillOptions, RestoreOptions, Work};
 use crate::commands::restore::{self, ArchivePlan, RestoreOperation, may_continue};
@@ -357,7 +358,7 @@ fn subject(group: &[ArchivePlan]) -> String {
     let names = group
         .iter()
         .map(|it| it.archive.header().collection.as_str());
-    display_names_of_group(&names.collect::<Vec<_>>())
+    join_collection_names_for_display(&names.collect::<Vec<_>>())
 }
 
 fn starts_over(job: &State) -> Fate {

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
 use crate::archive::{Archive, Selection};
-use crate::commands::receiver::Expiry;
+use crate::commands::receiver::TimeToLiveRule;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -88,7 +88,7 @@ impl Precheck<'_> {
 
     /// The number of restored objects that `target` will delete, by the clock of its server.
     async fn count_expired(&self, found: &Contents, target: &Definition) -> Result<u64> {
-        if !Expiry::counts_from_date_property(target)? {
+        if !TimeToLiveRule::counts_from_date_property(target)? {
             return Ok(0);
         }
         let mut restored = selection(self.request, self.archive, self.definition)?;
@@ -103,7 +103,7 @@ impl Precheck<'_> {
             .request
             .reshape
             .schema_with_old_property_names(self.archive.last_definition(), target)?;
-        match Expiry::select_expired_when_written(restored, &target, now)? {
+        match TimeToLiveRule::select_objects_expired_on_arrival(restored, &target, now)? {
             Some(expired) => {
                 contents::count(self.archive, expired, || self.session.stop.check()).await
             }

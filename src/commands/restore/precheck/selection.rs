@@ -7,7 +7,7 @@ use crate::commands::inventory::SAME_SERVER;
 use crate::commands::inventory::points::archive_words;
 use crate::commands::live::handle::Handle;
 use crate::commands::live::lookup;
-use crate::commands::receiver::{blob_hash_warning, incompatible_error};
+use crate::commands::receiver::{incompatible_error, warning_that_blob_hashes_stay_empty};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::dimensions::{self, Known, There};
@@ -88,7 +88,9 @@ impl Precheck<'_> {
             tenants = ids_by_tenant(contents, &selection);
         }
         if retry.is_none() {
-            left_out.extend(blob_hash_warning(self.definition)?.filter(|_| expected > 0));
+            left_out.extend(
+                warning_that_blob_hashes_stay_empty(self.definition)?.filter(|_| expected > 0),
+            );
         }
         Ok(SelectedPart {
             selection,
@@ -331,6 +333,8 @@ pub(in crate::commands::restore) fn selection(
         without_vectors: request.skip_vectors,
         left_out,
         left_out_properties,
-        ..request.subset.to_checked_selection(described)?
+        ..request
+            .subset
+            .check_against_schema_and_build_selection(described)?
     })
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::archive::Trailer;
 use crate::commands::receiver::{
-    VectorModelChange, equivalent_vector_names, vector_names, vectors_missing_in_source,
+    VectorModelChange, possible_source_names_of_vector, vector_names, vectors_missing_in_source,
 };
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
@@ -24,7 +24,12 @@ impl Precheck<'_> {
             .reshape
             .schema_with_new_property_names(self.archive.last_definition())?;
         let is_edited = self.archive.trailer().is_some_and(Trailer::is_edited);
-        VectorModelChange::find_all(&source, self.definition, there, is_edited)
+        VectorModelChange::find_between_source_and_target(
+            &source,
+            self.definition,
+            there,
+            is_edited,
+        )
     }
 
     /// The vectors that the server computes with its new model.
@@ -56,7 +61,7 @@ impl Precheck<'_> {
     ) -> Result<Vec<(String, u64)>> {
         let mut all = Vec::new();
         for vector in self.optional_vectors(there)? {
-            let names = equivalent_vector_names(there.unwrap_or(self.definition), &vector)?;
+            let names = possible_source_names_of_vector(there.unwrap_or(self.definition), &vector)?;
             let found = names.iter().map(|name| contents.lengths.with_vector(name));
             let missing = contents.count.saturating_sub(found.sum());
             all.extend((missing > 0).then_some((vector, missing)));

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crate::commands::driver::{NewJob, into_unshared_folder};
+use crate::commands::driver::{NewJob, take_job_folder_out_of_arc};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::{Guard, Marks, witnesses_across_tenants};
@@ -13,7 +13,7 @@ use crate::commands::live::obligations;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::live::tenants::undo;
-use crate::commands::live::tenants::writes::OwnWrites;
+use crate::commands::live::tenants::writes::OwnWritesFile;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::job::Identity;
@@ -53,7 +53,7 @@ impl<'a> Activation<'a> {
             };
             let claimed = new.create(job, |folder| marks.save(folder), note)?;
             // The comparison writes nothing, so every write that it meets comes from others.
-            OwnWrites::open(&claimed.folder, &live.name)?;
+            OwnWritesFile::open(&claimed.folder, &live.name)?;
             (claimed.folder, Some(marks))
         };
         Ok(Activation {
@@ -86,11 +86,11 @@ impl<'a> Activation<'a> {
     /// Deactivates the tenants, however the comparison has ended.
     pub async fn end(self, session: &Session) -> Result<()> {
         self.scope()
-            .deactivate_tenants(&names(self.tenants))
+            .deactivate_tenants_activated_by_job(&names(self.tenants))
             .await?;
         undo::deactivate_borrowed_tenants(session, &self.live.client, &self.folder).await?;
         if self.marks.is_some() {
-            into_unshared_folder(self.folder)?.remove()?;
+            take_job_folder_out_of_arc(self.folder)?.remove()?;
         }
         Ok(())
     }

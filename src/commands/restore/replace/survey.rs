@@ -114,7 +114,7 @@ impl ArchivePlan {
         }
         self.check_aliases_lead_here(session, false).await?;
         self.target
-            .check_writable(session, earlier.map(|it| &it.state.job))
+            .check_target_is_new_or_mergeable(session, earlier.map(|it| &it.state.job))
             .await?;
         let Collection::Found(found) = self.target.current_collection.clone() else {
             return Ok(());
@@ -326,7 +326,7 @@ impl ArchivePlan {
         }
         let later = MissingProperties::between_schemas(found, &self.target.wanted.definition)?;
         if !later.is_empty() {
-            let names = later.describe();
+            let names = later.describe_names_and_types();
             add(
                 "later properties",
                 format!(

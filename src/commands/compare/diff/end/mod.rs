@@ -28,7 +28,7 @@ use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::activation::{
     ActivatingSource, IfUnreadable, TenantsToActivate,
 };
-use crate::commands::live::tenants::presence::Presence;
+use crate::commands::live::tenants::presence::TenantStateTracker;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -97,7 +97,7 @@ struct Live {
     /// Inactive tenants that are activated to be read; they are not in `inactive`.
     to_activate: Option<TenantsToActivate>,
     /// Set if the comparison follows what applications do to the `tenants`, which then need not be active.
-    presence: Option<Arc<Presence>>,
+    presence: Option<Arc<TenantStateTracker>>,
     /// Set if the objects of its only tenant appear in another one.
     moved: Option<TenantMove>,
     conversion: Option<Arc<Conversion>>,
@@ -224,7 +224,7 @@ impl Seen {
 
     /// Reads the tenants of a job as they are at each moment, and new ones that are active. The caller must identify the
     /// collection afterwards, and say which tenants were absent.
-    pub fn follow(&mut self, presence: &Arc<Presence>, folder: &Arc<JobFolder>) {
+    pub fn follow(&mut self, presence: &Arc<TenantStateTracker>, folder: &Arc<JobFolder>) {
         let Holds::Live(live) = &mut self.holds else {
             return;
         };
@@ -406,7 +406,7 @@ impl Live {
         if let Some(presence) = &self.presence {
             source = source
                 .tracking_tenant_changes(presence)
-                .if_unreadable(IfUnreadable::Ignore);
+                .with_unreadable_tenant_handling(IfUnreadable::Ignore);
         }
         let of_tenants = if self.activates_any() {
             Vec::new()
@@ -446,7 +446,9 @@ impl Live {
     async fn count(&self, policy: &Policy, active: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
         if let Some(presence) = &self.presence {
             return policy
-                .run("count objects", || presence.object_counts_of_active(active))
+                .run("count objects", || {
+                    presence.object_counts_of_active_tenants(active)
+                })
                 .await;
         }
         if let Some(count) = self.known_count {
