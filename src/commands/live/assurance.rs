@@ -49,7 +49,8 @@ enum ReadFinding {
 }
 
 /// Judges whether a read of a replicated collection saw every object, by counting the objects of its active tenants
-/// before and after the read. Call [`ReadCounts::before_read`] before each read of all those tenants.
+/// before and after the read. Call [`ReadCompletenessCheck::reset_and_count_before_read`] before each read of all those
+/// tenants.
 pub(crate) struct ReadCounts<'a> {
     policy: &'a Policy,
     client: &'a Client,

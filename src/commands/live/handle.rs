@@ -1,4 +1,4 @@
-//! Reads objects from a live collection, through its [`Handle`].
+//! Reads objects from a live collection, through its [`CollectionHandle`].
 //!
 //! Every read starts here, so all reads choose between gRPC and REST, keep to `--rate`, and retry in the same way. The
 //! requests themselves are in `weaviate`, and the caller must activate the tenants that it reads.
@@ -147,8 +147,8 @@ impl Handle {
         Ok(page)
     }
 
-    /// Reads objects by their keys like [`Handle::read_by_keys`], but lists an object that makes its request fail as
-    /// unreadable in the page. Such objects are found by halving the failed requests.
+    /// Reads objects by their keys like [`CollectionHandle::read_by_keys`], but lists an object that makes its request
+    /// fail as unreadable in the page. Such objects are found by halving the failed requests.
     pub async fn read_by_keys_listing_unreadable(
         &self,
         source: &CollectionSource,

@@ -356,7 +356,7 @@ pub fn hint_for(name: &str, names: &[CollectionName]) -> String {
 }
 
 /// Waits until all shards of the collection are available, and returns their names, which identify the collection. The
-/// user is warned if that takes more than one retry.
+/// list is empty if shards cannot identify it, as with tenants. The user is warned if that takes more than one retry.
 pub(crate) async fn wait_for_shard_names(
     session: &Session,
     client: &Client,

@@ -32,7 +32,7 @@ pub fn as_source(state: &State) -> Result<State> {
 
 /// Records the new address of the source server in a copy that continues because of `--moved`. If the identity of the
 /// source collection is not proven, also records the current collection as the source. This is the counterpart of
-/// [`record_move`](super::record_move), which handles the target.
+/// [`record_server_address_if_moved`](super::record_server_address_if_moved), which handles the target.
 pub(crate) async fn record_source_move(
     session: &Session,
     folder: &JobFolder,

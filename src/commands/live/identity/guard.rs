@@ -53,8 +53,8 @@ pub(crate) struct Guard {
     renewal: Renewal,
 }
 
-/// The part of a [`Guard`] that changes while the job runs: what identifies the collection, and when that was last
-/// checked.
+/// The part of a [`IdentityGuard`] that changes while the job runs: what identifies the collection, and when that was
+/// last checked.
 struct GuardState {
     marks: Marks,
     /// Objects that the job has read or written since the last identity check. They become witnesses if the next check
@@ -126,7 +126,8 @@ impl Guard {
     }
 
     /// Returns this guard with a rule for accepting new creation times after applications have rewritten all witnesses.
-    /// The job must then watch [`Guard::renewal_count`], and read or compare its objects again after a renewal.
+    /// The job must then watch [`IdentityGuard::witness_renewal_count`], and read or compare its objects again after a
+    /// renewal.
     pub fn with_witness_renewal(self, renewal: Renewal) -> Self {
         Guard { renewal, ..self }
     }
@@ -173,7 +174,7 @@ impl Guard {
     }
 
     /// Asks the server whether the collection is still that of the job, without retries. If no witness matches, the
-    /// check is repeated with [`Guard::identify_thoroughly`].
+    /// check is repeated with [`IdentityGuard::ask_if_same_with_own_writes_paused`].
     pub async fn identify(&self) -> Result<Same> {
         let same = identify_without_retries(&self.client, &self.name, &self.marks()).await?;
         if matches!(same, Same::Unknown(IdentityDoubt::NotFound(..))) {
@@ -184,7 +185,7 @@ impl Guard {
 
     /// Asks the server whether the collection is still that of the job, while the job's own writes are paused.
     /// Witnesses in inactive tenants are checked too, if the job may activate tenants. If all witnesses were rewritten
-    /// and the job's [`Renewal`] rule allows it, their new creation times are saved and the answer is yes.
+    /// and the job's [`WitnessRenewalRule`] rule allows it, their new creation times are saved and the answer is yes.
     pub async fn identify_thoroughly(&self) -> Result<Same> {
         // Another lane may have rewritten the witnesses without having recorded their new times yet.
         let _no_writes = self.writes.write().await;
@@ -290,8 +291,8 @@ impl Guard {
             .with_kept("the job stopped when it noticed this")
     }
 
-    /// Records that an identity check has just succeeded. With `accepts_candidates`, the objects that were seen since
-    /// the previous check become witnesses and are saved.
+    /// Records that an identity check has just succeeded. With `takes_gathered`, the objects that were seen since the
+    /// previous check become witnesses and are saved.
     fn record_successful_check(&self, takes_gathered: bool) -> Result<()> {
         let mut known = self.lock_state();
         known.checked_at = Some(Instant::now());
@@ -309,8 +310,8 @@ impl Guard {
         self.record_successful_check(false)
     }
 
-    /// Checks the identity of the collection like [`Guard::check`], unless a check has succeeded recently. Shortly
-    /// before that result expires, one caller repeats the check while the others go on.
+    /// Checks the identity of the collection like [`IdentityGuard::require_same_collection`], unless a check has
+    /// succeeded recently. Shortly before that result expires, one caller repeats the check while the others go on.
     pub async fn check_if_stale(&self) -> Result<()> {
         let age = self.lock_state().checked_at.map(|at| at.elapsed());
         match age {
@@ -323,7 +324,7 @@ impl Guard {
         }
     }
 
-    /// Forgets the last successful identity check, so that the next [`Guard::check_if_stale`] asks the server.
+    /// Forgets the last successful identity check, so that the next [`IdentityGuard::check_if_stale`] asks the server.
     pub fn distrust(&self) {
         self.lock_state().checked_at = None;
     }

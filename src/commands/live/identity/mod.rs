@@ -6,7 +6,7 @@
 //!
 //! - *Yes* needs proof: equal shard names, which are random at each creation, or a witness. A witness is an object that
 //!   the job read or wrote and that still has the same creation time. A job without witnesses can look for an object
-//!   that is older than the job; see [`age_of_collection`].
+//!   that is older than the job; see [`search_collection_for_object_older_than_job`].
 //! - *No* needs proof, too: other shard names, no such collection, or another schema than the job has recorded.
 //! - Everything else is *Unknown*, which is never treated as yes.
 //!
@@ -303,9 +303,9 @@ pub(crate) fn is_at_job_address(state: &State, client: &Client) -> bool {
     home.is_none_or(|home| home == client.address())
 }
 
-/// True if the user vouches for the collection with `--moved` (see [`is_vouched_for`]) and the server still has the
-/// job's address. Callers use this where `--moved` takes the place of a confirmation: at a new address the user must
-/// see the plan.
+/// True if the user vouches for the collection with `--moved` (see [`moved_flag_vouches_for_collection`]) and the
+/// server still has the job's address. Callers use this where `--moved` takes the place of a confirmation: at a new
+/// address the user must see the plan.
 pub(crate) fn is_vouched_for_at_job_address(
     session: &Session,
     state: &State,

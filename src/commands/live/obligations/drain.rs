@@ -44,8 +44,8 @@ pub(crate) fn require_wait(folder: &JobFolder, time: Duration) -> Result<()> {
     Ok(())
 }
 
-/// Keeps the source blocked for the time that [`require_wait`] has recorded, if any, once for all collections of the
-/// job. Then checks that the collections are still blocked; if not, warns and records the reason.
+/// Keeps the source blocked for the time that [`record_pending_drain_time`] has recorded, if any, once for all
+/// collections of the job. Then checks that the collections are still blocked; if not, warns and records the reason.
 pub(crate) async fn wait_before_unblocking(
     session: &Session,
     folder: &JobFolder,

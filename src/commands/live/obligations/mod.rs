@@ -3,7 +3,8 @@
 //!
 //! Each change is recorded as an obligation in the job's folder before it is made, and is discharged (removed from that
 //! record) once it is undone. Changes are undone only in the collection in which they were made, so its identity is
-//! checked first. If it is another collection, the obligations stay recorded.
+//! checked first. If it is another collection, the obligations stay recorded. Only a block of writes needs no such
+//! check, as long as one of its shards is still read-only.
 
 pub(crate) mod blocked_writes;
 pub(crate) mod definition;
@@ -160,8 +161,9 @@ async fn release_write_blocks(
     Ok(())
 }
 
-/// Undoes the temporary changes of a job that is running or has just finished, after `guard` has checked that the
-/// collection is still the same. If it is another collection, the obligations stay recorded.
+/// Undoes the temporary changes of a job that is running or has just finished: first its temporary blocks of writes,
+/// and then the rest, after `guard` has checked that the collection is still the same. If it is another collection, the
+/// call fails and the obligations stay recorded, unless `--moved` says to drop them.
 pub(crate) async fn undo_changes_if_same(
     session: &Session,
     folder: &JobFolder,
@@ -204,9 +206,9 @@ fn is_source_of_copy(state: &State, client: &Client) -> bool {
     state.spec.identity.kind == JobKind::Copy && client.role() == Role::Source
 }
 
-/// Undoes the temporary changes of a job at the end of an attempt, like [`undo_changes_if_same`]. If the attempt's
-/// `outcome` is a failure, a second error is only a warning. What could not be undone stays recorded for the next
-/// attempt or for `jobs cancel`.
+/// Undoes the temporary changes of a job at the end of an attempt, like [`check_identity_and_undo_changes`]. If the
+/// attempt's `outcome` is a failure, a second error is only a warning. What could not be undone stays recorded for the
+/// next attempt or for `jobs cancel`.
 pub(crate) async fn undo_changes_after_attempt<T>(
     outcome: &Result<T>,
     session: &Session,
@@ -229,7 +231,8 @@ pub(crate) async fn undo_changes_after_attempt<T>(
 /// `same` or the user's `--moved` says that they were made in this collection.
 ///
 /// A job must activate a tenant before it can record a witness in it. So activations are also undone if no witness
-/// could be compared, unless the tenants hold only new objects, as those of a re-created collection do.
+/// could be compared, the server has the job's address, and there are no other changes. The exception is a job that
+/// writes no objects there and finds only new ones in those tenants, as in a re-created collection.
 pub(crate) async fn may_undo_changes(
     session: &Session,
     (folder, state): (&JobFolder, &State),
@@ -268,9 +271,9 @@ pub(crate) async fn may_undo_changes(
         != CollectionAge::Unknown)
 }
 
-/// Undoes the temporary changes of a job in the collection `name` if [`may_undo_changes`] allows that for the identity
-/// check `same`, and fails otherwise. If the collection is gone or replaced and the user confirms that with `--moved`,
-/// the obligations are discharged without any change on the server.
+/// Undoes the temporary changes of a job in the collection `name` if [`identity_allows_undoing_changes`] allows that
+/// for the identity check `same`, and fails otherwise. If the collection is gone or replaced and the user confirms that
+/// with `--moved`, the obligations are discharged without any change on the server.
 pub(crate) async fn undo_changes_if_identified(
     session: &Session,
     (folder, state): (&JobFolder, &State),
@@ -311,9 +314,9 @@ pub(crate) async fn undo_all_changes(
     undo_all_changes_except(session, job, client, &[]).await
 }
 
-/// Undoes the temporary changes of a cancelled job like [`undo_all_changes`], but in the collections `except` it only
-/// releases blocked writes. A collection that cannot be identified causes an error, but does not stop the work on the
-/// others.
+/// Undoes the temporary changes of a cancelled job like [`undo_changes_of_cancelled_job`], but in the collections
+/// `except` it only releases blocked writes. A collection that cannot be identified causes an error, but does not stop
+/// the work on the others.
 pub(crate) async fn undo_all_changes_except(
     session: &Session,
     (folder, state): (&JobFolder, &State),

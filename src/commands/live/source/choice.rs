@@ -60,7 +60,8 @@ pub(super) struct TenantChoice {
 }
 
 /// Decides which of a collection's `tenants` the job reads, activates or skips. Fails if `--tenant` matches nothing or
-/// the collection has no tenants, and if the job would need an inactive tenant that it may neither activate nor skip.
+/// is given for a collection without tenants, and if the job would need an inactive tenant that it may neither activate
+/// nor skip.
 pub(super) fn choose_tenants(
     tenants: &[TenantState],
     found: &LiveCollection,

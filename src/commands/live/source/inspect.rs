@@ -1,7 +1,7 @@
 //! Inspects the source collection of a backup or a copy before anything is changed.
 //!
-//! The result, [`SourceState`], has the shard names, the tenants to read and their object counts. A job makes its plan
-//! from it. Inactive tenants are not activated here, and so are not counted.
+//! The result, [`InspectedSource`], has the shard names, the tenants to read and their object counts. A job makes its
+//! plan from it. Inactive tenants are not activated here, and so are not counted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -74,8 +74,8 @@ impl SourceState {
             .await
     }
 
-    /// Inspects the source collection like [`SourceState::inspect`]. If `at_start` has the tenants that a resumed job
-    /// recorded at its start, the job reads those and not the tenants that the server lists now.
+    /// Inspects the source collection like [`InspectedSource::inspect`]. If `at_start` has the tenants that a resumed
+    /// job recorded at its start, the job reads those and not the tenants that the server lists now.
     pub async fn inspect_with_recorded_tenants(
         session: &Session,
         client: &Arc<Client>,
