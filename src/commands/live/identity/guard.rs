@@ -53,7 +53,7 @@ pub(crate) struct Guard {
     renewal: Renewal,
 }
 
-/// The part of a [`IdentityGuard`] that changes while the job runs: what identifies the collection, and when that was
+/// The part of an [`IdentityGuard`] that changes while the job runs: what identifies the collection, and when that was
 /// last checked.
 struct GuardState {
     marks: Marks,
@@ -185,7 +185,7 @@ impl Guard {
 
     /// Asks the server whether the collection is still that of the job, while the job's own writes are paused.
     /// Witnesses in inactive tenants are checked too, if the job may activate tenants. If all witnesses were rewritten
-    /// and the job's [`WitnessRenewalRule`] rule allows it, their new creation times are saved and the answer is yes.
+    /// and the job's [`WitnessRenewalRule`] allows it, their new creation times are saved and the answer is yes.
     pub async fn identify_thoroughly(&self) -> Result<Same> {
         // Another lane may have rewritten the witnesses without having recorded their new times yet.
         let _no_writes = self.writes.write().await;

@@ -1,6 +1,6 @@
 //! Inspects the collection that a backup or a copy reads, and selects its tenants.
 //!
-//! The caller describes what it wants to read in a [`ReadScope`], and gets a [`InspectedSource`] with the tenants and
+//! The caller describes what it wants to read in a [`ReadScope`], and gets an [`InspectedSource`] with the tenants and
 //! their object counts. Nothing is changed on the server; the job itself activates tenants and reads the objects.
 
 mod choice;
