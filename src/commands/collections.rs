@@ -402,7 +402,7 @@ pub(crate) async fn create_defined(
     if let Some(file) = file {
         plan.field("from", file.display());
     }
-    lookup::describe_definition(&mut plan, &wanted);
+    lookup::add_schema_summary_to_plan(&mut plan, &wanted);
     session.show_plan(&plan);
     refuse_existing(session, &client, &name).await?;
     // The definitions of a file were checked together, before the first one was created.

@@ -1,7 +1,7 @@
 //! Fuzzes schema patches, definitions, and what jobs record.
 
 use super::Reshape;
-use super::live::identity::Marks;
+use super::live::identity::IdentityMarks;
 use super::request::{
     BackupOptions, ClearOptions, CopyOptions, Limits, Request, RestoreOptions, Work,
 };
@@ -49,13 +49,15 @@ fn records() -> Vec<String> {
         Work::Clear(vec![ClearOptions::new(name())]),
     ];
     let request = |work| serde_json::to_string(&Request::new(work, Limits::default())).unwrap();
-    let marks = Marks::of_shards(vec!["a".to_owned()]).to_text().unwrap();
+    let marks = IdentityMarks::of_shards(vec!["a".to_owned()])
+        .to_text()
+        .unwrap();
     works.into_iter().map(request).chain([marks]).collect()
 }
 
 /// Reads the input as `request.json` and as `identity.json`.
 fn read_record(input: &[u8]) -> bool {
-    let marks = Marks::parse(&String::from_utf8_lossy(input));
+    let marks = IdentityMarks::parse(&String::from_utf8_lossy(input));
     let request = Request::load("job".as_ref(), |_| Ok(Some(input.to_vec())));
     let Ok(Some(request)) = request else {
         return marks.map(|mut marks| marks.add_witnesses([])).is_ok();

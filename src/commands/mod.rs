@@ -64,7 +64,7 @@ pub use inventory::{
 };
 pub(crate) use inventory::{accept_losses, details_at, outline_at, plan_removal, rekey};
 pub use live::health::health;
-pub use live::identity::as_source as state_at_source;
+pub use live::identity::state_with_source_as_target as state_at_source;
 pub(crate) use live::indexes::Miss;
 pub use live::lookup::hint_for;
 pub(crate) use live::lookup::{absolute_path, sort_by_path};

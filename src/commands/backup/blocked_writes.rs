@@ -14,7 +14,7 @@ use crate::commands::backup::{BackupOptions, BlockedUntil};
 use crate::commands::live::assurance::check_complete_read_is_provable;
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::WriteBlock;
-use crate::commands::live::source::SourceState;
+use crate::commands::live::source::InspectedSource;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{
     add_write_block_duration_to_plan, check_write_block_within_limit, estimate_read_time,
@@ -116,7 +116,8 @@ impl Backup<'_> {
         match until {
             BlockedUntil::Read(_) => {
                 let (folder, client, guard) = (&self.folder, &self.client, &self.guard);
-                obligations::undo_changes_if_same(self.session, folder, client, guard).await?;
+                obligations::check_identity_and_undo_changes(self.session, folder, client, guard)
+                    .await?;
             }
             BlockedUntil::Cleared => self.write_block().keep_blocked_after_job()?,
         }
@@ -178,7 +179,7 @@ pub(super) async fn describe(
     session: &Session,
     request: &BackupOptions,
     (client, version): (&Arc<Client>, &str),
-    seen: &SourceState,
+    seen: &InspectedSource,
     plan: &mut Plan,
 ) -> Result<()> {
     if request.block_writes.is_none() {
@@ -195,7 +196,7 @@ pub(super) async fn describe(
     check_complete_read_is_provable(session, client, &request.collection, "--block-writes").await?;
     let largest = seen.counts.iter().max_by_key(|(_, count)| count);
     let tenant = largest.map(|(tenant, _)| tenant.clone());
-    let source = seen.live.source(seen.fields, tenant);
+    let source = seen.live.new_object_source(seen.fields, tenant);
     let policy = session.context().policy;
     let measure = || estimate_read_time(&source, seen.count);
     let time = policy.run("estimate the time", measure).await?;

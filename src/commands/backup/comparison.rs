@@ -13,8 +13,8 @@ use crate::commands::compare::diff::{
 use crate::commands::compare::verify::stage;
 use crate::commands::compare::verify::stage::Verification;
 use crate::commands::inventory::record;
-use crate::commands::live::handle::Handle;
-use crate::commands::live::identity::{IdentityDoubt, Same};
+use crate::commands::live::handle::CollectionHandle;
+use crate::commands::live::identity::{IdentityDoubt, IsSameCollection};
 use crate::commands::live::{lookup, obligations};
 use crate::commands::session::run_on_blocking_thread;
 use crate::error::{Error, Kind, Result};
@@ -27,16 +27,21 @@ type ReadBack = (Archive, Option<Result<Comparison>>);
 impl Backup<'_> {
     pub(super) async fn verify(&self, job: &Job, facts: &BackupFacts) -> Result<Verification> {
         // Tenants are compared in their original states, and activated again as for the backup.
-        obligations::undo_changes_if_same(self.session, &self.folder, &self.client, &self.guard)
-            .await
-            .or_else(|error| match error.kind() {
-                // The comparison reports by itself what happened to the collection.
-                Kind::Mismatch => {
-                    self.session.warn(&error.to_string());
-                    Ok(())
-                }
-                _ => Err(error),
-            })?;
+        obligations::check_identity_and_undo_changes(
+            self.session,
+            &self.folder,
+            &self.client,
+            &self.guard,
+        )
+        .await
+        .or_else(|error| match error.kind() {
+            // The comparison reports by itself what happened to the collection.
+            Kind::Mismatch => {
+                self.session.warn(&error.to_string());
+                Ok(())
+            }
+            _ => Err(error),
+        })?;
         self.session.reporter.event(&Event::Stage {
             doing: &format!("verify the archive of `{}`", self.request.collection),
         });
@@ -124,7 +129,10 @@ impl Backup<'_> {
 
     /// What this run has learnt at the end of its reading, if that is all a comparison needs.
     async fn just_inspected(&self, facts: &BackupFacts) -> Result<Option<Inspected>> {
-        let (marks, name) = (self.guard.marks(), &self.request.collection);
+        let (marks, name) = (
+            self.guard.current_identity_marks(),
+            &self.request.collection,
+        );
         if self.resumed > 0
             || self.is_before_clear
             || marks.need_witnesses()
@@ -132,7 +140,7 @@ impl Backup<'_> {
         {
             return Ok(None);
         }
-        let found = match lookup::require_collection(
+        let found = match lookup::read_schema_of_required_collection(
             self.session,
             &self.client,
             name,
@@ -148,7 +156,7 @@ impl Backup<'_> {
             return Ok(None);
         }
         Ok(Some(Inspected {
-            handle: Handle::new(self.session, &self.client, name, &found.definition),
+            handle: CollectionHandle::new(self.session, &self.client, name, &found.definition),
             found,
             marks,
             count: facts.at_end()?.counted,
@@ -217,7 +225,7 @@ impl Backup<'_> {
         self.check_life().await?;
         self.look_at_tenants().await?;
         let found = comparison.await?;
-        if self.guard.marks().need_witnesses() {
+        if self.guard.current_identity_marks().need_witnesses() {
             self.check_life().await?;
         }
         Ok(found)
@@ -226,10 +234,12 @@ impl Backup<'_> {
     /// After a re-creation every object is newer than the backup, so no loss could be detected.
     async fn check_life(&self) -> Result<()> {
         match self.ask_identity().await? {
-            Same::Yes(_)
-            | Same::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => Ok(()),
-            Same::No(why) => Err(another_life(&why)),
-            Same::Unknown(why) => Err(another_life(&why.to_string())),
+            IsSameCollection::Yes(_)
+            | IsSameCollection::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => {
+                Ok(())
+            }
+            IsSameCollection::No(why) => Err(another_life(&why)),
+            IsSameCollection::Unknown(why) => Err(another_life(&why.to_string())),
         }
     }
 }

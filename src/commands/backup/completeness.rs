@@ -12,9 +12,9 @@ use crate::commands::compare::diff::{Change, DELETED_SINCE, SinceBackup};
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::reconcile;
-use crate::commands::live::assurance::ReplicaCheck;
+use crate::commands::live::assurance::StaleReplicaCheck;
 use crate::commands::live::identity::replicas;
-use crate::commands::live::identity::{Same, identify_existing_collection};
+use crate::commands::live::identity::{IsSameCollection, identify_existing_collection};
 use crate::commands::live::lookup;
 use crate::commands::live::tenants::activation::{ActivatingSource, TENANTS_WITH_COUNT_MISMATCH};
 use crate::commands::session::notes::job_start_millis;
@@ -35,9 +35,13 @@ impl Backup<'_> {
     /// Counts again after everything is read, and returns the definition if it changed.
     pub(super) async fn look_again(&self, job: &Job, facts: &BackupFacts) -> Result<AtEnd> {
         let name = &self.request.collection;
-        let found =
-            lookup::require_collection(self.session, &self.client, name, self.version.clone())
-                .await?;
+        let found = lookup::read_schema_of_required_collection(
+            self.session,
+            &self.client,
+            name,
+            self.version.clone(),
+        )
+        .await?;
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         self.look_at_tenants().await?;
         self.check_identity(&found.definition).await?;
@@ -88,7 +92,7 @@ impl Backup<'_> {
 
     /// All objects must come from the same collection.
     async fn check_identity(&self, found: &Definition) -> Result<()> {
-        let marks = self.guard.marks();
+        let marks = self.guard.current_identity_marks();
         if !marks.need_witnesses() {
             let same =
                 identify_existing_collection(&self.client, &self.request.collection, found, &marks)
@@ -100,15 +104,15 @@ impl Backup<'_> {
     }
 
     /// Checks whether it is still the collection that was read.
-    pub(super) async fn ask_identity(&self) -> Result<Same> {
-        let look = || Box::pin(self.guard.identify_thoroughly());
+    pub(super) async fn ask_identity(&self) -> Result<IsSameCollection> {
+        let look = || Box::pin(self.guard.ask_if_same_with_own_writes_paused());
         let same = self
             .seen
             .live
             .policy
             .run("check the collection", look)
             .await?;
-        if self.guard.renewal_count() > 0 {
+        if self.guard.witness_renewal_count() > 0 {
             let name = &self.request.collection;
             self.repeat_because(format!(
                 "`{name}` was imported again or re-created during the backup"
@@ -145,7 +149,8 @@ impl Backup<'_> {
         ];
         let is_complete = at_end.uncounted == 0 && counts.iter().all(|count| *count == counts[0]);
         let (name, record) = (&self.request.collection, self.assurance());
-        let is_open = self.client.replication(name).is_some() && record.get()?.is_none();
+        let is_open =
+            self.client.replication(name).is_some() && record.recorded_read_assurance()?.is_none();
         if self.request.schema_only || is_complete && !is_open {
             return Ok(Compared::default());
         }
@@ -172,21 +177,24 @@ impl Backup<'_> {
             return Ok(Compared { census, unlisted });
         }
         let waiting = self.session.context().policy.apart();
-        let mut check = ReplicaCheck::new(self.session, &waiting, &self.client, name, all.clone())
-            .with_tenant_presence(presence);
+        let mut check =
+            StaleReplicaCheck::new(self.session, &waiting, &self.client, name, all.clone())
+                .with_tenant_presence(presence);
         if facts.created()?.counted != at_end.counted || !self.client.counts_majority() {
-            check.await_repairs().await?;
+            check.wait_for_replica_repair_round().await?;
         }
         loop {
             self.look_at_tenants().await?;
-            check.before_read().await?;
+            check.take_time_and_counts_before_read().await?;
             let census = Box::pin(self.census(job, facts, &self.listing(all.clone()))).await?;
-            if let ControlFlow::Break(assurance) = check.judge_read_or_repeat().await? {
+            if let ControlFlow::Break(assurance) = check.accept_read_or_ask_for_another().await? {
                 self.ask_for_another_reading(census.lost)?;
                 // A rewritten object looks new, so an added one may be an old one that the replica lacked.
                 let may_lack =
                     census.lost > 0 || census.added > 0 && !self.client.lists_each_node();
-                record.set(assurance.map(|it| if may_lack { Assurance::Unproven } else { it }))?;
+                record.record_and_warn_if_unproven(
+                    assurance.map(|it| if may_lack { Assurance::Unproven } else { it }),
+                )?;
                 return Ok(Compared {
                     census,
                     unlisted: 0,

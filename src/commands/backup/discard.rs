@@ -6,7 +6,7 @@ use crate::catalog::{self, Reading};
 use crate::commands::backup::job_settings::{identity, is_append_only, is_piped, storage_of};
 use crate::commands::backup::{BASE, lease};
 use crate::commands::driver::checkpoint::take_over_log;
-use crate::commands::live::identity::{check_address, is_at_job_address};
+use crate::commands::live::identity::{check_server_address_unchanged, is_at_job_address};
 use crate::commands::live::obligations;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::cancel::drop_obligations_and_delete_job;
@@ -72,8 +72,8 @@ pub(in crate::commands) async fn cancel(
     let state = &folder.state()?;
     if !folder.obligations()?.is_empty() {
         let client = server.new_client(Role::Target)?;
-        check_address(session, state, &client)?;
-        obligations::undo_all_changes(session, (&folder, state), &client).await?;
+        check_server_address_unchanged(session, state, &client)?;
+        obligations::undo_changes_of_cancelled_job(session, (&folder, state), &client).await?;
     }
     drop_obligations_and_delete_job(Arc::new(folder), state, |folder| {
         discard_loudly(session, folder, state)

@@ -155,7 +155,7 @@ impl Backup<'_> {
             header.object_count = self.seen.count;
         }
         header.options.tenants = self.request.tenants.clone();
-        header.options.tenants_hash = self.seen.tenants_hash();
+        header.options.tenants_hash = self.seen.hash_of_selected_tenant_names();
         header.options.skipped_tenants = self.seen.skipped.clone();
         header.options.filter = self.request.subset.filter.clone();
         header.options.ids = self.request.subset.ids_count_and_hash();
@@ -233,7 +233,10 @@ impl Backup<'_> {
     fn ending(&self, job: &Job, facts: &BackupFacts, census: Option<Census>) -> Result<Ending> {
         let at_end = facts.at_end()?;
 
-        let assurance = self.assurance().get()?.map(|it| it.to_string());
+        let assurance = self
+            .assurance()
+            .recorded_read_assurance()?
+            .map(|it| it.to_string());
         let doubts = census.map_or(Ok(Vec::new()), |_| self.doubts(facts))?;
         let census = census.unwrap_or_default();
         let mut notes = notes(job, facts, census, !self.selection.filters.is_empty());
@@ -257,7 +260,7 @@ impl Backup<'_> {
             finished: Timestamp::now().max(self.folder.state()?.started_at()?),
             resumed: self.resumed,
             tenants: tenants.states,
-            other_tenants: self.seen.archived_tenants().1,
+            other_tenants: self.seen.tenants_for_archive_and_count_of_others().1,
             aliases: at_end.aliases.clone(),
             definition_at_end: at_end.definition.clone(),
             notes,

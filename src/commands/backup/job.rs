@@ -13,9 +13,9 @@ use crate::commands::compare::verify::stage;
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::record;
 use crate::commands::live::handle::Fields;
-use crate::commands::live::identity::Guard;
+use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::obligations;
-use crate::commands::live::source::{Inactive, SourceState};
+use crate::commands::live::source::{Inactive, InspectedSource};
 use crate::commands::live::tenants::activation::{
     ActivatingSource, CollectionBackedSource, IfUnreadable,
 };
@@ -41,12 +41,12 @@ pub(super) struct Backup<'a> {
     pub(super) session: &'a Session,
     pub(super) request: BackupOptions,
     pub(super) client: Arc<Client>,
-    pub(super) seen: SourceState,
+    pub(super) seen: InspectedSource,
     pub(super) lineage: Lineage,
     pub(super) selection: Selection,
     /// The number of objects in active tenants that this run read and that are not selected.
     pub(super) unselected: Arc<AtomicU64>,
-    pub(super) guard: Arc<Guard>,
+    pub(super) guard: Arc<IdentityGuard>,
     pub(super) storage: Arc<dyn Storage>,
     /// `None` for a share, which neither creates nor publishes the archive.
     pub(super) lease: Option<Lease>,
@@ -228,7 +228,7 @@ impl Backup<'_> {
     ) -> CollectionSource {
         self.seen
             .live
-            .source(fields, tenants)
+            .new_object_source(fields, tenants)
             .only(self.selection.clone())
             .converted(Some(self.member_watch()))
     }

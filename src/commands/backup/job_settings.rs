@@ -80,7 +80,7 @@ pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity>
         format: format.name().to_owned(),
         compression: codec.name().to_owned(),
         settings: inactive
-            .job_identity_setting()
+            .as_setting_in_job_identity()
             .into_iter()
             .chain(readers)
             .chain(is_append_only.then_some(append_only))

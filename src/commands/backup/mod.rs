@@ -40,9 +40,12 @@ use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::inventory::new_archives::NewArchives;
 use super::inventory::read_marks::ArchivesInUse;
-use super::live::identity::{Guard, check_address, unfinished_writers, warn_of_unfinished_writers};
+use super::live::identity::{
+    IdentityGuard, check_server_address_unchanged, unfinished_jobs_writing_to_collection,
+    warn_of_unfinished_writers,
+};
 use super::live::lookup::{self, LiveCollection};
-use super::live::source::{Inactive, ReadScope, SourceState};
+use super::live::source::{Inactive, InspectedSource, ReadScope};
 use super::request::{BackupOptions, BlockedUntil, Work};
 use super::session::notes::{ARCHIVE, RESUME_COUNT, SERVER_START_TIME};
 use super::session::server::Server;
@@ -217,7 +220,7 @@ struct BackupOperation<'a> {
 struct BackupPlan {
     /// With the selected properties only.
     found: LiveCollection,
-    seen: SourceState,
+    seen: InspectedSource,
     selection: Selection,
     /// True if the job replaces one that missed some objects.
     reads_again: bool,
@@ -227,12 +230,17 @@ struct BackupPlan {
 
 impl BackupOperation<'_> {
     /// True if every unfinished job restores only other tenants than those that the user has selected.
-    async fn is_spared_by_writers(&self, seen: &SourceState) -> Result<bool> {
+    async fn is_spared_by_writers(&self, seen: &InspectedSource) -> Result<bool> {
         let Some(selected) = &seen.selected else {
             return Ok(false);
         };
-        let writers =
-            unfinished_writers(self.session, &self.client, &self.request.collection, None).await?;
+        let writers = unfinished_jobs_writing_to_collection(
+            self.session,
+            &self.client,
+            &self.request.collection,
+            None,
+        )
+        .await?;
         let is_selected =
             |pattern: &String| selected.iter().any(|name| matches_glob(pattern, name));
         Ok(writers.iter().map(|it| &it.spec.identity).all(|job| {
@@ -250,19 +258,19 @@ impl BackupOperation<'_> {
         mut reads: ReadScope<'_>,
         activated: &BTreeSet<String>,
         roster: Option<Roster>,
-    ) -> Result<SourceState> {
+    ) -> Result<InspectedSource> {
         let (session, client) = (self.session, &self.client);
         if let Some(roster) = roster {
             if roster.skips_inactive && reads.inactive == Inactive::Activate {
                 reads.inactive = Inactive::Skip;
             }
             let at_start = Some(roster.tenants);
-            return SourceState::inspect_with_recorded_tenants(
+            return InspectedSource::inspect_with_recorded_tenants(
                 session, client, found, reads, activated, at_start,
             )
             .await;
         }
-        let seen = SourceState::inspect(session, client, found, reads, activated).await?;
+        let seen = InspectedSource::inspect(session, client, found, reads, activated).await?;
         if seen.to_activate.is_empty()
             || !reads.with_data
             || !session.server_handle(client).is_in_read_only_mode().await?
@@ -270,7 +278,7 @@ impl BackupOperation<'_> {
             return Ok(seen);
         }
         reads.inactive = Inactive::Skip;
-        SourceState::inspect(session, client, found, reads, activated).await
+        InspectedSource::inspect(session, client, found, reads, activated).await
     }
 }
 
@@ -282,7 +290,7 @@ impl Operation for BackupOperation<'_> {
     }
 
     fn check_same_servers(&self, job: &State) -> Result<()> {
-        check_address(self.session, job, &self.client)
+        check_server_address_unchanged(self.session, job, &self.client)
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
@@ -358,7 +366,7 @@ impl Operation for BackupOperation<'_> {
         blocked_writes::describe(session, request, (client, &found.version), seen, &mut plan)
             .await?;
         let (name, fate) = (&request.collection, "named in the archive");
-        super::live::source::describe_aliases(session, client, name, fate, &mut plan).await?;
+        super::live::source::add_aliases_to_plan(session, client, name, fate, &mut plan).await?;
         let stored = differential::preview(self, planned, &mut plan).await?;
         let sampled = (stored.or(selected), selection.of_each_object());
         describe_size(session, request, seen, sampled, &mut plan).await;
@@ -489,7 +497,8 @@ impl Operation for BackupOperation<'_> {
         let is_followed = claimed.is_resumed && self.follow.is_due(session, &before)?;
         let (claimed, lease) = take_lease(session, storage, request, claimed).await?;
         let (client, name) = (self.client.clone(), request.collection.clone());
-        let guard = Guard::new(client.clone(), name, claimed.folder.clone(), &claimed.state)?;
+        let guard =
+            IdentityGuard::new(client.clone(), name, claimed.folder.clone(), &claimed.state)?;
         let guard = guard.with_witness_renewal(second_attempt::renewal(
             request,
             &claimed.state,
@@ -543,7 +552,7 @@ impl Operation for BackupOperation<'_> {
             ..
         } = verb;
         // Otherwise the archive may be the last one of a collection that was deleted.
-        let is_replaceable = guard.renewal_count() == 0;
+        let is_replaceable = guard.witness_renewal_count() == 0;
         // The guard holds a reference to the folder.
         drop(guard);
         let outcome = outcome.map_err(|error| match &lease {

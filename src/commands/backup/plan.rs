@@ -4,7 +4,7 @@ use crate::archive::ArchiveSink;
 use crate::commands::backup::BackupOptions;
 use crate::commands::live::lookup;
 use crate::commands::live::lookup::LiveCollection;
-use crate::commands::live::source::{Inactive, SourceState};
+use crate::commands::live::source::{Inactive, InspectedSource};
 use crate::commands::session::Session;
 use crate::commands::session::estimate;
 use crate::commands::session::estimate::{RequestCost, SampleEncoding};
@@ -20,7 +20,7 @@ pub(super) fn plan(
     request: &BackupOptions,
     client: &Client,
     found: &LiveCollection,
-    (seen, selected): (&SourceState, Option<u64>),
+    (seen, selected): (&InspectedSource, Option<u64>),
 ) -> Plan {
     let mut plan = Plan::new(format!("back up collection `{}`", request.collection));
     plan.flag("exists", true)
@@ -45,7 +45,7 @@ pub(super) fn plan(
         selected,
         seen.to_activate.len(),
     );
-    lookup::describe_definition(&mut plan, &found.definition);
+    lookup::add_schema_summary_to_plan(&mut plan, &found.definition);
     if !seen.tenants.is_empty() {
         let all = seen.tenants.len() as u64;
         let selected = seen
@@ -103,7 +103,7 @@ pub(super) async fn warn_of_missing_targets(
 pub(super) async fn describe_size(
     session: &Session,
     request: &BackupOptions,
-    seen: &SourceState,
+    seen: &InspectedSource,
     (selected, parts): (Option<u64>, Selection),
     plan: &mut Plan,
 ) {
@@ -111,12 +111,12 @@ pub(super) async fn describe_size(
         .active_tenants()
         .take(estimate::SAMPLED_TENANTS)
         .cloned();
-    let source = seen.live.source(seen.fields, some).only(parts);
+    let source = seen.live.new_object_source(seen.fields, some).only(parts);
     let spelling = SampleEncoding {
         format: request.format,
         codec: request.codec,
     };
-    if !request.schema_only && seen.has_objects_only_in_inactive_tenants() {
+    if !request.schema_only && seen.only_inactive_tenants_may_have_objects() {
         return estimate::add_unknown_size_to_plan(plan);
     }
     let objects = if !request.schema_only {

@@ -53,7 +53,7 @@ impl Backup<'_> {
     fn active_keys(&self) -> CollectionSource {
         self.seen
             .live
-            .source(Fields::Keys, self.seen.active_tenants().cloned())
+            .new_object_source(Fields::Keys, self.seen.active_tenants().cloned())
     }
 
     /// True if this run has listed as many ids as the job has `read`. A resumed run lists them again if its block leaves no
@@ -91,12 +91,14 @@ impl Backup<'_> {
     pub(super) async fn judge_reading(&self, counted: Option<u64>, read: u64) -> Result<()> {
         let (client, name) = (&self.client, &self.request.collection);
         let record = self.assurance();
-        if client.replication(name).is_none() || self.request.schema_only || record.get()?.is_some()
+        if client.replication(name).is_none()
+            || self.request.schema_only
+            || record.recorded_read_assurance()?.is_some()
         {
             return Ok(());
         }
         if CHECKED.of(&self.folder.state()?)? != Some(true) {
-            return record.set(Some(Assurance::OneReplica));
+            return record.record_and_warn_if_unproven(Some(Assurance::OneReplica));
         }
         let has_listed_all = Box::pin(self.has_listed_all(counted, read)).await?;
         let evidence = client.evidence(name);
@@ -109,20 +111,20 @@ impl Backup<'_> {
             && client.counts_majority()
             && evidence.lacking.is_none();
         if !evidence.is_unchecked && (has_all_ids || is_counted) {
-            return record.set(Some(Assurance::Proven));
+            return record.record_and_warn_if_unproven(Some(Assurance::Proven));
         }
         if self.request.block_writes.is_none() {
             return Ok(());
         }
         self.ask_for_another_reading(counted.map_or(1, |counted| counted.abs_diff(read).max(1)))?;
-        record.set(Some(Assurance::Unproven))
+        record.record_and_warn_if_unproven(Some(Assurance::Unproven))
     }
 
     /// Why the archive is incomplete, if it needs a proof and has none.
     pub(super) fn missing_proof(&self) -> Result<Option<String>> {
         let record = self.assurance();
-        let is_needed =
-            self.request.block_writes.is_some() || record.verdict()? != Verdict::Complete;
+        let is_needed = self.request.block_writes.is_some()
+            || record.verdict_on_read_completeness()? != Verdict::Complete;
         let why = "it is not proven that the archive has the objects of all replicas";
         Ok(record
             .summary_if_unproven()?

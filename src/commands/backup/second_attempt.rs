@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use crate::catalog::{self, Removal};
 use crate::commands::backup::job::Backup;
-use crate::commands::live::identity::Renewal;
+use crate::commands::live::identity::WitnessRenewalRule;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::shares::SHARES;
 use crate::commands::session::{Session, has_archive_got_its_final_name};
@@ -41,13 +41,17 @@ fn can_start_over(request: &BackupOptions, state: &State) -> bool {
 }
 
 /// Whether the job continues after all its witnesses were rewritten. A clear is confirmed for one collection only.
-pub(super) fn renewal(request: &BackupOptions, state: &State, is_before_clear: bool) -> Renewal {
+pub(super) fn renewal(
+    request: &BackupOptions,
+    state: &State,
+    is_before_clear: bool,
+) -> WitnessRenewalRule {
     if is_before_clear || !can_start_over(request, state) {
-        Renewal::Never
+        WitnessRenewalRule::Never
     } else if READ_AGAIN.is_in(state) {
-        Renewal::IfAllExist
+        WitnessRenewalRule::IfAllExist
     } else {
-        Renewal::IfAnyExists
+        WitnessRenewalRule::IfAnyExists
     }
 }
 

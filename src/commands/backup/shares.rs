@@ -34,7 +34,7 @@ impl Backup<'_> {
                     counts.retain(|it| seen.presence.is_active(&it.0));
                     let source = seen
                         .live
-                        .source(Fields::Keys, seen.chosen.clone())
+                        .new_object_source(Fields::Keys, seen.chosen.clone())
                         .counted(counts);
                     source.even_ranges(&seen.live.policy, numbers).await
                 });

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use crate::archive::{Options, tenants_hash};
-use crate::commands::live::identity::Marks;
-use crate::commands::live::source::SourceState;
+use crate::commands::live::identity::IdentityMarks;
+use crate::commands::live::source::InspectedSource;
 use crate::commands::session::Session;
 use crate::journal::{Holder, Note, State};
 
@@ -23,8 +23,8 @@ pub(super) fn note(
     state: &mut State,
     session: &Session,
     address: &str,
-    seen: &SourceState,
-    marks: &Marks,
+    seen: &InspectedSource,
+    marks: &IdentityMarks,
 ) {
     if seen.tenants.is_empty() {
         return;

@@ -9,7 +9,7 @@ use crate::archive::{self, SKIPPED};
 use crate::commands::backup::facts::ArchivedTenants;
 use crate::commands::backup::job::Backup;
 use crate::commands::live::identity::witnesses_across_tenants;
-use crate::commands::live::source::{Inactive, SourceState};
+use crate::commands::live::source::{Inactive, InspectedSource};
 use crate::commands::live::tenants::activation::TENANT_CUT_SHORT;
 use crate::commands::live::tenants::presence::TenantObstacle;
 use crate::commands::live::tenants::temporary_activation;
@@ -40,7 +40,7 @@ pub(super) struct Roster {
 }
 
 impl Roster {
-    pub fn save(seen: &SourceState, folder: &JobFolder) -> Result<()> {
+    pub fn save(seen: &InspectedSource, folder: &JobFolder) -> Result<()> {
         let counts = seen
             .counts
             .iter()
@@ -66,8 +66,8 @@ impl Backup<'_> {
     /// Takes witnesses from inactive tenants if one tenant has all others: its owner may rewrite or delete it.
     pub(super) async fn add_witnesses(&self) -> Result<()> {
         let some = Vec::from_iter(self.seen.to_activate.iter().rev().take(2).cloned());
-        let is_needed =
-            self.seen.chosen.len() > 1 && self.guard.marks().witness_tenants().len() < 2;
+        let is_needed = self.seen.chosen.len() > 1
+            && self.guard.current_identity_marks().witness_tenants().len() < 2;
         if !is_needed || some.is_empty() || self.request.schema_only {
             return Ok(());
         }
@@ -86,9 +86,9 @@ impl Backup<'_> {
         )
         .await?;
         // The witnesses may be from a collection that has just replaced this one.
-        self.guard.check().await?;
+        self.guard.require_same_collection().await?;
         self.guard
-            .update_marks(|marks| marks.add_witnesses(witnesses))
+            .change_and_save_identity_marks(|marks| marks.add_witnesses(witnesses))
     }
 
     /// Learns the states of the tenants. Call it between two passes over them.
@@ -106,7 +106,11 @@ impl Backup<'_> {
 
     /// The tenants as they were at the start.
     pub(super) fn tenants_at_start(&self) -> ArchivedTenants {
-        let tenants = self.seen.archived_tenants().0.into_iter();
+        let tenants = self
+            .seen
+            .tenants_for_archive_and_count_of_others()
+            .0
+            .into_iter();
         ArchivedTenants {
             states: tenants.map(|it| archived(&it.name, it.status)).collect(),
             ..ArchivedTenants::default()
@@ -125,7 +129,7 @@ impl Backup<'_> {
         );
         let (mut states, mut deleted, mut changed, mut unfinished) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        for TenantState { name, status } in self.seen.archived_tenants().0 {
+        for TenantState { name, status } in self.seen.tenants_for_archive_and_count_of_others().0 {
             let (tenant, now) = (Tenant::named(name), now.remove(name).unwrap_or(*status));
             let objects = held.remove(&tenant).unwrap_or(0);
             let expected = roster

@@ -8,9 +8,10 @@ use crate::commands::backup::tenants::Roster;
 use crate::commands::backup::{BackupOperation, lease, second_attempt};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
-    self, CollectionAge, IdentityDoubt, Marks, Resumption, Same, decide_resumption,
-    identify_activating_tenants, identify_collection, is_vouched_for,
-    is_vouched_for_at_job_address, record_move,
+    self, CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Resumption,
+    decide_resumption, identify_collection, identify_collection_activating_tenants,
+    moved_flag_vouches_at_same_address, moved_flag_vouches_for_collection,
+    record_server_address_if_moved,
 };
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::mark_blocks_as_temporary;
@@ -35,14 +36,15 @@ impl BackupOperation<'_> {
         let (session, request, client) = (self.session, self.request, &self.client);
         let (name, policy) = (&request.collection, session.context().policy);
         let (folder, state) = (&earlier.folder, &earlier.state);
-        let marks = Marks::read(folder, state, name)?;
+        let marks = IdentityMarks::read(folder, state, name)?;
         let same = match request.inactive {
             Inactive::Activate => {
-                identify_activating_tenants(&policy, client, name, &marks, folder).await?
+                identify_collection_activating_tenants(&policy, client, name, &marks, folder)
+                    .await?
             }
             _ => identify_collection(&policy, client, name, &marks).await?,
         };
-        if let Same::Unknown(why) = &same
+        if let IsSameCollection::Unknown(why) = &same
             && earlier.continues()
             && !has_archive_got_its_final_name(state)
             && !session.is_moved
@@ -55,10 +57,12 @@ impl BackupOperation<'_> {
             let (job, replaced) = (&state.job, |why: String| Fate::Replaced(Some(why)));
             let next = match &same {
                 // No active tenant had an object when the shares were planned.
-                Same::Unknown(IdentityDoubt::NoMarks(_)) if PLANNED.is_in(state) => {
+                IsSameCollection::Unknown(IdentityDoubt::NoMarks(_)) if PLANNED.is_in(state) => {
                     Resumption::AsItIs
                 }
-                Same::Unknown(_) if !PLANNED.is_in(state) && !earlier.has_committed()? => {
+                IsSameCollection::Unknown(_)
+                    if !PLANNED.is_in(state) && !earlier.has_committed()? =>
+                {
                     Resumption::PlanAgain
                 }
                 same => decide_resumption(session, (state, client), same, true)?,
@@ -69,7 +73,10 @@ impl BackupOperation<'_> {
                 ));
             } else if needs_block(request, state) {
                 if is_still_blocked(session, request, client, folder).await? {
-                    return record_move(session, folder, state, client, name, &same).await;
+                    return record_server_address_if_moved(
+                        session, folder, state, client, name, &same,
+                    )
+                    .await;
                 }
                 earlier.fate = replaced(format!(
                     "writes to `{name}` were accepted after job {job} was interrupted; the backup starts over"
@@ -77,20 +84,20 @@ impl BackupOperation<'_> {
             }
         }
         self.undo_changes(earlier, &same).await?;
-        let is_known =
-            same.is_yes() || is_vouched_for_at_job_address(session, &earlier.state, client, &same);
+        let is_known = same.is_yes()
+            || moved_flag_vouches_at_same_address(session, &earlier.state, client, &same);
         let starts_anew = !earlier.continues() || has_archive_got_its_final_name(&earlier.state);
         if self.is_confirmed_step && starts_anew && !is_known {
             let may_activate = request.inactive == Inactive::Activate;
             let look = || {
-                Box::pin(identity::age_of_collection(
+                Box::pin(identity::search_collection_for_object_older_than_job(
                     client,
                     name,
                     &earlier.folder,
                     may_activate,
                 ))
             };
-            let has_no_marks = matches!(same, Same::Unknown(IdentityDoubt::NoMarks(_)));
+            let has_no_marks = matches!(same, IsSameCollection::Unknown(IdentityDoubt::NoMarks(_)));
             if !has_no_marks
                 || policy.run("check the collection", look).await? != CollectionAge::OlderThanJob
             {
@@ -159,7 +166,7 @@ impl BackupOperation<'_> {
 
     /// Allows writes again and deactivates tenants. If the collection cannot be identified, the job that runs next
     /// deactivates them, because it is planned for the collection that is there now.
-    async fn undo_changes(&self, earlier: &Earlier, same: &Same) -> Result<()> {
+    async fn undo_changes(&self, earlier: &Earlier, same: &IsSameCollection) -> Result<()> {
         let (session, client, name) = (self.session, &self.client, &self.request.collection);
         let (folder, state) = earlier.job();
         if !earlier.continues() {
@@ -173,14 +180,21 @@ impl BackupOperation<'_> {
             let why = "the job belongs to another server";
             return Err(obligations::cannot_undo_error(state, folder, why));
         }
-        if is_vouched_for(session, state, client, same)
-            || obligations::may_undo_changes(session, (folder, state), (client, name), same).await?
+        if moved_flag_vouches_for_collection(session, state, client, same)
+            || obligations::identity_allows_undoing_changes(
+                session,
+                (folder, state),
+                (client, name),
+                same,
+            )
+            .await?
         {
-            obligations::undo_changes(session, folder, client, name).await?;
-            return record_move(session, folder, state, client, name, same).await;
+            obligations::undo_changes_without_identity_check(session, folder, client, name).await?;
+            return record_server_address_if_moved(session, folder, state, client, name, same)
+                .await;
         }
         match same {
-            Same::No(why)
+            IsSameCollection::No(why)
                 if owes && !(earlier.continues() && has_archive_got_its_final_name(state)) =>
             {
                 Err(obligations::cannot_undo_error(state, folder, why))

@@ -62,7 +62,10 @@ impl Backup<'_> {
         let (source, all) = (self.watching_block(source), vec![Bounds::ALL_KEYS]);
 
         Ok(LiveVersions {
-            pages: self.seen.live.pages(Box::new(source), all, most),
+            pages: self
+                .seen
+                .live
+                .page_reader_for_ranges(Box::new(source), all, most),
             shape,
 
             activated: &self.seen.to_activate,

@@ -14,13 +14,13 @@ use crate::commands::check::scan::{Scan, ScanPlan};
 use crate::commands::copy::RepairedStandby;
 use crate::commands::driver::{Driver, NewJob, Operation};
 use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::identity::check_address;
+use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::live::indexes::{
     CheckGaps, RepairRounds, UNSTABLE_INDEX_MESSAGE, has_nudged_vectors_to_undo, open_mender,
     undo_nudges,
 };
 use crate::commands::live::obligations;
-use crate::commands::live::permissions::{self, Step};
+use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::request::{CheckOptions, Work};
 use crate::commands::session::facts::require_stage_result;
 use crate::commands::session::question::{Question, Risk};
@@ -77,7 +77,7 @@ pub(in crate::commands) async fn cancel(
     folder: JobFolder,
 ) -> Result<()> {
     let (client, state) = (server.new_client(Role::Target)?, folder.state()?);
-    check_address(session, &state, &client)?;
+    check_server_address_unchanged(session, &state, &client)?;
     undo(session, &client, &folder).await?;
     session::cancel::delete_job_folder_and_tell_user(session, folder, &state)
 }
@@ -91,7 +91,9 @@ fn undo<'a>(
     Box::pin(async move {
         let name = CollectionName::parse(folder.state()?.collection())?;
         let values = undo_nudges(session, client, folder).await;
-        values.and(obligations::undo_changes(session, folder, client, &name).await)
+        values.and(
+            obligations::undo_changes_without_identity_check(session, folder, client, &name).await,
+        )
     })
 }
 
@@ -107,10 +109,16 @@ struct RepairOperation<'a> {
 impl RepairOperation<'_> {
     async fn show_and_check(&self, plan: &ScanPlan) -> Result<()> {
         self.session.show_plan(&describe(plan));
-        let activates = (!plan.to_activate.is_empty()).then_some(Step::ActivateTenants);
-        let steps = [Some(Step::UpdateObjects), activates];
-        permissions::check_key_allows_steps(self.session, &self.client, plan.name.as_str(), &steps)
-            .await
+        let activates =
+            (!plan.to_activate.is_empty()).then_some(StepNeedingPermission::ActivateTenants);
+        let steps = [Some(StepNeedingPermission::UpdateObjects), activates];
+        permissions::check_api_key_has_permissions(
+            self.session,
+            &self.client,
+            plan.name.as_str(),
+            &steps,
+        )
+        .await
     }
 }
 
@@ -144,7 +152,7 @@ impl Operation for RepairOperation<'_> {
     }
 
     fn check_same_servers(&self, job: &State) -> Result<()> {
-        check_address(self.session, job, &self.client)
+        check_server_address_unchanged(self.session, job, &self.client)
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {

@@ -54,7 +54,8 @@ impl ScanPlan {
         let (mut active, mut to_activate, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
         let mut all = Vec::new();
         if found.definition.has_tenants()? {
-            lookup::check_sees_all_tenants(session, &client, name, &options.tenants).await?;
+            lookup::check_api_key_sees_all_tenants(session, &client, name, &options.tenants)
+                .await?;
             all = session.server_handle(&client).tenants(name).await?;
         } else {
             active.push(Tenant::NONE);
@@ -181,7 +182,10 @@ impl<'a> Scan<'a> {
             mending.resolve(&self.check, &tenants).await?;
         }
         self.check.wait_for_indexing_queue(&tenants).await?;
-        let source = self.check.live.source(Fields::Keys, window.clone());
+        let source = self
+            .check
+            .live
+            .new_object_source(Fields::Keys, window.clone());
         let mut keys = Keys::of(&session.context().policy, &source);
         loop {
             let found = Box::pin(

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use crate::archive::Archive;
 use crate::commands::listing::reconcile;
-use crate::commands::live::assurance::ReadCounts;
-use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::assurance::ReadCompletenessCheck;
+use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::lookup::absolute_path;
 use crate::commands::live::obligations::blocked_writes::is_write_block;
 use crate::commands::live::obligations::definition;
@@ -31,12 +31,12 @@ pub(in crate::commands) struct ArchivedCopy {
     pub last_update: i64,
     /// True to activate inactive tenants to compare them with the archive.
     pub activates: bool,
-    pub live: Handle,
+    pub live: CollectionHandle,
 }
 
 impl ArchivedCopy {
     /// The archive that an earlier run recorded, if any.
-    pub fn noted(state: &State, activates: bool, live: &Handle) -> Result<Option<Self>> {
+    pub fn noted(state: &State, activates: bool, live: &CollectionHandle) -> Result<Option<Self>> {
         let Some(path) = SAVED.of(state)? else {
             return Ok(None);
         };
@@ -77,7 +77,7 @@ impl ArchivedCopy {
                 )
             }
         };
-        let source = self.live.source(Fields::Properties, all.clone());
+        let source = self.live.new_object_source(Fields::Properties, all.clone());
         let source = ActivatingSource::new(source, &self.live, folder, &all, &to_activate);
         if client.checks_replicas(name) && folder.obligations()?.iter().any(is_write_block) {
             let shards = client.shard_states(name).await?;
@@ -87,15 +87,19 @@ impl ArchivedCopy {
         }
         let archive = Archive::open_by(Path::new(&self.path), &policy)?;
         let active = all.iter().filter(|tenant| !to_activate.contains(tenant));
-        let mut counts = ReadCounts::new(&policy, client, name, active.cloned().collect());
-        counts.before_read().await?;
+        let mut counts =
+            ReadCompletenessCheck::new(&policy, client, name, active.cloned().collect());
+        counts.reset_and_count_before_read().await?;
         let unarchived = reconcile::unarchived(&policy, &source, &archive).await?;
         if unarchived.count > 0 {
             return Err(changed_since_backup(unarchived.count, &self.path));
         }
-        counts.require_proof().await.map_err(|error| {
-            error.with_kept(format!("nothing was deleted; the archive is {}", self.path))
-        })
+        counts
+            .require_proof_of_complete_read()
+            .await
+            .map_err(|error| {
+                error.with_kept(format!("nothing was deleted; the archive is {}", self.path))
+            })
     }
 
     /// Records the archive for a run that resumes the job.

@@ -9,7 +9,7 @@ use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::driver::Driver;
 use crate::commands::inventory::{SAME_SERVER, quoted};
 use crate::commands::live::obligations;
-use crate::commands::live::obligations::blocked_writes::backups_blocking_until_clear;
+use crate::commands::live::obligations::blocked_writes::open_backups_that_left_writes_blocked;
 use crate::commands::live::source::Inactive;
 use crate::commands::request::{BackupOptions, BlockedUntil};
 use crate::commands::session::Session;
@@ -81,9 +81,12 @@ pub(super) async fn unblock(
         return error;
     }
     let unblock = async || {
-        for folder in backups_blocking_until_clear(session, &plan.client, &request.collection)? {
+        for folder in
+            open_backups_that_left_writes_blocked(session, &plan.client, &request.collection)?
+        {
             let state = folder.state()?;
-            obligations::undo_all_changes(session, (&folder, &state), &plan.client).await?;
+            obligations::undo_changes_of_cancelled_job(session, (&folder, &state), &plan.client)
+                .await?;
         }
         Ok::<_, Error>(())
     };

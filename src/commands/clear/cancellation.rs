@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::commands::clear::recreate::{Recreation, Undone};
-use crate::commands::live::identity::check_address;
+use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::live::obligations;
 use crate::commands::session::Session;
 use crate::commands::session::cancel::{
@@ -67,9 +67,9 @@ pub(in crate::commands) async fn cancel(
     let (state, folder) = (&folder.state()?, Arc::new(folder));
     if !folder.obligations()?.is_empty() {
         let client = server.new_client(Role::Target)?;
-        check_address(session, state, &client)?;
+        check_server_address_unchanged(session, state, &client)?;
         let undone = undo_deletion(session, (&folder, state), &client).await?;
-        obligations::undo_all_changes(session, (&folder, state), &client).await?;
+        obligations::undo_changes_of_cancelled_job(session, (&folder, state), &client).await?;
         if undone == Undone::Replaced {
             close(session, &folder)?;
         }

@@ -3,8 +3,8 @@
 use crate::commands::clear::recreate::may_have_deleted;
 use crate::commands::clear::{ClearInactive, ClearOptions};
 use crate::commands::live::identity::{
-    CollectionAge, IdentityDoubt, Marks, Proof, Same, age_of_collection,
-    identify_activating_tenants, identify_collection,
+    CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Proof, identify_collection,
+    identify_collection_activating_tenants, search_collection_for_object_older_than_job,
 };
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -18,23 +18,32 @@ pub(super) async fn ask_for(
     request: &ClearOptions,
     client: &Client,
     (folder, state): (&JobFolder, &State),
-) -> Result<Same> {
+) -> Result<IsSameCollection> {
     let (policy, name) = (session.context().policy, &request.collection);
-    let marks = Marks::read(folder, state, name)?;
+    let marks = IdentityMarks::read(folder, state, name)?;
     let may_activate = request.inactive == ClearInactive::Activate && !session.is_dry_run;
     let same = if may_activate {
-        identify_activating_tenants(&policy, client, name, &marks, folder).await?
+        identify_collection_activating_tenants(&policy, client, name, &marks, folder).await?
     } else {
         identify_collection(&policy, client, name, &marks).await?
     };
-    if !matches!(same, Same::Unknown(IdentityDoubt::NoMarks(_))) || may_have_deleted(folder)? {
+    if !matches!(same, IsSameCollection::Unknown(IdentityDoubt::NoMarks(_)))
+        || may_have_deleted(folder)?
+    {
         return Ok(same);
     }
     let deletes_unseen = request.delete_schema || request.inactive == ClearInactive::Delete;
-    let look = || Box::pin(age_of_collection(client, name, folder, may_activate));
+    let look = || {
+        Box::pin(search_collection_for_object_older_than_job(
+            client,
+            name,
+            folder,
+            may_activate,
+        ))
+    };
     match policy.run("check the collection", look).await? {
-        CollectionAge::OlderThanJob => Ok(Same::Yes(Proof::Age)),
-        CollectionAge::Empty if !deletes_unseen => Ok(Same::Yes(Proof::Age)),
+        CollectionAge::OlderThanJob => Ok(IsSameCollection::Yes(Proof::Age)),
+        CollectionAge::Empty if !deletes_unseen => Ok(IsSameCollection::Yes(Proof::Age)),
         CollectionAge::Empty | CollectionAge::Unknown => Ok(same),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::live::handle::Handle;
+use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::quantizers::{advice_on_training, fetch_training_states};
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
@@ -18,13 +18,13 @@ pub(super) fn creatable(definition: &Definition) -> Result<Creatable> {
 }
 
 /// A warning, unless the collection is known to have nothing trained.
-pub(super) async fn lost_compression(live: &Handle) -> Result<Option<String>> {
+pub(super) async fn lost_compression(live: &CollectionHandle) -> Result<Option<String>> {
     let Some(quantizers) = Quantizers::of(&live.definition)? else {
         return Ok(None);
     };
     let (name, mut tenants) = (&live.name, BTreeSet::from([Tenant::NONE]));
     if live.definition.has_tenants()? {
-        let listed = live.server().tenants(name).await?;
+        let listed = live.server_handle().tenants(name).await?;
         tenants = listed.iter().map(|it| Tenant::named(&it.name)).collect();
     }
     let ask = || Box::pin(fetch_training_states(live, &tenants));

@@ -26,8 +26,8 @@ use std::sync::atomic::AtomicBool;
 use super::backup::safety_backup::SafetyBackup;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
-use super::live::identity::{Guard, check_address};
-use super::live::obligations::blocked_writes::{self, backups_blocking_until_clear};
+use super::live::identity::{IdentityGuard, check_server_address_unchanged};
+use super::live::obligations::blocked_writes::{self, open_backups_that_left_writes_blocked};
 use super::live::obligations::definition::SavedSchema;
 use super::request::{ClearInactive, ClearMethod, ClearOptions, Work};
 use super::session::cancel::delete_job_folder_and_tell_user;
@@ -166,7 +166,7 @@ impl Operation for ClearOperation<'_> {
     }
 
     fn check_same_servers(&self, job: &State) -> Result<()> {
-        check_address(self.session, job, &self.client)
+        check_server_address_unchanged(self.session, job, &self.client)
     }
 
     /// A late process could delete the collection that this one has re-created, with all that was written to it since.
@@ -320,7 +320,8 @@ impl Operation for ClearOperation<'_> {
     async fn run_job(&mut self, plan: ClearPlan, claimed: ClaimedJob) -> Result<Outcome> {
         let (session, request) = (self.session, self.request);
         if request.block_writes {
-            let left = backups_blocking_until_clear(session, &plan.client, &request.collection)?;
+            let left =
+                open_backups_that_left_writes_blocked(session, &plan.client, &request.collection)?;
             blocked_writes::take_over_blocks_from_backups(&claimed.folder, &left)?;
         }
         let mut verb = verb(session, request, plan, &claimed)?;
@@ -422,7 +423,7 @@ fn verb<'a>(
     claimed: &ClaimedJob,
 ) -> Result<Clear<'a>> {
     let chosen = unfinished_job::still_chosen(request, &plan, claimed)?;
-    let guard = Guard::new(
+    let guard = IdentityGuard::new(
         plan.client.clone(),
         request.collection.clone(),
         claimed.folder.clone(),

@@ -10,13 +10,14 @@ use crate::commands::clear::recreate::{self, Undone};
 use crate::commands::clear::selected_count::{Selected, total};
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
 use crate::commands::earlier::Earlier;
-use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{
-    Marks, Same, first_witnesses, is_vouched_for_at_job_address,
+    IdentityMarks, IsSameCollection, moved_flag_vouches_at_same_address,
+    read_first_objects_as_witnesses,
 };
 use crate::commands::live::lookup::{self, LiveCollection};
 use crate::commands::live::obligations::definition::{self, SavedSchema};
-use crate::commands::live::permissions::{self, Step};
+use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::live::source;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::session::Session;
@@ -52,8 +53,8 @@ pub struct ClearPlan {
     pub(super) client: Arc<Client>,
     pub(super) incarnation: Incarnation,
     /// What identifies the collection.
-    pub(super) marks: Marks,
-    pub(super) live: Handle,
+    pub(super) marks: IdentityMarks,
+    pub(super) live: CollectionHandle,
     /// The server's time before anything was counted, in Unix milliseconds, if it tells it.
     pub(super) server_time: Option<i64>,
     /// The objects to delete.
@@ -70,7 +71,7 @@ impl ClearPlan {
     /// The ids of what is to be deleted.
     pub(super) fn source(&self, request: &ClearOptions) -> Result<CollectionSource> {
         let chosen = chosen(request, &self.found, &self.tenants)?;
-        let source = self.live.source(Fields::Keys, chosen);
+        let source = self.live.new_object_source(Fields::Keys, chosen);
         Ok(source.only(self.selected.selection.clone()))
     }
 
@@ -109,7 +110,8 @@ pub(in crate::commands) async fn plan_clear(
     let server_time = session.server_handle(&client).server_time().await?;
     let tenants = match found.definition.has_tenants()? {
         true => {
-            lookup::check_sees_all_tenants(session, &client, name, &request.tenants).await?;
+            lookup::check_api_key_sees_all_tenants(session, &client, name, &request.tenants)
+                .await?;
             let list = session.server_handle(&client).tenants(name);
             list.await.or_else(missing_is_empty)?
         }
@@ -123,13 +125,15 @@ pub(in crate::commands) async fn plan_clear(
     let is_by_id = method == ClearMethod::ById && !request.delete_schema;
     let recreates = !is_by_id && !request.delete_schema;
     let steps = [
-        is_by_id.then_some(Step::DeleteObjects),
-        (!is_by_id && found.is_there).then_some(Step::DeleteCollection),
-        recreates.then_some(Step::CreateCollection),
-        (recreates && !tenants.is_empty()).then_some(Step::CreateTenants),
-        request.block_writes.then_some(Step::BlockWrites),
+        is_by_id.then_some(StepNeedingPermission::DeleteObjects),
+        (!is_by_id && found.is_there).then_some(StepNeedingPermission::DeleteCollection),
+        recreates.then_some(StepNeedingPermission::CreateCollection),
+        (recreates && !tenants.is_empty()).then_some(StepNeedingPermission::CreateTenants),
+        request
+            .block_writes
+            .then_some(StepNeedingPermission::BlockWrites),
     ];
-    permissions::check_key_allows_steps(session, &client, name.as_str(), &steps).await?;
+    permissions::check_api_key_has_permissions(session, &client, name.as_str(), &steps).await?;
     let to_activate: BTreeSet<Tenant> = match (method, request.inactive) {
         (ClearMethod::ById, ClearInactive::Activate) if !request.delete_schema => {
             inactive.iter().map(|name| Tenant::named(name)).collect()
@@ -143,7 +147,7 @@ pub(in crate::commands) async fn plan_clear(
         ),
         false => (Incarnation { shards: Vec::new() }, Vec::new()),
     };
-    let live = Handle::new(session, &client, name, &found.definition);
+    let live = CollectionHandle::new(session, &client, name, &found.definition);
     let seen = (&live, &found);
     let selected = Selected::look(session, request, seen, &counts, server_time).await?;
     let count = selected.count.unwrap_or_else(|| total(&counts));
@@ -160,22 +164,22 @@ pub(in crate::commands) async fn plan_clear(
         (&tenants, &inactive),
         objects,
     );
-    lookup::describe_referring_collections(session, &client, name, &mut plan).await?;
+    lookup::add_referring_collections_to_plan(session, &client, name, &mut plan).await?;
     if request.delete_schema && found.is_there {
         let fate = "will lead to no collection";
-        source::describe_aliases(session, &client, name, fate, &mut plan).await?;
+        source::add_aliases_to_plan(session, &client, name, fate, &mut plan).await?;
     }
     if session.is_dry_run {
         let what = (&live, &found, method);
         describe_size(session, request, what, &tenants, count, &mut plan).await?;
     }
-    let mut marks = Marks::of_shards(incarnation.shards.clone());
+    let mut marks = IdentityMarks::of_shards(incarnation.shards.clone());
     if selected.count.is_some() && marks.need_witnesses() {
         marks.add_witnesses(selected.first.iter().cloned());
     } else if found.is_there && marks.need_witnesses() {
         let chosen = chosen(request, &found, &tenants)?;
-        let source = live.source(Fields::Keys, chosen);
-        marks.add_witnesses(first_witnesses(&policy, &source).await?);
+        let source = live.new_object_source(Fields::Keys, chosen);
+        marks.add_witnesses(read_first_objects_as_witnesses(&policy, &source).await?);
     }
     let mut plan = ClearPlan {
         plan,
@@ -245,7 +249,7 @@ fn describe(
     request
         .subset
         .add_selection_to_plan_with_inactive_tenants(&mut plan, all, selected, uncounted);
-    lookup::describe_definition(&mut plan, &found.definition);
+    lookup::add_schema_summary_to_plan(&mut plan, &found.definition);
     plan.typed(
         "tenants",
         if tenants.is_empty() {
@@ -306,7 +310,7 @@ fn describe(
 async fn describe_size(
     session: &Session,
     request: &ClearOptions,
-    (live, found, method): (&Handle, &LiveCollection, ClearMethod),
+    (live, found, method): (&CollectionHandle, &LiveCollection, ClearMethod),
     tenants: &[TenantState],
     count: u64,
     plan: &mut Plan,
@@ -318,7 +322,7 @@ async fn describe_size(
     }
     let chosen = chosen(request, found, tenants)?;
     let some = chosen.iter().take(estimate::SAMPLED_TENANTS).cloned();
-    let source = live.source(Fields::All, some);
+    let source = live.new_object_source(Fields::All, some);
     let is_by_id = method == ClearMethod::ById && !request.delete_schema;
     // By id, each page takes two requests: list and delete. Tenants are counted before and after.
     let cost = RequestCost {
@@ -523,10 +527,11 @@ async fn is_agreed_to(
         return Ok(false);
     }
     Ok(match same {
-        Same::Unknown(_) => {
-            earlier.has_committed()? || is_vouched_for_at_job_address(session, state, client, &same)
+        IsSameCollection::Unknown(_) => {
+            earlier.has_committed()?
+                || moved_flag_vouches_at_same_address(session, state, client, &same)
         }
         // A different collection is refused later.
-        Same::Yes(_) | Same::No(_) => true,
+        IsSameCollection::Yes(_) | IsSameCollection::No(_) => true,
     })
 }

@@ -2,7 +2,7 @@
 
 use crate::commands::clear::ClearOptions;
 use crate::commands::listing::reconcile;
-use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{MAX_FIRST_WITNESSES, Witness};
 use crate::commands::live::lookup::LiveCollection;
 use crate::commands::session::Session;
@@ -35,7 +35,7 @@ impl Selected {
     pub async fn look(
         session: &Session,
         request: &ClearOptions,
-        (live, found): (&Handle, &LiveCollection),
+        (live, found): (&CollectionHandle, &LiveCollection),
         counts: &[(Tenant, u64)],
         server_time: Option<i64>,
     ) -> Result<Self> {
@@ -51,7 +51,8 @@ impl Selected {
             .with_kept("nothing was deleted")
             .with_hint("let the proxy in front of the server pass the header `Date` on"));
         }
-        let source = live.source(Fields::Properties, counts.iter().map(|it| it.0.clone()));
+        let source =
+            live.new_object_source(Fields::Properties, counts.iter().map(|it| it.0.clone()));
         let source = source.counted(counts.iter().cloned());
         let (policy, source) = (
             session.context().policy,

@@ -11,8 +11,8 @@ use crate::commands::clear::selected_count::total;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, see_new_plan};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
-    IdentityDoubt, Marks, Resumption, Same, decide_resumption, identify_collection,
-    is_vouched_for_at_job_address, record_move,
+    IdentityDoubt, IdentityMarks, IsSameCollection, Resumption, decide_resumption,
+    identify_collection, moved_flag_vouches_at_same_address, record_server_address_if_moved,
 };
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition::SavedSchema;
@@ -36,7 +36,7 @@ pub(super) async fn undo(
     let (folder, state, name) = (&earlier.folder, &earlier.state, &request.collection);
     let undone = undo_deletion(session, (folder, state), client).await?;
     if !folder.obligations()?.is_empty() {
-        let marks = Marks::read(folder, state, name)?;
+        let marks = IdentityMarks::read(folder, state, name)?;
         let same = identify_collection(&session.context().policy, client, name, &marks).await?;
         obligations::undo_changes_if_identified(session, earlier.job(), (client, name), &same)
             .await?;
@@ -62,10 +62,12 @@ pub(super) async fn deactivate_counted(
     {
         return Ok(());
     }
-    let marks = Marks::read(folder, state, name)?;
+    let marks = IdentityMarks::read(folder, state, name)?;
     let same = identify_collection(&session.context().policy, client, name, &marks).await?;
-    if obligations::may_undo_changes(session, (folder, state), (client, name), &same).await? {
-        obligations::undo_changes(session, folder, client, name).await?;
+    if obligations::identity_allows_undoing_changes(session, (folder, state), (client, name), &same)
+        .await?
+    {
+        obligations::undo_changes_without_identity_check(session, folder, client, name).await?;
     }
     Ok(())
 }
@@ -87,7 +89,9 @@ pub(super) async fn plan_again(
     // The witnesses may all be in tenants that the unfinished job had activated.
     let same =
         identify_collection(&session.context().policy, &shown.client, name, &shown.marks).await?;
-    if (same.is_yes() || same.is_unknown_without_comparison()) && now.is_within(shown, request) {
+    if (same.is_yes() || same.is_unknown_as_no_witness_was_compared())
+        && now.is_within(shown, request)
+    {
         return Ok(now);
     }
     let message = format!("collection `{name}` changed since the plan was shown");
@@ -146,7 +150,7 @@ pub(super) async fn recognise(
     }
     let same = ask_for(session, request, client, (folder, state)).await?;
     let has_committed = match &same {
-        Same::Unknown(_) => {
+        IsSameCollection::Unknown(_) => {
             let job = folder.open_store()?.job;
             // In the last phase each object is identified before it is deleted.
             if job.phase == Phase::Finishing
@@ -156,13 +160,13 @@ pub(super) async fn recognise(
             }
             job.tally.batches > 0
                 || JOURNAL_LOST.is_in(state)
-                || is_vouched_for_at_job_address(session, state, client, &same)
+                || moved_flag_vouches_at_same_address(session, state, client, &same)
         }
         _ => true,
     };
     match decide_resumption(session, (state, client), &same, has_committed)? {
         Resumption::AsItIs => {
-            record_move(session, folder, state, client, name, &same).await?;
+            record_server_address_if_moved(session, folder, state, client, name, &same).await?;
             Ok(Fate::Continues)
         }
         // It has deleted nothing, and nothing identifies its collection. The user has confirmed a new plan.
@@ -188,10 +192,10 @@ pub(super) async fn check_as_planned(
         .with_hint(see_new_plan(request.delete_schema))
     };
     match identify_collection(&policy, client, name, &plan.marks).await? {
-        Same::Yes(_) => {}
-        Same::No(why) => return Err(changed(&why)),
-        Same::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => {}
-        Same::Unknown(doubt) => return Err(changed(&doubt.to_string())),
+        IsSameCollection::Yes(_) => {}
+        IsSameCollection::No(why) => return Err(changed(&why)),
+        IsSameCollection::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => {}
+        IsSameCollection::Unknown(doubt) => return Err(changed(&doubt.to_string())),
     }
     // The comparison with the archive then takes the place of the counts.
     let is_count_useless = request.backup_to.is_some() && client.counts_one_replica(name);

@@ -11,9 +11,9 @@ use serde_json::Value;
 use crate::commands::clear::plan::ClearPlan;
 use crate::commands::clear::selected_count::Selected;
 use crate::commands::clear::{ClearMethod, ClearOptions};
-use crate::commands::live::handle::Handle;
-use crate::commands::live::identity::Marks;
-use crate::commands::live::permissions::{self, Step};
+use crate::commands::live::handle::CollectionHandle;
+use crate::commands::live::identity::IdentityMarks;
+use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::live::{lookup, source};
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
@@ -33,11 +33,11 @@ pub(super) async fn plan_removal(
     if found.definition.has_tenants()? {
         tenants = session.server_handle(client).tenants(name).await?;
     }
-    permissions::check_key_allows_steps(
+    permissions::check_api_key_has_permissions(
         session,
         client,
         name.as_str(),
-        &[Some(Step::DeleteCollection)],
+        &[Some(StepNeedingPermission::DeleteCollection)],
     )
     .await?;
     let mut plan = Plan::new(format!("delete collection `{name}`"));
@@ -46,7 +46,7 @@ pub(super) async fn plan_removal(
         .field("type", "objects and definition")
         .typed("objects", "could not be counted", Value::Null)
         .field("not loaded", error.message());
-    lookup::describe_definition(&mut plan, &found.definition);
+    lookup::add_schema_summary_to_plan(&mut plan, &found.definition);
     plan.number("tenants", tenants.len() as u64)
         .member("deletes_collection", true)
         .field("method", "delete the collection");
@@ -58,8 +58,8 @@ pub(super) async fn plan_removal(
         "later writes",
         "what no archive holds is lost, unless you have copied the server's data folder",
     );
-    lookup::describe_referring_collections(session, client, name, &mut plan).await?;
-    source::describe_aliases(
+    lookup::add_referring_collections_to_plan(session, client, name, &mut plan).await?;
+    source::add_aliases_to_plan(
         session,
         client,
         name,
@@ -85,8 +85,8 @@ pub(super) async fn plan_removal(
         counts: Vec::new(),
         client: client.clone(),
         incarnation: Incarnation { shards: Vec::new() },
-        marks: Marks::of_shards(Vec::new()),
-        live: Handle::new(session, client, name, &found.definition),
+        marks: IdentityMarks::of_shards(Vec::new()),
+        live: CollectionHandle::new(session, client, name, &found.definition),
         server_time: None,
         selected: Selected::unread(request, &found)?,
         found,

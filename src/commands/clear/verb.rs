@@ -10,10 +10,10 @@ use crate::commands::clear::recreate::Recreation;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance;
-use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::Guard;
+use crate::commands::live::handle::{CollectionHandle, Fields};
+use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::identity::replicas;
-use crate::commands::live::identity::{LastDeletion, first_witnesses};
+use crate::commands::live::identity::{LastDeletion, read_first_objects_as_witnesses};
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
@@ -51,12 +51,12 @@ pub(super) struct Clear<'a> {
     pub(super) activated: OnceCell<()>,
     /// True if some tenants are inactive.
     pub(super) has_inactive: bool,
-    pub(super) live: Handle,
+    pub(super) live: CollectionHandle,
     /// The number of objects in each tenant when this run started.
     pub(super) counts: Vec<(Tenant, u64)>,
     /// Objects updated after this time are not in the archive made before the clear, and are kept.
     pub(super) updated_until: Option<i64>,
-    pub(super) guard: Arc<Guard>,
+    pub(super) guard: Arc<IdentityGuard>,
     pub(super) recreation: Recreation,
     /// True if the user has confirmed the removal of a collection that the server has not loaded.
     pub(super) is_unloaded: bool,
@@ -111,7 +111,7 @@ impl Clear<'_> {
             true => self.tenants_to_clear(),
             false => Vec::new(),
         };
-        let source = self.live.source(fields, tenants);
+        let source = self.live.new_object_source(fields, tenants);
         // If only a few ids are selected, they are requested by id.
         let all = self.counts.iter().map(|(_, count)| count).sum();
         let source = source.counted([(Tenant::NONE, all)]);
@@ -123,7 +123,7 @@ impl Clear<'_> {
         if !self.selection.selects_objects() {
             return Ok(true);
         }
-        let source = self.live.source(Fields::Properties, []);
+        let source = self.live.new_object_source(Fields::Properties, []);
         let source = source.only(self.selection.clone());
         let page = source.these(std::slice::from_ref(key)).await?;
         Ok(!page.keys.is_empty())
@@ -200,9 +200,9 @@ impl Clear<'_> {
     /// Deletes the objects that identify the collection, last of all, and each only if it is still the recorded one.
     async fn delete_witnesses(&self) -> Result<u64> {
         let name = &self.request.collection;
-        let marks = self.guard.marks();
+        let marks = self.guard.current_identity_marks();
         if !marks.need_witnesses() {
-            self.guard.check().await?;
+            self.guard.require_same_collection().await?;
             return Ok(0);
         }
         self.announce_last_deletion().await?;
@@ -226,10 +226,10 @@ impl Clear<'_> {
 
     /// Identifies the collection for the last time, and records that before the objects that identify it are deleted.
     async fn announce_last_deletion(&self) -> Result<()> {
-        if self.guard.marks().last_deletion.is_some() {
+        if self.guard.current_identity_marks().last_deletion.is_some() {
             return Ok(());
         }
-        self.guard.check().await?;
+        self.guard.require_same_collection().await?;
         let name = &self.request.collection;
         let Collection::Found(definition) = self.client.collection(name).await? else {
             return Err(self.recreation.created_by_others());
@@ -239,7 +239,7 @@ impl Clear<'_> {
             false => Vec::new(),
         };
         let tenants = tenants.into_iter().map(|tenant| tenant.name).collect();
-        self.guard.update_marks(|marks| {
+        self.guard.change_and_save_identity_marks(|marks| {
             marks.last_deletion = Some(LastDeletion {
                 definition,
                 tenants,
@@ -308,17 +308,18 @@ impl Clear<'_> {
 
     /// Records witnesses in tenants that were just activated and could not be read before.
     async fn note_witnesses(&self) -> Result<()> {
-        let marks = self.guard.marks();
+        let marks = self.guard.current_identity_marks();
         if !marks.need_witnesses() || !marks.witnesses.is_empty() {
             return Ok(());
         }
         let source = self
             .live
-            .source(Fields::Keys, self.tenants_to_clear())
+            .new_object_source(Fields::Keys, self.tenants_to_clear())
             .only(self.selection.clone());
         let policy = self.session.context().policy.apart();
-        let first = first_witnesses(&policy, &source).await?;
-        self.guard.update_marks(|marks| marks.add_witnesses(first))
+        let first = read_first_objects_as_witnesses(&policy, &source).await?;
+        self.guard
+            .change_and_save_identity_marks(|marks| marks.add_witnesses(first))
     }
 
     /// Deactivates tenants again and allows writes, whether the job succeeded or not. What fails now stays recorded as an
@@ -396,7 +397,7 @@ impl Verb for Clear<'_> {
             }
             Stage::CountLeft => facts.count_left(self.count_left(&facts).await?),
             Stage::Deactivate => {
-                obligations::undo_changes_if_same(
+                obligations::check_identity_and_undo_changes(
                     self.session,
                     &self.folder,
                     &self.client,
@@ -418,7 +419,7 @@ impl Verb for Clear<'_> {
             .sparing_updated_since(self.updated_until);
         let source = self.source(facts, Fields::Keys);
         let source = source.counted(self.counts.iter().cloned());
-        let witnesses = self.guard.marks().witnesses.into_iter();
+        let witnesses = self.guard.current_identity_marks().witnesses.into_iter();
         let source = IdSource::new(source)
             .holding_back(witnesses.map(|witness| witness.key))
             .sparing_updated_since(self.updated_until);

@@ -3,7 +3,9 @@
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::job_settings::vectors_left_out;
-use crate::commands::live::identity::{as_source, check_address};
+use crate::commands::live::identity::{
+    check_server_address_unchanged, state_with_source_as_target,
+};
 use crate::commands::receiver::{
     TimeToLiveRule, are_targets_as_finished_job_left_them, report_job_already_done,
 };
@@ -87,7 +89,7 @@ async fn count_differences(
     };
     let ends = &planned.ends;
 
-    check_address(session, &as_source(state)?, &ends.source)?;
+    check_server_address_unchanged(session, &state_with_source_as_target(state)?, &ends.source)?;
 
     let is_active = |tenant: &&Tenant| !planned.seen.to_activate.contains(*tenant);
     let active = planned.seen.chosen.iter().filter(is_active);

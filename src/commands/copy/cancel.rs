@@ -1,6 +1,8 @@
 //! Cancels an unfinished copy.
 
-use crate::commands::live::identity::{as_source, check_address};
+use crate::commands::live::identity::{
+    check_server_address_unchanged, state_with_source_as_target,
+};
 use crate::commands::live::obligations;
 use crate::commands::receiver;
 use crate::commands::session::Session;
@@ -22,9 +24,9 @@ pub(in crate::commands) async fn cancel(
     // The source comes first, so that its applications need not wait for the repair of the target.
     if !folder.obligations()?.is_empty() {
         let source = source.new_client(Role::Source)?;
-        check_address(session, &as_source(&state)?, &source)?;
+        check_server_address_unchanged(session, &state_with_source_as_target(&state)?, &source)?;
         receiver::check_cancel_is_safe(session, target, &folder, remove_target).await?;
-        obligations::undo_all_changes(session, (&folder, &state), &source).await?;
+        obligations::undo_changes_of_cancelled_job(session, (&folder, &state), &source).await?;
     }
     receiver::cancel_restore_or_copy(session, target, folder, remove_target).await
 }

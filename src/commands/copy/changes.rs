@@ -13,7 +13,7 @@ use crate::commands::copy::CopyOptions;
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
-use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::receiver::{ContentHasher, Contents};
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -110,17 +110,22 @@ impl Changes {
 
 /// One of the two collections.
 pub(super) struct End {
-    pub live: Handle,
+    pub live: CollectionHandle,
     pub keys: CollectionSource,
     pub objects: CollectionSource,
     pub shape: Arc<Shape>,
 }
 
 impl End {
-    pub fn new(live: Handle, tenants: &[Tenant], with_vectors: bool, shape: Arc<Shape>) -> Self {
+    pub fn new(
+        live: CollectionHandle,
+        tenants: &[Tenant],
+        with_vectors: bool,
+        shape: Arc<Shape>,
+    ) -> Self {
         End {
-            keys: live.source(Fields::Keys, tenants.to_vec()),
-            objects: live.source(Fields::whole_objects(with_vectors), tenants.to_vec()),
+            keys: live.new_object_source(Fields::Keys, tenants.to_vec()),
+            objects: live.new_object_source(Fields::whole_objects(with_vectors), tenants.to_vec()),
             live,
             shape,
         }
@@ -215,7 +220,7 @@ impl Comparison {
     pub fn new(
         session: &Session,
         request: &CopyOptions,
-        source: Handle,
+        source: CollectionHandle,
         (target, made): (&Arc<Client>, &Definition),
         (tenants, renames): (&[Tenant], Renames),
     ) -> Result<Self> {
@@ -232,7 +237,7 @@ impl Comparison {
             .subset
             .check_against_schema_and_build_selection(definition)?;
         let shape = written_shape(made, &renames)?;
-        let target = Handle::new(session, target, &request.name, made);
+        let target = CollectionHandle::new(session, target, &request.name, made);
         // Each object counts once, at the source.
         target.rate.lift();
         let written: Vec<Tenant> = tenants

@@ -12,7 +12,7 @@ use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::reconcile;
-use crate::commands::live::assurance::ReplicaCheck;
+use crate::commands::live::assurance::StaleReplicaCheck;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::tenants::activation::TenantsToActivate;
@@ -118,8 +118,8 @@ impl CollectionCopy<'_> {
         self.session.reporter.event(&Event::Stage {
             doing: &format!("compare the ids of `{}` with its source", self.target.name),
         });
-        self.source_guard.check().await?;
-        self.target.guard.check().await?;
+        self.source_guard.require_same_collection().await?;
+        self.target.guard.require_same_collection().await?;
         replicas::record_missing_replicas(self.session, &self.source, &self.target.folder)?;
         replicas::record_missing_replicas(self.session, &self.target.client, &self.target.folder)?;
         let followed = facts.followed_tenants();
@@ -160,7 +160,7 @@ impl CollectionCopy<'_> {
         let kept = MergeOutcomeCounts::from_receipts(job, self.number).kept;
         changes.changed = changes.changed.saturating_sub(kept);
         changes.uncounted = self.uncounted()?;
-        if self.source_guard.renewal_count() > 0 {
+        if self.source_guard.witness_renewal_count() > 0 {
             // Inactive tenants are not compared, and may have been read from another collection.
             let settled = tenants.active.len() + tenants.deleted.len();
             let inactive = self.copied(facts)?.len().saturating_sub(settled);
@@ -213,23 +213,24 @@ impl CollectionCopy<'_> {
             self.session.context().policy.apart(),
         );
         let mut check =
-            ReplicaCheck::new(self.session, &policy, &self.source, name, tenants.to_vec());
+            StaleReplicaCheck::new(self.session, &policy, &self.source, name, tenants.to_vec());
         if !self.source.counts_majority() {
-            check.await_repairs().await?;
+            check.wait_for_replica_repair_round().await?;
         }
         let mut may_copy = true;
         let mut copied_late = 0;
         loop {
-            check.before_read().await?;
+            check.take_time_and_counts_before_read().await?;
             let changes = self.count_in_windows(&tenants, &comparison).await?;
-            let ControlFlow::Break(assurance) = check.judge_read_or_repeat().await? else {
+            let ControlFlow::Break(assurance) = check.accept_read_or_ask_for_another().await?
+            else {
                 continue;
             };
             if changes.added + changes.lost == 0
                 || !std::mem::take(&mut may_copy)
                 || !self.may_copy_missing().await?
             {
-                self.assurance().set(assurance)?;
+                self.assurance().record_and_warn_if_unproven(assurance)?;
                 return Ok(Changes {
                     copied_late,
                     ..changes
@@ -316,7 +317,7 @@ impl CollectionCopy<'_> {
             let is_following = part.presence.is_some();
             let found = verify_copy(self.session, part).await?;
             if is_following {
-                self.source_guard.check().await?;
+                self.source_guard.require_same_collection().await?;
             }
             Ok(found)
         };

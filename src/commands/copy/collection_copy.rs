@@ -12,8 +12,8 @@ use crate::commands::copy::source::{Matched, OnRead, PassSource, VersionRecorder
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::handle::Fields;
-use crate::commands::live::identity::Guard;
-use crate::commands::live::source::{Inactive, SourceState};
+use crate::commands::live::identity::IdentityGuard;
+use crate::commands::live::source::{Inactive, InspectedSource};
 use crate::commands::live::tenants::activation::{
     ActivatingSource, IfUnreadable, TENANTS_WITH_COUNT_MISMATCH,
 };
@@ -90,9 +90,9 @@ pub(super) struct CollectionCopy<'a> {
     pub source_version: String,
     /// At the start of this run.
     pub source_definition: Definition,
-    pub source_guard: Arc<Guard>,
+    pub source_guard: Arc<IdentityGuard>,
     /// The source before the copy.
-    pub seen: SourceState,
+    pub seen: InspectedSource,
     pub selection: Selection,
     /// What becomes of the selected objects, by the definitions at the start of this run.
     pub conversion: Option<Arc<Conversion>>,
@@ -124,7 +124,9 @@ impl CollectionCopy<'_> {
     /// Reads the definitions of both ends.
     pub async fn definitions(&self) -> Result<Definitions> {
         let (name, version) = (&self.request.collection, self.source_version.clone());
-        let source = lookup::require_collection(self.session, &self.source, name, version).await?;
+        let source =
+            lookup::read_schema_of_required_collection(self.session, &self.source, name, version)
+                .await?;
         let policy = self.session.context().policy;
         let target = policy.run("find the collection", || self.target.fetch_current_schema());
         Ok(Definitions {
@@ -148,7 +150,7 @@ impl CollectionCopy<'_> {
 
     /// Adds properties to the target, and returns its new definition.
     pub async fn add_properties(&self, new: &MissingProperties) -> Result<Definition> {
-        self.source_guard.check().await?;
+        self.source_guard.require_same_collection().await?;
         let policy = self.session.context().policy;
         let made = policy
             .run("add properties", || {
@@ -257,7 +259,7 @@ impl CollectionCopy<'_> {
         let source = self
             .seen
             .live
-            .source(fields, tenants.to_vec())
+            .new_object_source(fields, tenants.to_vec())
             .counted(self.seen.counts.iter().cloned())
             .only(self.selection.clone())
             .shown_in(self.request.moved.clone())
@@ -353,8 +355,13 @@ impl CollectionCopy<'_> {
         for owed in obligations::obligations_in_collection(&target.folder, &self.source, name)? {
             target.folder.discharge(&owed)?;
         }
-        obligations::undo_changes(self.session, &target.folder, &target.client, &target.name)
-            .await?;
+        obligations::undo_changes_without_identity_check(
+            self.session,
+            &target.folder,
+            &target.client,
+            &target.name,
+        )
+        .await?;
         target.deactivate_and_list_inactive_tenants().await?;
         target.inactive.clear_record_of_created_tenants()?;
         (facts.shared.is_released, facts.is_source_deleted) = (true, true);
@@ -427,7 +434,7 @@ impl CollectionCopy<'_> {
         let source = self
             .seen
             .live
-            .source(Fields::Properties, tenants)
+            .new_object_source(Fields::Properties, tenants)
             .only(selection);
         let (count, _) = reconcile::count(&self.session.context().policy, &source, 0).await?;
         Ok(count)

@@ -10,8 +10,8 @@ use crate::commands::earlier::Earlier;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::identity;
 use crate::commands::live::lookup::{self, LiveCollection};
-use crate::commands::live::permissions::{self, Step};
-use crate::commands::live::source::SourceState;
+use crate::commands::live::permissions::{self, StepNeedingPermission};
+use crate::commands::live::source::InspectedSource;
 use crate::commands::receiver::{
     TargetPlan, WantedSchema, adapt_schema_to_server_version, alias_in_use_error,
     incompatible_error, refuse_unconfirmed_vectorization,
@@ -68,8 +68,13 @@ impl Ends {
         let mut sources = Vec::new();
         for CopyOptions { collection, .. } in requests {
             sources.push(
-                lookup::require_collection(session, &source, collection, source_version.clone())
-                    .await?,
+                lookup::read_schema_of_required_collection(
+                    session,
+                    &source,
+                    collection,
+                    source_version.clone(),
+                )
+                .await?,
             );
         }
         let version = lookup::connect_rest_and_grpc(session, &target).await?;
@@ -98,7 +103,7 @@ pub(super) struct RecordedEnds {
 pub(in crate::commands) struct CollectionPlan {
     pub request: CopyOptions,
     pub(super) ends: Ends,
-    pub seen: SourceState,
+    pub seen: InspectedSource,
     /// The selected part of the source.
     pub selection: Selection,
     pub target: TargetPlan,
@@ -147,7 +152,7 @@ impl CollectionPlan {
         let activated = &earlier.activated;
         let reads = request.reads();
         let seen =
-            SourceState::inspect(session, &ends.source, &ends.found, reads, activated).await?;
+            InspectedSource::inspect(session, &ends.source, &ends.found, reads, activated).await?;
         if let Some(tenant) = request.moved_tenant().filter(|_| seen.chosen.is_empty()) {
             let message = format!(
                 "tenant `{tenant}` of `{}` is not active",
@@ -357,9 +362,16 @@ impl CollectionPlan {
                 .check_reads_objects(name)
                 .await?;
         }
-        let block = request.block_writes.map(|_| Step::BlockWrites);
-        permissions::check_key_allows_steps(session, source, request.collection.as_str(), &[block])
-            .await?;
+        let block = request
+            .block_writes
+            .map(|_| StepNeedingPermission::BlockWrites);
+        permissions::check_api_key_has_permissions(
+            session,
+            source,
+            request.collection.as_str(),
+            &[block],
+        )
+        .await?;
         let added = Vec::from_iter(request.tenant_for_all.clone());
         let tenants = request.moved_tenant().map_or(&request.tenants, |_| &added);
         let follows = block.is_some() || request.catch_up || request.sync.is_some();
@@ -378,7 +390,7 @@ impl CollectionPlan {
             let keys = self
                 .seen
                 .live
-                .source(Fields::Keys, active)
+                .new_object_source(Fields::Keys, active)
                 .only(self.selection.clone());
             let keys = (!follows).then(|| keys.shown_in(request.moved.clone()));
             Box::pin(self.target.check_merge_keeps_unselected_properties(

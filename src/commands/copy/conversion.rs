@@ -147,10 +147,10 @@ impl CollectionPlan {
     ) -> Result<()> {
         let (live, counts) = (&self.seen.live, self.seen.counts.iter().cloned());
         let source = live
-            .source(Fields::Properties, self.seen.active_tenants().cloned())
+            .new_object_source(Fields::Properties, self.seen.active_tenants().cloned())
             .counted(counts);
         let source = source.only(self.selection.clone()).converted(conversion);
-        let mut pages = live.pages(&source, vec![Bounds::ALL_KEYS], PAGE);
+        let mut pages = live.page_reader_for_ranges(&source, vec![Bounds::ALL_KEYS], PAGE);
         while let Some(page) = pages.next().await? {
             page.objects.walk(look)?;
             if look.with_omitted.is_some()

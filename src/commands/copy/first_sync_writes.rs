@@ -64,9 +64,10 @@ impl Sent {
             self.intended.between(None, None),
             self.found.between(None, None),
         );
-        let mut pages = standby
-            .live
-            .pages(&standby.objects, vec![Bounds::ALL_KEYS], PAGE);
+        let mut pages =
+            standby
+                .live
+                .page_reader_for_ranges(&standby.objects, vec![Bounds::ALL_KEYS], PAGE);
         while let Some(page) = pages.next().await? {
             let mut new = Vec::new();
             for (key, fingerprint) in fingerprints(&self.hashers[1], &page)? {

@@ -74,7 +74,8 @@ pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
         .collect();
     let targets: Vec<&str> = requests.iter().map(|it| it.name.as_str()).collect();
     let plain = Identity::of(JobKind::Copy, &sources.join(", "), &targets.join(", "));
-    let mut settings: Vec<(String, String)> = inactive.job_identity_setting().into_iter().collect();
+    let mut settings: Vec<(String, String)> =
+        inactive.as_setting_in_job_identity().into_iter().collect();
     let is_reshaped = requests.iter().any(|it| !it.reshape.is_empty());
     // Each collection may have another part of the patch.
     let mut hashes = Vec::from_iter(requests.iter().map(|it| hash_of(&it.reshape)));

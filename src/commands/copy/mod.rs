@@ -32,7 +32,10 @@ use std::sync::{Arc, OnceLock};
 use super::access::{Transfer, WithAccess};
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
-use super::live::identity::{Guard, Renewal, as_source, check_address, record_source_address};
+use super::live::identity::{
+    IdentityGuard, WitnessRenewalRule, check_server_address_unchanged, record_source_address,
+    state_with_source_as_target,
+};
 use super::live::source::ReadScope;
 use super::receiver::{
     self, CreatedCollection, RestoreOrCopyWording, Target, TargetRules,
@@ -223,8 +226,12 @@ impl Operation for CopyOperation<'_> {
     }
 
     fn check_same_servers(&self, job: &State) -> Result<()> {
-        check_address(self.session, job, &self.servers()?.target)?;
-        check_address(self.session, &as_source(job)?, &self.servers()?.source)
+        check_server_address_unchanged(self.session, job, &self.servers()?.target)?;
+        check_server_address_unchanged(
+            self.session,
+            &state_with_source_as_target(job)?,
+            &self.servers()?.source,
+        )
     }
 
     async fn are_written_targets_gone(&self, job: &State) -> Result<bool> {
@@ -409,7 +416,7 @@ impl Operation for CopyOperation<'_> {
         for planned in group {
             let name = &planned.request.collection;
             let found = planned.seen.collect_identity_marks().await?;
-            marks.push(found.keyed_as_copy_source(&self.identity, name));
+            marks.push(found.with_storage_key_of_copy_source(&self.identity, name));
         }
         let fill = |folder: &JobFolder| {
             marks.iter().try_for_each(|marks| marks.save(folder))?;
@@ -520,15 +527,15 @@ fn member<'a>(
 ) -> Result<CollectionCopy<'a>> {
     let (request, source, folder) = (&planned.request, planned.ends.source, &target.folder);
     let source_name = request.collection.clone();
-    let source_guard = Guard::of_source(source.clone(), source_name, folder.clone())?;
+    let source_guard = IdentityGuard::for_copy_source(source.clone(), source_name, folder.clone())?;
     // The last comparison must show every object that is not the source's, and no application may depend on it.
     let is_cut_over =
         job_settings::switches_aliases(state) || job_settings::block_writes(state)?.is_some();
     let may_renew = request.sync.is_some() || !request.merge && !is_cut_over;
     let source_guard = source_guard.with_witness_renewal(if may_renew {
-        Renewal::IfAnyExists
+        WitnessRenewalRule::IfAnyExists
     } else {
-        Renewal::Never
+        WitnessRenewalRule::Never
     });
     source_guard.mark_as_just_checked()?;
     let began = session::notes::job_start_millis(state)?;

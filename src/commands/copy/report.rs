@@ -147,7 +147,7 @@ impl CollectionCopy<'_> {
         let verdict = replicas::verdict_on_missing_replicas(&self.target.folder, notes)?
             .max(self.target.search_verdict_with_notes(notes)?);
         notes.extend(self.assurance().summary_if_unproven()?);
-        Ok(verdict.max(self.assurance().verdict()?))
+        Ok(verdict.max(self.assurance().verdict_on_read_completeness()?))
     }
 
     fn summarise(

@@ -114,10 +114,11 @@ impl CopiedObjects<'_> {
             let source = member
                 .source(&inactive, member.seen.fields)
                 .without_count_checks();
-            let mut pages = member
-                .seen
-                .live
-                .pages(&source, vec![Bounds::ALL_KEYS], PAGE);
+            let mut pages =
+                member
+                    .seen
+                    .live
+                    .page_reader_for_ranges(&source, vec![Bounds::ALL_KEYS], PAGE);
             while let Some(page) = pages.next().await? {
                 results.push(Box::pin(copier.write(member, intend(wanted.of(page)?)?)).await?);
             }

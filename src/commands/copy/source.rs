@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::commands::copy::first_sync_writes::Sent;
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::handle::Handle;
+use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::tenants::activation::ActivatingSource;
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::receiver::TargetObjectReader;
@@ -15,7 +15,7 @@ use crate::pipe::{Budget, Masked, Nothing, Page, PropertiesOf, Source};
 use crate::weaviate::Collection;
 
 /// The source, if a pattern has matched it. Applications may then delete it without stopping the job.
-pub(super) struct Matched(pub Option<Handle>);
+pub(super) struct Matched(pub Option<CollectionHandle>);
 
 impl Matched {
     /// After an error: true if the server says that the collection no longer exists.

@@ -5,9 +5,9 @@ use crate::commands::copy::migration::{left_blocked, target_in_use};
 use crate::commands::copy::{CopyOperation, CopyOptions};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
-    Marks, Resumption, Same, as_source, cannot_continue_error, decide_resumption,
-    holds_only_unfinished_batches, identify_activating_tenants, identify_collection,
-    is_vouched_for, record_source_move,
+    IdentityMarks, IsSameCollection, Resumption, cannot_continue_error, decide_resumption,
+    holds_only_unfinished_batches, identify_collection, identify_collection_activating_tenants,
+    moved_flag_vouches_for_collection, record_source_address_if_moved, state_with_source_as_target,
 };
 use crate::commands::live::obligations::{self, blocked_writes};
 use crate::commands::live::source::Inactive;
@@ -52,47 +52,58 @@ impl CopyOperation<'_> {
         }
         left_blocked::release(session, folder, client).await?;
         let policy = session.context().policy;
-        let marks = Marks::read_for_copy_source(folder, name)?;
+        let marks = IdentityMarks::read_for_copy_source(folder, name)?;
         let same = match request.inactive {
             Inactive::Activate => {
-                identify_activating_tenants(&policy, client, name, &marks, folder).await?
+                identify_collection_activating_tenants(&policy, client, name, &marks, folder)
+                    .await?
             }
             _ => identify_collection(&policy, client, name, &marks).await?,
         };
-        let at_source = as_source(state)?;
+        let at_source = state_with_source_as_target(state)?;
         if is_continued {
             let has_committed = match &same {
-                Same::Unknown(_) => folder.open_store()?.job.tally_of(member).batches > 0,
+                IsSameCollection::Unknown(_) => {
+                    folder.open_store()?.job.tally_of(member).batches > 0
+                }
                 _ => true,
             };
             match decide_resumption(session, (&at_source, client), &same, has_committed)? {
                 Resumption::AsItIs => {
                     let end = (&**client, self.source.reached.as_ref());
-                    record_source_move(session, folder, end, name, &same).await?;
+                    record_source_address_if_moved(session, folder, end, name, &same).await?;
                 }
                 // Nothing was copied, so everything is read from the collection that is there now.
                 Resumption::PlanAgain => {}
             }
         }
-        if is_vouched_for(session, &at_source, client, &same)
-            || obligations::may_undo_changes(session, (folder, &at_source), (client, name), &same)
-                .await?
+        if moved_flag_vouches_for_collection(session, &at_source, client, &same)
+            || obligations::identity_allows_undoing_changes(
+                session,
+                (folder, &at_source),
+                (client, name),
+                &same,
+            )
+            .await?
         {
-            return obligations::undo_changes(session, folder, client, name).await;
+            return obligations::undo_changes_without_identity_check(session, folder, client, name)
+                .await;
         }
         match (
             &same,
             obligations::obligations_in_collection(folder, client, name)?.is_empty(),
         ) {
             (_, true) => Ok(()),
-            (Same::Unknown(_), _) if is_continued => Ok(()),
-            (Same::Unknown(doubt), _) => Err(obligations::cannot_undo_error(
+            (IsSameCollection::Unknown(_), _) if is_continued => Ok(()),
+            (IsSameCollection::Unknown(doubt), _) => Err(obligations::cannot_undo_error(
                 state,
                 folder,
                 &doubt.to_string(),
             )),
-            (Same::No(why), _) => Err(obligations::cannot_undo_error(state, folder, why)),
-            (Same::Yes(_), _) => Ok(()),
+            (IsSameCollection::No(why), _) => {
+                Err(obligations::cannot_undo_error(state, folder, why))
+            }
+            (IsSameCollection::Yes(_), _) => Ok(()),
         }
     }
 }
@@ -105,15 +116,14 @@ pub(super) async fn check_in_dry_run(
 ) -> Result<()> {
     let (policy, is_continued) = (session.context().policy, earlier.continues());
     let (folder, state) = earlier.job();
-    let check =
-        async |client: &Client, name: &CollectionName, marks: Marks| match identify_collection(
-            &policy, client, name, &marks,
-        )
-        .await?
-        {
-            Same::No(why) if marks.has_any_evidence() => Err(cannot_continue_error(state, &why)),
+    let check = async |client: &Client, name: &CollectionName, marks: IdentityMarks| {
+        match identify_collection(&policy, client, name, &marks).await? {
+            IsSameCollection::No(why) if marks.has_shards_witnesses_or_schema() => {
+                Err(cannot_continue_error(state, &why))
+            }
             _ => Ok(()),
-        };
+        }
+    };
     for planned in group.iter().filter(|it| !it.is_standby) {
         let (request, ends) = (&planned.request, &planned.ends);
         let (source, target) = (&request.collection, &request.name);
@@ -121,13 +131,18 @@ pub(super) async fn check_in_dry_run(
             check(
                 &ends.source,
                 source,
-                Marks::read_for_copy_source(folder, source)?,
+                IdentityMarks::read_for_copy_source(folder, source)?,
             )
             .await?;
         }
         // A restart deletes the target that the job has created.
         if is_continued || !state.spec.identity.merge && planned.target.collection_exists() {
-            check(&ends.target, target, Marks::read(folder, state, target)?).await?;
+            check(
+                &ends.target,
+                target,
+                IdentityMarks::read(folder, state, target)?,
+            )
+            .await?;
         }
     }
     if is_continued {

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use crate::archive::Workspace;
 use crate::commands::driver::checkpoint::take_over_log;
-use crate::commands::live::identity::Marks;
+use crate::commands::live::identity::IdentityMarks;
 use crate::commands::live::{indexes, obligations};
 use crate::commands::session::Session;
 use crate::commands::session::notes::RESUME_COUNT;
@@ -144,7 +144,7 @@ impl<'a> PartitionedJobShares<'a> {
                 })?;
                 // Other shares may overwrite the witness objects, which gives them new times.
                 for name in target_collections_of_restore_job(&state)? {
-                    let mut marks = Marks::read(folder, &state, &name)?;
+                    let mut marks = IdentityMarks::read(folder, &state, &name)?;
                     marks.witnesses.clear();
                     marks.save(folder)?;
                 }
@@ -187,9 +187,11 @@ impl<'a> PartitionedJobShares<'a> {
             after.retries += share.state.retries;
             after.repeats += share.state.repeats;
             for (name, all) in names.iter().zip(&mut witnesses) {
-                let text =
-                    share.identity(Marks::storage_key(&before.spec.identity, name).as_deref())?;
-                let marks = text.as_deref().map(Marks::parse).transpose()?;
+                let text = share.identity(
+                    IdentityMarks::storage_key_in_job_folder(&before.spec.identity, name)
+                        .as_deref(),
+                )?;
+                let marks = text.as_deref().map(IdentityMarks::parse).transpose()?;
                 all.extend(marks.into_iter().flat_map(|it| it.witnesses).take(4));
             }
         }
@@ -197,7 +199,7 @@ impl<'a> PartitionedJobShares<'a> {
             return Err(self.done_share_missing_from_log_error(lane.id % self.count));
         }
         for (name, all) in names.iter().zip(witnesses).filter(|it| !it.1.is_empty()) {
-            let mut marks = Marks::read(&folder, &before, name)?;
+            let mut marks = IdentityMarks::read(&folder, &before, name)?;
             marks.witnesses.clear();
             marks.add_witnesses(all);
             marks.save(&folder)?;
@@ -264,8 +266,12 @@ impl<'a> PartitionedJobShares<'a> {
             if !session.state.obligations_of(&self.job)?.is_empty() {
                 let folder: JobFolder = session.state.open_job(&self.job)?;
                 let client = server.new_client(Role::Target)?;
-                obligations::undo_all_changes(session, (&folder, &folder.state()?), &client)
-                    .await?;
+                obligations::undo_changes_of_cancelled_job(
+                    session,
+                    (&folder, &folder.state()?),
+                    &client,
+                )
+                .await?;
             }
         }
         checkpoint.focus(&log_name_of_whole_partitioned_job(&self.run_id))

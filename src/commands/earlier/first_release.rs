@@ -6,7 +6,7 @@
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::commands::live::identity::{Marks, Witness};
+use crate::commands::live::identity::{IdentityMarks, Witness};
 use crate::commands::session::notes::{JOURNAL_LOST, job_start_millis};
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
@@ -21,7 +21,7 @@ pub(in crate::commands) fn convert_job(folder: &JobFolder) -> Result<State> {
     if state.is_done || state.reached.is_some() || !folder.has_journal_of_first_release() {
         return Ok(state);
     }
-    let mut marks = Marks::of_shards(shards(folder, &state)?);
+    let mut marks = IdentityMarks::of_shards(shards(folder, &state)?);
     marks.add_witnesses(witnesses(folder, &state)?);
     marks.save(folder)?;
     let began = job_start_millis(&state)?;

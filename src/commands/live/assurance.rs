@@ -51,7 +51,7 @@ enum ReadFinding {
 /// Judges whether a read of a replicated collection saw every object, by counting the objects of its active tenants
 /// before and after the read. Call [`ReadCompletenessCheck::reset_and_count_before_read`] before each read of all those
 /// tenants.
-pub(crate) struct ReadCounts<'a> {
+pub(crate) struct ReadCompletenessCheck<'a> {
     policy: &'a Policy,
     client: &'a Client,
     name: &'a CollectionName,
@@ -66,14 +66,14 @@ pub(crate) struct ReadCounts<'a> {
     suspects: Option<BTreeSet<Tenant>>,
 }
 
-impl<'a> ReadCounts<'a> {
+impl<'a> ReadCompletenessCheck<'a> {
     pub fn new(
         policy: &'a Policy,
         client: &'a Client,
         name: &'a CollectionName,
         tenants: Vec<Tenant>,
     ) -> Self {
-        ReadCounts {
+        ReadCompletenessCheck {
             policy,
             client,
             name,
@@ -86,7 +86,7 @@ impl<'a> ReadCounts<'a> {
 
     /// Prepares for a read of all tenants: forgets what earlier reads have shown about the replicas, and counts the
     /// objects if a count can help to judge the read.
-    pub async fn before_read(&mut self) -> Result<()> {
+    pub async fn reset_and_count_before_read(&mut self) -> Result<()> {
         let client = self.client;
         let name = self.name;
         client.clear_evidence(name);
@@ -100,8 +100,8 @@ impl<'a> ReadCounts<'a> {
 
     /// Fails unless the read that has just ended is proven to have seen every object, or needs no proof. The error is
     /// transient, unless writes are blocked: then no replica can be repaired, and applications are waiting.
-    pub async fn require_proof(&mut self) -> Result<()> {
-        let error = match self.judge_read().await? {
+    pub async fn require_proof_of_complete_read(&mut self) -> Result<()> {
+        let error = match self.judge_whether_read_is_complete().await? {
             ReadFinding::Settled(None | Some(Assurance::Proven)) => return Ok(()),
             ReadFinding::Settled(Some(_)) => {
                 let message = format!(
@@ -121,7 +121,7 @@ impl<'a> ReadCounts<'a> {
 
     /// Decides whether the read that has just ended is proven complete, is unproven, or has met a stale replica. It
     /// uses what the pages have shown about the replicas, and the object counts.
-    async fn judge_read(&mut self) -> Result<ReadFinding> {
+    async fn judge_whether_read_is_complete(&mut self) -> Result<ReadFinding> {
         let client = self.client;
         let name = self.name;
         if !client.checks_replicas(name) {
@@ -133,8 +133,9 @@ impl<'a> ReadCounts<'a> {
         if !evidence.needs_count && !evidence.is_unchecked {
             let differs = |listed, count| evidence.misses_a_node(listed, count);
             if evidence.deleted.is_some()
-                && let CountComparison::Differ(why) =
-                    self.compare_counts(&evidence, differs).await?
+                && let CountComparison::Differ(why) = self
+                    .recount_and_compare_with_listed(&evidence, differs)
+                    .await?
             {
                 return Ok(self.stale_replica_finding(&format!(
                     "{why}; do two addresses of nodes lead to the same one?"
@@ -143,7 +144,10 @@ impl<'a> ReadCounts<'a> {
             return Ok(ReadFinding::Settled(Some(Assurance::Proven)));
         }
         let differs = |listed, count| listed != count;
-        let is_still = match self.compare_counts(&evidence, differs).await? {
+        let is_still = match self
+            .recount_and_compare_with_listed(&evidence, differs)
+            .await?
+        {
             CountComparison::Differ(why) => return Ok(self.stale_replica_finding(&why)),
             CountComparison::Equal => true,
             CountComparison::Moved => false,
@@ -175,7 +179,7 @@ impl<'a> ReadCounts<'a> {
 
     /// Counts the objects again after a read, and compares the counts with those before the read and with the number of
     /// listed objects. `differs(listed, count)` says whether the two numbers of a tenant contradict each other.
-    async fn compare_counts(
+    async fn recount_and_compare_with_listed(
         &mut self,
         evidence: &Evidence,
         differs: impl Fn(u64, u64) -> bool,
@@ -239,9 +243,9 @@ impl<'a> ReadCounts<'a> {
 
 /// Tells a caller to repeat its read of a replicated collection while a replica is stale, and waits between the reads,
 /// for as long as the retry policy allows.
-pub(crate) struct ReplicaCheck<'a> {
+pub(crate) struct StaleReplicaCheck<'a> {
     session: &'a Session,
-    counts: ReadCounts<'a>,
+    counts: ReadCompletenessCheck<'a>,
     tries: Tries<'a>,
     has_warned: bool,
     /// The server's time before the objects were counted, in Unix milliseconds. It is set only if a count is to prove
@@ -251,7 +255,7 @@ pub(crate) struct ReplicaCheck<'a> {
     has_repeated: bool,
 }
 
-impl<'a> ReplicaCheck<'a> {
+impl<'a> StaleReplicaCheck<'a> {
     /// Creates the check for reads of the given tenants of a collection. `policy` must track its own progress (see
     /// `Policy::apart`): the pages of a repeated read must not count as progress, or the wait for a stale replica would
     /// never end.
@@ -262,9 +266,9 @@ impl<'a> ReplicaCheck<'a> {
         name: &'a CollectionName,
         tenants: Vec<Tenant>,
     ) -> Self {
-        ReplicaCheck {
+        StaleReplicaCheck {
             session,
-            counts: ReadCounts::new(policy, client, name, tenants),
+            counts: ReadCompletenessCheck::new(policy, client, name, tenants),
             tries: policy.tries("wait for a stale replica"),
             has_warned: false,
             began: None,
@@ -280,8 +284,8 @@ impl<'a> ReplicaCheck<'a> {
 
     /// Prepares the check for one read, by taking the server's time and the object counts where they are needed. Call
     /// this before each read of all tenants.
-    pub async fn before_read(&mut self) -> Result<()> {
-        let ReadCounts {
+    pub async fn take_time_and_counts_before_read(&mut self) -> Result<()> {
+        let ReadCompletenessCheck {
             policy,
             client,
             name,
@@ -292,15 +296,17 @@ impl<'a> ReplicaCheck<'a> {
                 .server_time()
                 .await?;
         }
-        self.counts.before_read().await
+        self.counts.reset_and_count_before_read().await
     }
 
     /// Judges the read that has just ended. Returns `Break` with how certain it is that the read saw every object, or
     /// `Continue` if the caller must read again, after any wait for a stale replica.
-    pub async fn judge_read_or_repeat(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
+    pub async fn accept_read_or_ask_for_another(
+        &mut self,
+    ) -> Result<ControlFlow<Option<Assurance>>> {
         let client = self.counts.client;
         let name = self.counts.name;
-        match self.counts.judge_read().await? {
+        match self.counts.judge_whether_read_is_complete().await? {
             ReadFinding::Settled(mut assurance) => {
                 let evidence = client.evidence(name);
                 let is_counted = evidence.needs_count && !client.is_blocked(name);
@@ -342,7 +348,7 @@ impl<'a> ReplicaCheck<'a> {
     /// Gives the server time to repair its replicas before a second listing that may prove nothing: waits until one
     /// round of background repairs has passed since the start of the command, and makes new connections. One round
     /// repairs all collections, so they share the wait.
-    pub async fn await_repairs(&self) -> Result<()> {
+    pub async fn wait_for_replica_repair_round(&self) -> Result<()> {
         let client = self.counts.client;
         let name = self.counts.name;
         if !client.checks_replicas(name) || client.lists_each_node() {
@@ -452,13 +458,13 @@ pub(crate) struct AssuranceRecord<'a> {
 impl AssuranceRecord<'_> {
     /// The recorded assurance of the read of the source; `None` if none was recorded, as for a collection with one
     /// replica.
-    pub fn get(&self) -> Result<Option<Assurance>> {
+    pub fn recorded_read_assurance(&self) -> Result<Option<Assurance>> {
         ASSURANCE.of_member(self.member).of(&self.folder.state()?)
     }
 
     /// Records the assurance of the read of the source in the job's state, and warns if the read is unproven. Does
     /// nothing for `None`.
-    pub fn set(&self, assurance: Option<Assurance>) -> Result<()> {
+    pub fn record_and_warn_if_unproven(&self, assurance: Option<Assurance>) -> Result<()> {
         let Some(assurance) = assurance else {
             return Ok(());
         };
@@ -473,9 +479,11 @@ impl AssuranceRecord<'_> {
 
     /// The verdict on the read of the source: incomplete if `--consistency all` demands a proof that every object was
     /// read and that proof is missing, and otherwise complete.
-    pub fn verdict(&self) -> Result<Verdict> {
+    pub fn verdict_on_read_completeness(&self) -> Result<Verdict> {
         let is_demanded = self.client.replicas().consistency == Consistency::All;
-        let lacks_proof = self.get()?.is_some_and(|it| it != Assurance::Proven);
+        let lacks_proof = self
+            .recorded_read_assurance()?
+            .is_some_and(|it| it != Assurance::Proven);
         Ok(if is_demanded && lacks_proof {
             Verdict::Incomplete
         } else {
@@ -487,7 +495,7 @@ impl AssuranceRecord<'_> {
     /// the read is proven or needs no proof.
     pub fn summary_if_unproven(&self) -> Result<Option<String>> {
         Ok(self
-            .get()?
+            .recorded_read_assurance()?
             .filter(|it| *it != Assurance::Proven)
             .map(|it| it.to_string()))
     }
@@ -509,11 +517,11 @@ pub(crate) async fn list_ids_until_no_replica_is_stale(
     session.reporter.event(&Event::Stage { doing });
     let policy = session.context().policy;
     let waiting = session.context().policy.apart();
-    let mut check = ReplicaCheck::new(session, &waiting, client, name, tenants);
+    let mut check = StaleReplicaCheck::new(session, &waiting, client, name, tenants);
     loop {
-        check.before_read().await?;
+        check.take_time_and_counts_before_read().await?;
         reconcile::count(&policy, source, 0).await?;
-        if check.judge_read_or_repeat().await?.is_break() {
+        if check.accept_read_or_ask_for_another().await?.is_break() {
             return Ok(());
         }
     }

@@ -48,7 +48,7 @@ impl Fields {
 /// A collection on a server, with everything that is needed to read it: the client, the schema, the retry policy and
 /// the rate limit. Clones share the rate limit.
 #[derive(Clone)]
-pub(crate) struct Handle {
+pub(crate) struct CollectionHandle {
     pub client: Arc<Client>,
     pub name: CollectionName,
     pub definition: Arc<Definition>,
@@ -56,14 +56,14 @@ pub(crate) struct Handle {
     pub rate: Arc<RateLimiter>,
 }
 
-impl Handle {
+impl CollectionHandle {
     pub fn new(
         session: &Session,
         client: &Arc<Client>,
         name: &CollectionName,
         definition: &Definition,
     ) -> Self {
-        Handle {
+        CollectionHandle {
             client: client.clone(),
             name: name.clone(),
             definition: Arc::new(definition.clone()),
@@ -73,7 +73,7 @@ impl Handle {
     }
 
     /// A handle for requests to the server of this collection, which retries them by the same policy.
-    pub fn server(&self) -> ServerHandle<'_> {
+    pub fn server_handle(&self) -> ServerHandle<'_> {
         ServerHandle::new(&self.policy, &self.client)
     }
 
@@ -83,7 +83,7 @@ impl Handle {
         if !self.definition.has_tenants()? {
             return Ok(vec![Tenant::NONE]);
         }
-        let mut all = self.server().tenants(&self.name).await?;
+        let mut all = self.server_handle().tenants(&self.name).await?;
         all.retain(|it| it.status == TenantStatus::Hot);
         Ok(all.iter().map(|it| Tenant::named(&it.name)).collect())
     }
@@ -92,7 +92,7 @@ impl Handle {
     /// the rate limit.
     pub fn with_definition(&self, definition: &Definition) -> Self {
         let definition = Arc::new(definition.clone());
-        Handle {
+        CollectionHandle {
             definition,
             ..self.clone()
         }
@@ -112,7 +112,7 @@ impl Handle {
 
     /// Creates a source that reads `fields` of the objects in the given tenants, which must be active when they are
     /// read. A source that is used only for reads by id needs no tenants.
-    pub fn source(
+    pub fn new_object_source(
         &self,
         fields: Fields,
         tenants: impl IntoIterator<Item = Tenant>,
@@ -130,7 +130,7 @@ impl Handle {
 
     /// Reads the objects in `ranges` of a source of this collection page by page, with retries and within the rate
     /// limit. `most` limits the size of each page.
-    pub fn pages<S: Source, R: Deref<Target = S> + Send + Sync>(
+    pub fn page_reader_for_ranges<S: Source, R: Deref<Target = S> + Send + Sync>(
         &self,
         source: R,
         ranges: Vec<Bounds>,

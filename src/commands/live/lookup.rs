@@ -42,7 +42,7 @@ pub(crate) async fn connect_and_check_version(
     client: &Client,
 ) -> Result<String> {
     let meta = make_first_contact(session, client).await?;
-    check_version(session, client, &meta)?;
+    check_server_version_is_supported(session, client, &meta)?;
     Ok(meta.version)
 }
 
@@ -102,19 +102,20 @@ async fn with_first_contact_timeout<T>(
 /// Checks and returns the server's version like [`connect_and_check_version`], and also connects to gRPC, for commands
 /// that move objects. If gRPC fails, warns and uses REST, unless `--transport` demands gRPC.
 pub(crate) async fn connect_rest_and_grpc(session: &Session, client: &Client) -> Result<String> {
-    let (version, ()) = connect_rest_and_grpc_while(session, client, async { Ok(()) }).await?;
+    let (version, ()) =
+        connect_grpc_while_running_rest_work(session, client, async { Ok(()) }).await?;
     Ok(version)
 }
 
 /// Checks the server's version, then connects to gRPC while `work` runs over REST. Returns the version and the result
 /// of `work`.
-pub(crate) async fn connect_rest_and_grpc_while<T>(
+pub(crate) async fn connect_grpc_while_running_rest_work<T>(
     session: &Session,
     client: &Client,
     work: impl Future<Output = Result<T>>,
 ) -> Result<(String, T)> {
     let meta = make_first_contact(session, client).await?;
-    check_version(session, client, &meta)?;
+    check_server_version_is_supported(session, client, &meta)?;
     let ((), done) = tokio::try_join!(connect_grpc_or_use_rest(session, client, &meta), work)?;
     Ok((meta.version, done))
 }
@@ -243,7 +244,11 @@ fn fall_back_to_rest(session: &Session, client: &Client, error: Error) -> Result
 
 /// Refuses a server whose version is unknown, too old to be read, or too old to be the target of a job. Warns if the
 /// version is newer than the newest tested one.
-fn check_version(session: &Session, client: &Client, meta: &Meta) -> Result<()> {
+fn check_server_version_is_supported(
+    session: &Session,
+    client: &Client,
+    meta: &Meta,
+) -> Result<()> {
     match meta.version_numbers() {
         Some(version) if !Capability::Cursor.is_in(version) => Err(Error::new(
             Kind::Incompatible,
@@ -290,7 +295,7 @@ pub(crate) async fn find_collection_and_connect_grpc(
     name: &CollectionName,
 ) -> Result<LiveCollection> {
     let version = connect_rest_and_grpc(session, client).await?;
-    require_collection(session, client, name, version).await
+    read_schema_of_required_collection(session, client, name, version).await
 }
 
 /// Connects to a server over REST, checks its version, and finds a collection that must exist.
@@ -300,12 +305,12 @@ pub(crate) async fn connect_and_find_collection(
     name: &CollectionName,
 ) -> Result<LiveCollection> {
     let version = connect_and_check_version(session, client).await?;
-    require_collection(session, client, name, version).await
+    read_schema_of_required_collection(session, client, name, version).await
 }
 
 /// Reads the schema of a collection that must exist, on a server whose `version` is already checked. The schema of an
 /// old server is translated to the current form. If `name` is an alias, the error names the real collection.
-pub(crate) async fn require_collection(
+pub(crate) async fn read_schema_of_required_collection(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -429,7 +434,7 @@ pub(crate) fn matching_tenants<'a>(
 
 /// Adds a summary of a collection's schema to the plan that the user sees: the numbers of properties and vectors, the
 /// collections that it refers to, and the replication factor.
-pub(crate) fn describe_definition(plan: &mut Plan, definition: &Definition) {
+pub(crate) fn add_schema_summary_to_plan(plan: &mut Plan, definition: &Definition) {
     if let Ok(properties) = definition.properties() {
         plan.number("properties", properties.len() as u64);
     }
@@ -458,7 +463,7 @@ pub(crate) fn describe_definition(plan: &mut Plan, definition: &Definition) {
 
 /// Adds to a plan the other collections that refer to the collection `name`, with the warning that their references
 /// will point to objects that no longer exist.
-pub(crate) async fn describe_referring_collections(
+pub(crate) async fn add_referring_collections_to_plan(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -488,10 +493,10 @@ pub(crate) async fn describe_referring_collections(
 
 /// Resolves the symbolic links in the part of `path` that exists, so that a destination has the same name before and
 /// after it is created.
-fn resolve_existing_links(path: &Path) -> PathBuf {
+fn resolve_symlinks_in_existing_part(path: &Path) -> PathBuf {
     match (path.canonicalize(), path.parent(), path.file_name()) {
         (Ok(real), ..) => real,
-        (Err(_), Some(parent), Some(name)) => resolve_existing_links(parent).join(name),
+        (Err(_), Some(parent), Some(name)) => resolve_symlinks_in_existing_part(parent).join(name),
         _ => path.to_owned(),
     }
 }
@@ -504,7 +509,9 @@ pub(crate) fn absolute_path(path: &Path) -> Result<String> {
     }
     let absolute =
         std::path::absolute(path).doing(|| format!("cannot use `{}`", path.display()))?;
-    Ok(resolve_existing_links(&absolute).display().to_string())
+    Ok(resolve_symlinks_in_existing_part(&absolute)
+        .display()
+        .to_string())
 }
 
 /// Sorts items by the absolute form of the path that `path` returns for each. Fails if a path cannot be made absolute.
@@ -518,7 +525,7 @@ pub(crate) fn sort_by_path<T>(all: &mut [T], path: fn(&T) -> &PathBuf) -> Result
 
 /// Fails if a job is to cover all tenants of a collection, because `chosen` is empty, and the API key may not see all
 /// of them.
-pub(crate) async fn check_sees_all_tenants(
+pub(crate) async fn check_api_key_sees_all_tenants(
     session: &Session,
     client: &Client,
     name: &CollectionName,

@@ -10,7 +10,7 @@ use crate::weaviate::Client;
 
 /// A step that needs permissions on the server, and that a job takes with or after its first change there.
 #[derive(Clone, Copy)]
-pub(crate) enum Step {
+pub(crate) enum StepNeedingPermission {
     CreateCollection,
     DeleteCollection,
     CreateTenants,
@@ -24,33 +24,33 @@ pub(crate) enum Step {
     SwitchAlias,
 }
 
-impl Step {
+impl StepNeedingPermission {
     /// The names of the Weaviate permissions (RBAC actions) that an API key needs for this step.
     fn required_permissions(self) -> &'static [&'static str] {
         match self {
-            Step::CreateCollection => &["create_collections"],
-            Step::DeleteCollection => &["delete_collections"],
-            Step::CreateTenants => &["create_tenants"],
-            Step::WriteObjects => &["create_data", "update_data"],
-            Step::UpdateObjects => &["update_data"],
-            Step::ActivateTenants => &["update_tenants"],
-            Step::DeleteObjects => &["delete_data"],
+            StepNeedingPermission::CreateCollection => &["create_collections"],
+            StepNeedingPermission::DeleteCollection => &["delete_collections"],
+            StepNeedingPermission::CreateTenants => &["create_tenants"],
+            StepNeedingPermission::WriteObjects => &["create_data", "update_data"],
+            StepNeedingPermission::UpdateObjects => &["update_data"],
+            StepNeedingPermission::ActivateTenants => &["update_tenants"],
+            StepNeedingPermission::DeleteObjects => &["delete_data"],
             // Weaviate's permissions treat shards as tenants.
-            Step::BlockWrites => &["read_tenants", "update_tenants"],
-            Step::ListShards => &["read_tenants"],
-            Step::CreateAlias => &["create_aliases"],
-            Step::SwitchAlias => &["update_aliases"],
+            StepNeedingPermission::BlockWrites => &["read_tenants", "update_tenants"],
+            StepNeedingPermission::ListShards => &["read_tenants"],
+            StepNeedingPermission::CreateAlias => &["create_aliases"],
+            StepNeedingPermission::SwitchAlias => &["update_aliases"],
         }
     }
 }
 
 /// Fails if the API key lacks a permission for one of the `steps` on the collection `name`; a dry run only warns.
 /// `None` in the list stands for a step that the job does not take.
-pub(crate) async fn check_key_allows_steps(
+pub(crate) async fn check_api_key_has_permissions(
     session: &Session,
     client: &Client,
     name: &str,
-    steps: &[Option<Step>],
+    steps: &[Option<StepNeedingPermission>],
 ) -> Result<()> {
     let steps = steps.iter().flatten();
     let actions: Vec<_> = steps

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::archive::tenants_hash;
-use crate::commands::live::handle::Handle;
+use crate::commands::live::handle::CollectionHandle;
 use crate::error::Result;
 use crate::job::JobKind;
 use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
@@ -39,7 +39,7 @@ pub(crate) fn advice_on_training(name: &CollectionName) -> String {
 /// Asks the server whether the vector compression (PQ or SQ) of each of `tenants` is trained; `None` where the server
 /// does not say. The result is empty if the collection has no such compression.
 pub(crate) async fn fetch_training_states(
-    live: &Handle,
+    live: &CollectionHandle,
     tenants: &BTreeSet<Tenant>,
 ) -> Result<BTreeMap<Tenant, Option<bool>>> {
     let client = &live.client;
@@ -68,7 +68,7 @@ pub(crate) async fn fetch_training_states(
 /// Asks the server whether the vector compression of each active tenant among `tenants` is trained, and records that in
 /// the job's folder. An answer that was recorded earlier is kept.
 pub(crate) async fn record_training_states(
-    live: &Handle,
+    live: &CollectionHandle,
     folder: &JobFolder,
     tenants: &[Tenant],
 ) -> Result<()> {
@@ -80,7 +80,7 @@ pub(crate) async fn record_training_states(
     file.update(|before| {
         let known = states
             .iter()
-            .filter_map(|it| Some((hashed_tenant_key(it.0), (*it.1)?)));
+            .filter_map(|it| Some((short_hash_of_tenant_name(it.0), (*it.1)?)));
         let mut all = TrainedByTenant::from_iter(known);
         all.extend(before.clone().unwrap_or_default());
         Ok(Some(all).filter(|all| before.as_ref() != Some(all)))
@@ -89,17 +89,17 @@ pub(crate) async fn record_training_states(
 
 /// Records whether the vector compression is trained in tenants that the job has just activated. Does nothing unless
 /// the job already keeps such a record for this collection.
-pub(crate) async fn record_activated_tenants(
-    live: &Handle,
+pub(crate) async fn record_training_of_activated_tenants(
+    live: &CollectionHandle,
     folder: &JobFolder,
     tenants: &[Tenant],
 ) -> Result<()> {
-    let Some(known) = read_record(folder, &live.name)? else {
+    let Some(known) = read_trained_tenants_record(folder, &live.name)? else {
         return Ok(());
     };
     // The target of a copy may have the name of its source.
     let is_copy = folder.state()?.spec.identity.kind == JobKind::Copy;
-    let is_known = |tenant: &Tenant| known.contains_key(&hashed_tenant_key(tenant));
+    let is_known = |tenant: &Tenant| known.contains_key(&short_hash_of_tenant_name(tenant));
     if is_copy && live.client.role() == Role::Target || tenants.iter().all(is_known) {
         return Ok(());
     }
@@ -113,11 +113,11 @@ pub(crate) fn recorded_training_states(
     name: &CollectionName,
     tenants: &[Tenant],
 ) -> Result<BTreeMap<Tenant, Option<bool>>> {
-    let known = read_record(folder, name)?.unwrap_or_default();
+    let known = read_trained_tenants_record(folder, name)?.unwrap_or_default();
     let state = |tenant: &Tenant| {
         (
             tenant.clone(),
-            known.get(&hashed_tenant_key(tenant)).copied(),
+            known.get(&short_hash_of_tenant_name(tenant)).copied(),
         )
     };
     Ok(tenants.iter().map(state).collect())
@@ -125,11 +125,14 @@ pub(crate) fn recorded_training_states(
 
 /// Reads the job's record of the tenants in which a collection's vector compression is trained; `None` if there is no
 /// record.
-fn read_record(folder: &JobFolder, name: &CollectionName) -> Result<Option<TrainedByTenant>> {
+fn read_trained_tenants_record(
+    folder: &JobFolder,
+    name: &CollectionName,
+) -> Result<Option<TrainedByTenant>> {
     TRAINED_QUANTIZERS.in_folder(folder, name.as_str()).read()
 }
 
 /// The short hash that stands for a tenant's name in the record of trained quantizers.
-fn hashed_tenant_key(tenant: &Tenant) -> String {
+fn short_hash_of_tenant_name(tenant: &Tenant) -> String {
     tenants_hash([tenant.as_str()]).chars().take(16).collect()
 }

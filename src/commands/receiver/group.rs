@@ -276,7 +276,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
                     .await?
             }
             Stage::Settle if facts.shared().is_released => {
-                target.guard.check().await?;
+                target.guard.require_same_collection().await?;
                 target
                     .set_final_tenant_states(
                         facts.creation_result()?,

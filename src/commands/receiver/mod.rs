@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use crate::commands::live::identity::Guard;
+use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind};
@@ -272,7 +272,7 @@ pub(super) struct Target<'a> {
     pub client: Arc<Client>,
     pub folder: Arc<JobFolder>,
     /// Checks that the collection with the target's name is still the one that the job has been writing to.
-    pub guard: Arc<Guard>,
+    pub guard: Arc<IdentityGuard>,
     /// The target's inactive tenants, which the job activates only while it works on them.
     pub inactive: Arc<InactiveTenants>,
     /// The inactive tenants of each other collection that the target refers to. The job activates these too, because

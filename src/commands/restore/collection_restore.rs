@@ -158,7 +158,7 @@ impl CollectionRestore<'_> {
         };
         let ((), early) = target
             .client
-            .ask_both(target.guard.check(), erased(early))
+            .ask_both(target.guard.require_same_collection(), erased(early))
             .await?;
         replicas::record_missing_replicas(self.session, &target.client, &target.folder)?;
         let mut inactive = Vec::from_iter(target.deactivate_and_list_inactive_tenants().await?);

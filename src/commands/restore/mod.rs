@@ -45,7 +45,7 @@ use super::compare::verify::stage;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::inventory::read_marks::ArchivesInUse;
-use super::live::identity::check_address;
+use super::live::identity::check_server_address_unchanged;
 use super::live::lookup;
 use super::receiver::{
     self, MissingProperties, RestoreOrCopyWording, Target, TargetRules, VectorModelChange,
@@ -431,7 +431,7 @@ impl<'a> RestoreOperation<'a> {
             Ok(found)
         });
         let (version, found) =
-            lookup::connect_rest_and_grpc_while(self.session, client, find_all).await?;
+            lookup::connect_grpc_while_running_rest_work(self.session, client, find_all).await?;
         group.plans(&self.requests, client, &version, found)
     }
 }
@@ -527,7 +527,7 @@ impl Operation for RestoreOperation<'_> {
     }
 
     fn check_same_servers(&self, job: &State) -> Result<()> {
-        check_address(self.session, job, &self.client)
+        check_server_address_unchanged(self.session, job, &self.client)
     }
 
     async fn are_written_targets_gone(&self, job: &State) -> Result<bool> {

@@ -38,7 +38,7 @@ pub(in crate::commands) async fn merge_questions(
         {
             let mut plan = plan(planned);
             if planned.survey.as_ref().is_some_and(|it| it.extra > 0) {
-                lookup::describe_referring_collections(
+                lookup::add_referring_collections_to_plan(
                     session,
                     &planned.target.client,
                     &planned.target.name,

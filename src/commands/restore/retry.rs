@@ -7,7 +7,8 @@ use crate::archive::Archive;
 use crate::commands::earlier::Earlier;
 use crate::commands::listing::reconcile;
 use crate::commands::live::identity::{
-    Marks, Same, check_address, identify_collection, is_vouched_for,
+    IdentityMarks, IsSameCollection, check_server_address_unchanged, identify_collection,
+    moved_flag_vouches_for_collection,
 };
 use crate::commands::request::Retry;
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions, at_work};
@@ -150,10 +151,10 @@ pub(super) async fn recognise(
     identity: &Identity,
     folder: &JobFolder,
     planned: &ArchivePlan,
-) -> Result<Marks> {
+) -> Result<IdentityMarks> {
     let state = &folder.state()?;
     let (client, name) = (&planned.target.client, &planned.target.name);
-    check_address(session, state, client)?;
+    check_server_address_unchanged(session, state, client)?;
     if identity.archive_hash != state.spec.identity.archive_hash {
         let what = format!(
             "the archive of job {} was replaced after the restore",
@@ -163,7 +164,7 @@ pub(super) async fn recognise(
             .with_kept("nothing was changed")
             .with_hint("put the earlier one back, or restore the new one with --merge"));
     }
-    let mut marks = Marks::read(folder, state, name)?;
+    let mut marks = IdentityMarks::read(folder, state, name)?;
     // The definition may have been corrected so that the server accepts the objects.
     (marks.definition, marks.left) = (None, None);
     let same = identify_collection(&session.context().policy, client, name, &marks).await?;
@@ -175,15 +176,17 @@ pub(super) async fn recognise(
         Error::new(Kind::Mismatch, what).with_kept("nothing was changed")
     };
     match &same {
-        Same::Yes(_) => Ok(marks),
-        Same::No(why) => Err(refused(why).with_hint("restore the archive again")),
-        Same::Unknown(doubt) if is_vouched_for(session, state, client, &same) => {
+        IsSameCollection::Yes(_) => Ok(marks),
+        IsSameCollection::No(why) => Err(refused(why).with_hint("restore the archive again")),
+        IsSameCollection::Unknown(doubt)
+            if moved_flag_vouches_for_collection(session, state, client, &same) =>
+        {
             session.warn(&format!("{doubt}; continuing because of --moved"));
             marks.shards.clear();
             marks.witnesses.clear();
             Ok(marks)
         }
-        Same::Unknown(doubt) => Err(refused(&doubt.to_string())
+        IsSameCollection::Unknown(doubt) => Err(refused(&doubt.to_string())
             .with_hint("if you know that it is the same collection, pass --moved")),
     }
 }
@@ -191,7 +194,7 @@ pub(super) async fn recognise(
 /// Copies what the new job needs from the folder of the earlier one.
 pub(super) struct Copied {
     rejects: String,
-    marks: Vec<Marks>,
+    marks: Vec<IdentityMarks>,
     since: Option<i64>,
 }
 

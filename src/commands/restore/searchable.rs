@@ -78,7 +78,7 @@ impl CollectionRestore<'_> {
             keys,
         };
         if target.has_replicas() {
-            target.guard.check().await?;
+            target.guard.require_same_collection().await?;
             replicas::record_missing_replicas(self.session, &target.client, &target.folder)?;
             target
                 .ensure_replicas_have_all_written_objects(

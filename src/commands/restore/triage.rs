@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use crate::commands::inventory::points::{GapCause, TenantSources, archive_words};
 use crate::commands::inventory::{SAME_COMMAND, SAME_SERVER, quoted};
-use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::first_witnesses;
+use crate::commands::live::handle::{CollectionHandle, Fields};
+use crate::commands::live::identity::read_first_objects_as_witnesses;
 use crate::commands::receiver::{
     CreatedCollection, MissingProperties, VectorModelChange, check_reference_properties_of_targets,
     refuse_collection_named_like_alias, refuse_unconfirmed_vectorization, vector_names,
@@ -250,10 +250,10 @@ impl RestoreOperation<'_> {
         planned: &ArchivePlan,
         found: &Definition,
     ) -> Result<Option<&'static str>> {
-        let live = Handle::new(self.session, &self.client, &planned.target.name, found);
+        let live = CollectionHandle::new(self.session, &self.client, &planned.target.name, found);
         let mut tenants = vec![Tenant::NONE];
         if found.has_tenants()? {
-            let all = live.server().tenants(&planned.target.name).await?;
+            let all = live.server_handle().tenants(&planned.target.name).await?;
             if all.iter().any(|it| it.status != TenantStatus::Hot) {
                 return Ok(Some("has inactive tenants, which may hold objects"));
             }
@@ -262,8 +262,11 @@ impl RestoreOperation<'_> {
         if tenants.is_empty() {
             return Ok(None);
         }
-        let first =
-            first_witnesses(&live.policy, &live.source(Fields::KeysOverRest, tenants)).await?;
+        let first = read_first_objects_as_witnesses(
+            &live.policy,
+            &live.new_object_source(Fields::KeysOverRest, tenants),
+        )
+        .await?;
         Ok((!first.is_empty()).then_some("holds objects"))
     }
 

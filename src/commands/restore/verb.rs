@@ -177,7 +177,7 @@ impl Restore<'_> {
         }
         if is_due && !has_begun {
             for member in &self.receiver.members {
-                member.target.guard.check().await?;
+                member.target.guard.require_same_collection().await?;
                 member.activate_used_tenants().await?;
             }
         }

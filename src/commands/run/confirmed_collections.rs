@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::commands::live::handle::Handle;
+use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{
-    IdentityDoubt, Marks, Same, identify_collection, witnesses_across_tenants,
+    IdentityDoubt, IdentityMarks, IsSameCollection, identify_collection, witnesses_across_tenants,
 };
 use crate::commands::live::lookup;
 use crate::commands::run::outcomes::is_resumable;
@@ -21,7 +21,7 @@ const FILE: &str = "identity.json";
 
 /// The marks of each collection that could be inspected.
 #[derive(Default)]
-pub(super) struct Confirmed(BTreeMap<String, Marks>);
+pub(super) struct Confirmed(BTreeMap<String, IdentityMarks>);
 
 impl Confirmed {
     /// Inspects the collections. The job of one that is missing, forbidden or not loaded reports that.
@@ -37,7 +37,7 @@ impl Confirmed {
                 Ok(marks) => all.extend(marks.map(|marks| (name.to_string(), marks))),
                 Err(error) if error.unloaded().is_some() => {}
                 Err(error) if is_resumable(error.kind().exit_code()) => return Err(error),
-                Err(_) => drop(all.insert(name.to_string(), Marks::default())),
+                Err(_) => drop(all.insert(name.to_string(), IdentityMarks::default())),
             }
         }
         Ok(Confirmed(all))
@@ -78,12 +78,14 @@ impl Confirmed {
             ),
             Some(marks) => {
                 match identify_collection(&session.context().policy, client, name, marks).await? {
-                    Same::Yes(_)
-                    | Same::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => {
+                    IsSameCollection::Yes(_)
+                    | IsSameCollection::Unknown(
+                        IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_),
+                    ) => {
                         return Ok(());
                     }
-                    Same::Unknown(doubt) => doubt.to_string(),
-                    Same::No(why) => why,
+                    IsSameCollection::Unknown(doubt) => doubt.to_string(),
+                    IsSameCollection::No(why) => why,
                 }
             }
         };
@@ -104,12 +106,12 @@ async fn marks_of(
     session: &Session,
     client: &Arc<Client>,
     name: &CollectionName,
-) -> Result<Option<Marks>> {
+) -> Result<Option<IdentityMarks>> {
     let Collection::Found(definition) = session.server_handle(client).collection(name).await?
     else {
         return Ok(None);
     };
-    let mut marks = Marks::of_shards(
+    let mut marks = IdentityMarks::of_shards(
         lookup::wait_for_shard_names(session, client, name, &definition)
             .await?
             .shards,
@@ -121,7 +123,7 @@ async fn marks_of(
             let active = tenants.iter().filter(|it| it.status == TenantStatus::Hot);
             readable = active.map(|it| Tenant::named(&it.name)).collect();
         }
-        let live = Handle::new(session, client, name, &definition);
+        let live = CollectionHandle::new(session, client, name, &definition);
         marks.add_witnesses(witnesses_across_tenants(&live, &readable).await?);
     }
     Ok(Some(marks))

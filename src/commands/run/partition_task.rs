@@ -15,7 +15,7 @@ use crate::commands::driver::checkpoint::{
 use crate::commands::driver::partitioned::{
     PartitionedJobShares, log_name_of_whole_partitioned_job,
 };
-use crate::commands::live::identity::check_address;
+use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::request::{Partition, Request, Task, Work};
 use crate::commands::session::notes::ARCHIVE;
 use crate::commands::session::shares::{PLANNED, SHARE_DONE, SHARES};
@@ -214,7 +214,7 @@ impl<'a> TaskOfJob<'a> {
     /// Refuses a task that was started for another job than the one that has its run id.
     fn check_settings(&self, job: &State) -> Result<()> {
         let (session, id) = (self.session(), &job.job);
-        check_address(
+        check_server_address_unchanged(
             session,
             job,
             &*self.caller.servers.main.new_client(Role::Source)?,

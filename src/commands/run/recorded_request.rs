@@ -35,7 +35,9 @@ impl Endpoint {
     /// The source of a copy; `None` for other jobs.
     pub fn source_of(job: &State) -> Result<Option<Self>> {
         let is_copy = job.spec.identity.kind == JobKind::Copy;
-        let state = is_copy.then(|| identity::as_source(job)).transpose()?;
+        let state = is_copy
+            .then(|| identity::state_with_source_as_target(job))
+            .transpose()?;
         Ok(state.as_ref().map(Endpoint::of))
     }
 }

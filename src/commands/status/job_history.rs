@@ -144,8 +144,8 @@ impl JobHistory {
         deleted.min(surplus.max().unwrap_or(0))
     }
 
-    /// True if the backup that made `archive` is known to have started after a restore did. An archive records its times
-    /// only to the second, so within one second only the backup's job can tell.
+    /// True if the backup that made `archive` is known to have started after a restore did. An archive records its
+    /// times only to the second, so within one second only the backup's job can tell.
     pub fn did_backup_start_after_restore(&self, archive: &Entry, restore: JobStart) -> bool {
         let starts = self.backup_starts.get(&archive.id).zip(restore.millisecond);
         starts.is_some_and(|(backup, restore)| *backup > restore)

@@ -11,7 +11,7 @@ use super::server::ServerState;
 use super::{RemedyFlags, StatusRequest};
 use crate::commands::copy::StandbyLag;
 use crate::commands::inventory::quoted;
-use crate::commands::live::identity::Marks;
+use crate::commands::live::identity::IdentityMarks;
 use crate::commands::run::jobs::run_of;
 use crate::commands::run::{RunState, RunStatus};
 use crate::error::{Kind, Result};
@@ -241,9 +241,14 @@ fn find_deleted_target_collection_of_job<'a>(
 ) -> Option<&'a str> {
     let identity = &job.spec.identity;
     let was_seen = |name: &str| {
-        let key = Marks::storage_key(identity, &CollectionName::parse(name).ok()?);
+        let key =
+            IdentityMarks::storage_key_in_job_folder(identity, &CollectionName::parse(name).ok()?);
         let marks = state.identity_of(&job.job, key.as_deref()).ok()??;
-        Some(Marks::parse(&marks).ok()?.has_any_evidence())
+        Some(
+            IdentityMarks::parse(&marks)
+                .ok()?
+                .has_shards_witnesses_or_schema(),
+        )
     };
     let mut targets = identity.targets();
     targets.find(|name| !server.has_collection_or_alias(name) && was_seen(name) == Some(true))

@@ -11,7 +11,7 @@ use crate::commands::clear::{self as clearing, ClearPlan};
 use crate::commands::copy::{self as copying, CopyOperation};
 use crate::commands::driver::{Driver, Operation};
 use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::identity::check_address;
+use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::live::lookup;
 use crate::commands::request::{ClearMethod, CopyOptions, Limits, Request, RestoreOptions, Work};
 use crate::commands::restore::{self as restoring, RestoreOperation};
@@ -107,7 +107,7 @@ pub async fn plan_clear(session: &Session, request: &ClearRequest) -> Result<Cle
         found => found?,
     };
     if let Some(earlier) = earlier.as_ref().filter(|it| !it.is_refused()) {
-        check_address(session, &earlier.state, &client)?;
+        check_server_address_unchanged(session, &earlier.state, &client)?;
     }
     clearing::plan_clear(session, &client, &options, earlier.as_ref()).await
 }

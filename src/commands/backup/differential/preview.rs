@@ -27,7 +27,7 @@ pub(in crate::commands::backup) async fn preview(
     };
     let source = seen
         .live
-        .source(Fields::Keys, seen.active_tenants().cloned());
+        .new_object_source(Fields::Keys, seen.active_tenants().cloned());
     let source = source.only(planned.selection.clone());
     let live = Keys::of(&seen.live.policy, &source).at_once(source.keys_at_once());
     let mut pairs = KeyMerge::new(index.entries.after(None), live);

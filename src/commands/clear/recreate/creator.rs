@@ -7,7 +7,8 @@ use crate::commands::clear::ClearInactive;
 use crate::commands::clear::compression::creatable;
 use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, owes_a_collection};
 use crate::commands::live::identity::{
-    CollectionAge, IdentityDoubt, Same, age_of_collection, identify_existing_collection,
+    CollectionAge, IdentityDoubt, IsSameCollection, identify_existing_collection,
+    search_collection_for_object_older_than_job,
 };
 use crate::commands::live::obligations::definition::{SavedSchema, active_tenants_among};
 use crate::error::Result;
@@ -49,37 +50,39 @@ impl Recreation {
             match identify_existing_collection(&self.client, &self.name, found, &self.marks()?)
                 .await?
             {
-                Same::Yes(_) => return Ok(Owner::Old),
+                IsSameCollection::Yes(_) => return Ok(Owner::Old),
                 // Another client created it, for example by auto-schema.
-                Same::Unknown(_)
+                IsSameCollection::Unknown(_)
                     if owes_a_collection(&self.folder)?
                         && self.shape(kept, found)? == Shape::Other =>
                 {
                     return Ok(Owner::Others);
                 }
                 // Nobody can vouch that a deletion that was sent did not happen.
-                Same::Unknown(_) if self.is_vouched_for && !owes_a_collection(&self.folder)? => {
-                    return Ok(Owner::Old);
-                }
-                // No deletion was sent, and the plan of this run has seen this collection.
-                Same::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_))
-                    if self.is_first_deletion()? =>
+                IsSameCollection::Unknown(_)
+                    if self.is_vouched_for && !owes_a_collection(&self.folder)? =>
                 {
                     return Ok(Owner::Old);
                 }
-                same if same.is_unknown_without_comparison()
+                // No deletion was sent, and the plan of this run has seen this collection.
+                IsSameCollection::Unknown(
+                    IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_),
+                ) if self.is_first_deletion()? => {
+                    return Ok(Owner::Old);
+                }
+                same if same.is_unknown_as_no_witness_was_compared()
                     && self.is_older_than_job().await? =>
                 {
                     return Ok(Owner::Old);
                 }
                 // A collection that an earlier run re-created looks the same if it is empty.
-                Same::Unknown(doubt) if self.has_inactive_tenants(found).await? => {
+                IsSameCollection::Unknown(doubt) if self.has_inactive_tenants(found).await? => {
                     return Ok(Owner::Unknown(doubt));
                 }
-                Same::Unknown(doubt) if !self.is_empty(found).await? => {
+                IsSameCollection::Unknown(doubt) if !self.is_empty(found).await? => {
                     return Ok(Owner::Unknown(doubt));
                 }
-                Same::Unknown(_) | Same::No(_) => {}
+                IsSameCollection::Unknown(_) | IsSameCollection::No(_) => {}
             }
         }
         let may_be_ours = is_deleted || owes_a_collection(&self.folder)?;
@@ -103,7 +106,7 @@ impl Recreation {
         let may_activate = ClearInactive::Activate
             .setting()
             .is_some_and(|it| settings.contains(&it));
-        let found = Box::pin(age_of_collection(
+        let found = Box::pin(search_collection_for_object_older_than_job(
             &self.client,
             &self.name,
             &self.folder,

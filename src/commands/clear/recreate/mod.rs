@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::clear::archived_copy::ArchivedCopy;
-use crate::commands::live::identity::{IdentityDoubt, Marks, identify_existing_collection};
+use crate::commands::live::identity::{IdentityDoubt, IdentityMarks, identify_existing_collection};
 use crate::commands::live::obligations::blocked_writes;
 use crate::commands::live::obligations::definition::SavedSchema;
 use crate::error::{Error, Kind, Restart, Result};
@@ -90,8 +90,8 @@ impl Recreation {
     }
 
     /// What identifies the planned collection.
-    fn marks(&self) -> Result<Marks> {
-        Marks::read(&self.folder, &self.folder.state()?, &self.name)
+    fn marks(&self) -> Result<IdentityMarks> {
+        IdentityMarks::read(&self.folder, &self.folder.state()?, &self.name)
     }
 
     /// Deletes the planned collection; any collection found afterwards is a new one. Returns the definition of the new
@@ -170,7 +170,7 @@ impl Recreation {
             // The recorded definition may be the only copy.
             true => (kept, false),
             false => {
-                let found = blocked_writes::definition_before_block(&self.folder, found)?;
+                let found = blocked_writes::schema_with_settings_before_block(&self.folder, found)?;
                 self.update_record(kept, found).await?
             }
         };

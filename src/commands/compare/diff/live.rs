@@ -112,7 +112,7 @@ pub(crate) async fn verify_backup(
         None => Seen::of_collection(session, client, &name).await?,
     };
     // A clear that follows may still block writes.
-    two.definition = blocked_writes::definition_before_block(folder, two.definition)?;
+    two.definition = blocked_writes::schema_with_settings_before_block(folder, two.definition)?;
     if let Some(presence) = &since.presence {
         two.follow(presence, folder);
     }

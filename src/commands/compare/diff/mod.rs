@@ -270,13 +270,13 @@ impl Ends {
         }
         'again: loop {
             for (_, check) in &mut checks {
-                check.before_read().await?;
+                check.take_time_and_counts_before_read().await?;
             }
             let (mut found, mut unproven) = (before.clone(), Vec::new());
             self.objects(session, wanted.limit, judge, &mut found)
                 .await?;
             for (end, check) in &mut checks {
-                match check.judge_read_or_repeat().await? {
+                match check.accept_read_or_ask_for_another().await? {
                     ControlFlow::Continue(()) => {
                         judge.repeat();
                         continue 'again;

@@ -99,8 +99,8 @@ impl Copier {
         let target = &member.target;
         let there = self.comparison.source.read(keys).await?;
         // Without the source, every object would look deleted.
-        member.source_guard.check().await?;
-        target.guard.check().await?;
+        member.source_guard.require_same_collection().await?;
+        target.guard.require_same_collection().await?;
         // An object that cannot be read still exists.
         let unreadable = there.unreadable.iter().map(|object| &object.key);
         let there: BTreeSet<&Key> = there.keys.iter().chain(unreadable).collect();

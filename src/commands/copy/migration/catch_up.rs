@@ -21,7 +21,7 @@ use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::assurance::{ReadCounts, ReplicaCheck};
+use crate::commands::live::assurance::{ReadCompletenessCheck, StaleReplicaCheck};
 use crate::commands::live::handle::Fields;
 use crate::commands::receiver::alias_in_use_error;
 use crate::error::{Error, Kind, Result};
@@ -202,16 +202,17 @@ impl<'a> CatchUp<'a> {
         let (copier, member) = (self.follow_definition().await?, self.member);
         let (name, waiting) = (&member.request.collection, policy.apart());
         if self.current.writes_blocked {
-            let mut counts = ReadCounts::new(&waiting, &member.source, name, self.compared.clone());
-            counts.before_read().await?;
+            let mut counts =
+                ReadCompletenessCheck::new(&waiting, &member.source, name, self.compared.clone());
+            counts.reset_and_count_before_read().await?;
             self.handle_changes(&copier).await?;
-            self.unproven = match counts.require_proof().await {
+            self.unproven = match counts.require_proof_of_complete_read().await {
                 Err(error) if error.kind() != Kind::Exhausted => return Err(error),
                 proof => proof.err(),
             };
             return Ok(());
         }
-        let mut check = ReplicaCheck::new(
+        let mut check = StaleReplicaCheck::new(
             session,
             &waiting,
             &member.source,
@@ -219,9 +220,9 @@ impl<'a> CatchUp<'a> {
             self.compared.clone(),
         );
         loop {
-            check.before_read().await?;
+            check.take_time_and_counts_before_read().await?;
             self.handle_changes(&copier).await?;
-            if check.judge_read_or_repeat().await?.is_break() {
+            if check.accept_read_or_ask_for_another().await?.is_break() {
                 return Ok(());
             }
         }
@@ -298,7 +299,7 @@ impl<'a> CatchUp<'a> {
         let source = comparison
             .source
             .live
-            .source(Fields::Keys, self.compared.clone())
+            .new_object_source(Fields::Keys, self.compared.clone())
             .only(self.member.selection.clone())
             .shown_in(self.member.request.moved.clone());
         let Part { after, until } = part;
@@ -349,8 +350,8 @@ impl<'a> CatchUp<'a> {
             return Ok(found);
         }
         // Without the source, every tenant would look deleted.
-        member.source_guard.check().await?;
-        member.target.guard.check().await?;
+        member.source_guard.require_same_collection().await?;
+        member.target.guard.require_same_collection().await?;
         if !deleted.is_empty() {
             let (client, name) = (&member.target.client, &member.target.name);
             member

@@ -159,7 +159,7 @@ async fn copy_last_changes(
     for member in &members {
         member
             .write_block()
-            .warn_of_other_block(&member.session.context().policy)
+            .warn_of_shards_blocked_by_others(&member.session.context().policy)
             .await?;
         member.prepare_for_applications().await?;
         drain_time = drain_time.max(member.drain_time().await?);
@@ -202,7 +202,7 @@ async fn copy_last_changes(
         let is_replicated = member.source.checks_replicas(&member.request.collection);
         member
             .assurance()
-            .set(is_replicated.then_some(Assurance::Proven))?;
+            .record_and_warn_if_unproven(is_replicated.then_some(Assurance::Proven))?;
     }
     let mut results = Vec::new();
     for passes in &mut rounds.members {
@@ -230,7 +230,7 @@ async fn copy_last_changes(
                 .record_inactive_tenants(passes.facts, &passes.member.policy_for(at_most))
                 .await?;
         }
-        drain::require_wait(&first.target.folder, drain_time)?;
+        drain::record_pending_drain_time(&first.target.folder, drain_time)?;
     }
     switch_if_complete(&members, &mut results, at_most).await?;
     let blocked_ms = millis(began.elapsed());
@@ -354,7 +354,7 @@ pub(in crate::commands::copy) async fn switch_aliases(
         is_complete &= changes.are_none() && member.rejected(facts)?.len() as u64 <= changes.gone;
         is_complete &= member.lost_anyway(job, facts)?.is_empty();
         is_complete &= member.target.has_passed_search_check()?;
-        is_complete &= member.assurance().verdict()? == Verdict::Complete;
+        is_complete &= member.assurance().verdict_on_read_completeness()? == Verdict::Complete;
         let verifies = member.is_to_be_verified()?;
         is_complete &= facts
             .shared
@@ -386,11 +386,17 @@ impl CollectionCopy<'_> {
     /// Checks both ends and restores the settings of the target, which applications may use in a moment.
     async fn prepare_for_applications(&self) -> Result<()> {
         let target = &self.target;
-        self.source_guard.check().await?;
-        target.guard.check().await?;
+        self.source_guard.require_same_collection().await?;
+        target.guard.require_same_collection().await?;
         replicas::record_missing_replicas(self.session, &self.source, &target.folder)?;
         replicas::record_missing_replicas(self.session, &target.client, &target.folder)?;
-        obligations::undo_changes(self.session, &target.folder, &target.client, &target.name).await
+        obligations::undo_changes_without_identity_check(
+            self.session,
+            &target.folder,
+            &target.client,
+            &target.name,
+        )
+        .await
     }
 
     /// Records the tenants that are active only for the copy, so that a cancellation after the switch deactivates them.
@@ -486,7 +492,8 @@ impl CollectionCopy<'_> {
 
     async fn allow_writes(&self) -> Result<()> {
         let (folder, guard) = (&self.target.folder, &self.source_guard);
-        obligations::undo_changes_if_same(self.session, folder, &self.source, guard).await
+        obligations::check_identity_and_undo_changes(self.session, folder, &self.source, guard)
+            .await
     }
 
     /// For `--leave-blocked`. An earlier run may have allowed writes again.

@@ -117,7 +117,7 @@ async fn count_written(session: &Session, planned: &CollectionPlan, since: i64) 
     let live = planned
         .target
         .handle_for_existing_collection(session, found);
-    let source = live.source(Fields::Keys, tenants);
+    let source = live.new_object_source(Fields::Keys, tenants);
     let (mut keys, mut count) = (Keys::of(&policy, &source), 0);
     while let Some((_, times)) = keys.next().await? {
         count += u64::from(times.updated > since);

@@ -40,7 +40,7 @@ async fn time_of_pass(session: &Session, planned: &CollectionPlan) -> Result<Dur
     let shards = u32::try_from(seen.counts.len()).unwrap_or(u32::MAX);
     let largest = seen.counts.iter().max_by_key(|(_, count)| count);
     let tenant = largest.map(|(tenant, _)| tenant.clone());
-    let source = seen.live.source(Fields::Keys, tenant);
+    let source = seen.live.new_object_source(Fields::Keys, tenant);
     let policy = session.context().policy;
     let measure = || estimate_read_time(&source, seen.count);
     let reading = policy.run("estimate the time", measure).await?;

@@ -7,7 +7,7 @@ use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::plan::{plan, plan_with};
 use crate::commands::copy::sync;
 use crate::commands::earlier::Earlier;
-use crate::commands::live::source::describe_aliases;
+use crate::commands::live::source::add_aliases_to_plan;
 use crate::commands::receiver::{ConflictCounts, TargetPlan};
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{self, RequestCost, SAMPLED_TENANTS, UNCOMPRESSED_JSON};
@@ -53,11 +53,11 @@ pub(in crate::commands::copy) async fn dry_run(
     } else {
         "stay with the source"
     };
-    describe_aliases(session, &ends.source, &request.collection, fate, &mut plan).await?;
+    add_aliases_to_plan(session, &ends.source, &request.collection, fate, &mut plan).await?;
     let active = seen.counts.iter().map(|(tenant, _)| tenant);
     let source = seen
         .live
-        .source(seen.fields, active.take(SAMPLED_TENANTS).cloned())
+        .new_object_source(seen.fields, active.take(SAMPLED_TENANTS).cloned())
         .only(planned.selection.of_each_object());
     // Each page is read, written, and its ids are compared.
     let cost = RequestCost {
@@ -66,7 +66,7 @@ pub(in crate::commands::copy) async fn dry_run(
         per_tenant: 4,
     };
     let size = (selected.unwrap_or(seen.count), seen.chosen.len() as u64);
-    if seen.has_objects_only_in_inactive_tenants() {
+    if seen.only_inactive_tenants_may_have_objects() {
         estimate::add_unknown_size_to_plan(&mut plan);
     } else {
         estimate::add_size_and_requests_to_plan(

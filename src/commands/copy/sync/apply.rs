@@ -158,7 +158,9 @@ impl<'a> Follower<'a> {
             standby.now.target = member.add_properties(&new).await?;
         }
         // The server adds new members of nested objects to the definition by itself.
-        target.guard.update_marks(|marks| marks.definition = None)?;
+        target
+            .guard
+            .change_and_save_identity_marks(|marks| marks.definition = None)?;
         replace_tenants(member, &standby, &deleted, &created).await?;
         for tenant in &deleted {
             standby.tenants.remove(tenant);
@@ -452,8 +454,8 @@ impl<'a> Follower<'a> {
     /// Gives the tenants their states, creates aliases, and records the result.
     pub async fn finish(mut self) -> Result<()> {
         let member = self.member;
-        member.source_guard.check().await?;
-        member.target.guard.check().await?;
+        member.source_guard.require_same_collection().await?;
+        member.target.guard.require_same_collection().await?;
         self.follow_states().await?;
         let is_active = |it: TenantPair| it.treatment == Treatment::Follow && !it.wakes_source();
         let active = self.standby.tenants_where(is_active);
@@ -464,7 +466,9 @@ impl<'a> Follower<'a> {
             &member.target.client,
             &member.target.folder,
         )?;
-        member.assurance().set(self.scan.assurance)?;
+        member
+            .assurance()
+            .record_and_warn_if_unproven(self.scan.assurance)?;
         let mut left_out = self.follow_aliases().await?;
         left_out.extend(warning_that_blob_hashes_stay_empty(
             &self.standby.now.target,
@@ -599,8 +603,8 @@ async fn replace_tenants(
     let target = &member.target;
     if !deleted.is_empty() {
         // Without the source, every tenant would look deleted.
-        member.source_guard.check().await?;
-        target.guard.check().await?;
+        member.source_guard.require_same_collection().await?;
+        target.guard.require_same_collection().await?;
         Box::pin(standby.check_own_tenants(deleted)).await?;
         let deleted = names(deleted);
         member

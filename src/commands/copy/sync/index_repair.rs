@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::commands::copy::changes::End;
 use crate::commands::copy::sync::record::Record;
 use crate::commands::listing::versions::Version;
-use crate::commands::live::handle::Handle;
+use crate::commands::live::handle::CollectionHandle;
 use crate::commands::receiver::ContentHasher;
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -47,7 +47,7 @@ impl<'a> RepairedStandby<'a> {
         let (name, shape) = (self.definition.name()?, Shape::of(&self.definition)?);
         let hasher =
             ContentHasher::ignoring_properties(shape.clone(), self.definition.reference_names()?);
-        let live = Handle::new(self.session, &self.client, &name, &self.definition);
+        let live = CollectionHandle::new(self.session, &self.client, &name, &self.definition);
         let end = End::new(live, &[], about.has_vectors(), shape);
         let mut intents = Vec::new();
         for keys in keys.chunks(AT_ONCE) {

@@ -119,7 +119,7 @@ pub(super) async fn record_standby(
 ) -> Result<()> {
     let doing = "record the versions in the standby";
     member.session.reporter.event(&Event::Stage { doing });
-    member.target.guard.check().await?;
+    member.target.guard.require_same_collection().await?;
     member.target.record_final_counts().await?;
     let mut record = Record::create(member, About::of_created(member, facts.created()?)?)?;
     let copied = member.versions()?;
@@ -173,7 +173,7 @@ pub(super) async fn sync(group: &mut [Participant<'_>]) -> Result<()> {
     let renewals = || {
         members
             .iter()
-            .map(|it| it.source_guard.renewal_count())
+            .map(|it| it.source_guard.witness_renewal_count())
             .sum::<u32>()
     };
     for restarts in 0..=MAX_RESTARTS {

@@ -94,7 +94,7 @@ impl About {
         let ends = [&*member.source, &*member.target.client];
         Ok(About {
             source_shards: member.seen.incarnation.shards.clone(),
-            standby_shards: member.target.guard.marks().shards,
+            standby_shards: member.target.guard.current_identity_marks().shards,
             removed: created.removed.clone(),
             tenants: created
                 .tenants

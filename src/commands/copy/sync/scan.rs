@@ -16,7 +16,7 @@ use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
-use crate::commands::live::assurance::ReplicaCheck;
+use crate::commands::live::assurance::StaleReplicaCheck;
 use crate::commands::receiver::HashedContent;
 use crate::error::Result;
 use crate::event::{Event, Plan};
@@ -148,12 +148,12 @@ impl Standby<'_> {
         let listed = self.tenants_in(window, |_, it| it.lists_standby);
         let (source, standby) = (self.comparison(&followed)?, self.comparison(&listed)?);
         let (waiting, name) = (source.policy.apart(), &self.request.collection);
-        let mut check = ReplicaCheck::new(self.session, &waiting, self.source, name, followed);
+        let mut check = StaleReplicaCheck::new(self.session, &waiting, self.source, name, followed);
         loop {
-            check.before_read().await?;
+            check.take_time_and_counts_before_read().await?;
             let own = OwnObjects::new(self, window, &standby, &listed);
             let (mut counts, to_read) = self.list(window, &source, own, scan).await?;
-            if let ControlFlow::Break(assurance) = check.judge_read_or_repeat().await? {
+            if let ControlFlow::Break(assurance) = check.accept_read_or_ask_for_another().await? {
                 Box::pin(self.read_contents(&source, &to_read, &scan.deleted, &mut counts)).await?;
                 if matches!(scan.assurance, None | Some(Assurance::Proven)) {
                     scan.assurance = assurance;

@@ -13,7 +13,7 @@ use crate::commands::copy::sync::record::{About, Record, START_OVER};
 use crate::commands::copy::sync::settings::changed_setting;
 use crate::commands::copy::sync::tenants::{self, TenantPair, Treatment};
 use crate::commands::listing::versions::Version;
-use crate::commands::live::handle::Handle;
+use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::lookup;
 use crate::commands::live::tenants::presence;
 use crate::commands::receiver::{ContentHasher, Contents, MissingProperties, TimeToLiveRule};
@@ -69,10 +69,13 @@ impl<'a> Standby<'a> {
         )
         .await?;
         // The objects that have identified it so far may be deleted now.
-        member.target.guard.update_marks(|marks| {
-            marks.witnesses.clear();
-            marks.shards.clone_from(&standby.shards[1]);
-        })?;
+        member
+            .target
+            .guard
+            .change_and_save_identity_marks(|marks| {
+                marks.witnesses.clear();
+                marks.shards.clone_from(&standby.shards[1]);
+            })?;
         Ok(standby)
     }
 
@@ -327,7 +330,7 @@ impl<'a> Standby<'a> {
     /// Lists these tenants at either end, and reads objects of any tenant by their ids.
     pub fn comparison(&self, tenants: &[Tenant]) -> Result<Comparison> {
         let name = &self.request.collection;
-        let source = Handle::new(self.session, self.source, name, &self.now.source);
+        let source = CollectionHandle::new(self.session, self.source, name, &self.now.source);
         let target = (self.target, &self.now.target);
         let tenants = (tenants, self.renames.clone());
         let comparison = Comparison::new(self.session, self.request, source, target, tenants)?;

@@ -4,7 +4,7 @@
 use crate::commands::copy::cancel::cancel;
 use crate::commands::copy::collection_plan::Ends;
 use crate::commands::copy::job_settings::CHANGES_STANDBYS;
-use crate::commands::live::identity::as_source;
+use crate::commands::live::identity::state_with_source_as_target;
 use crate::commands::receiver::CreatedCollection;
 use crate::commands::session::Session;
 use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT, is_sync_job};
@@ -54,7 +54,7 @@ pub(in crate::commands::copy) async fn cancel_opposite(
             && is_sync_job(&state)
             && state.spec.identity.is_about_the_same(identity)
             && state.address.as_deref() == from
-            && as_source(&state)?.address.as_deref() == to
+            && state_with_source_as_target(&state)?.address.as_deref() == to
         {
             let folder = session.state.open_job(&state.job)?;
             if CreatedCollection::all_of_job(&folder, &state)?.is_empty() {

@@ -4,7 +4,7 @@
 //! This is only for a job that may activate tenants anyway. The tenants are recorded in the job's folder before they
 //! are activated, so that a later attempt can deactivate them.
 
-use super::{IdentityDoubt, Marks, Same, identify_without_retries};
+use super::{IdentityDoubt, IdentityMarks, IsSameCollection, identify_without_retries};
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::commands::live::tenants::scope::TenantScope;
@@ -16,18 +16,18 @@ use crate::weaviate::{Client, TenantStatus};
 
 /// Decides whether the collection `name` is the one that a job has recorded in `marks`, with retries. If no witness in
 /// an active tenant proves it, activates a few inactive tenants with witnesses for the time of a second check.
-pub(crate) async fn identify_activating_tenants(
+pub(crate) async fn identify_collection_activating_tenants(
     policy: &Policy,
     client: &Client,
     name: &CollectionName,
-    marks: &Marks,
+    marks: &IdentityMarks,
     folder: &JobFolder,
-) -> Result<Same> {
+) -> Result<IsSameCollection> {
     let ask = || identify_without_retries(client, name, marks);
     let same = policy.run("check the collection", ask).await?;
     if !matches!(
         same,
-        Same::Unknown(IdentityDoubt::Inactive(_) | IdentityDoubt::NotFound(..))
+        IsSameCollection::Unknown(IdentityDoubt::Inactive(_) | IdentityDoubt::NotFound(..))
     ) {
         return Ok(same);
     }

@@ -13,7 +13,11 @@ use crate::retry::Policy;
 use crate::weaviate::Client;
 
 /// Refuses to continue a job at another server address than the one it has recorded. With `--moved`, only warns.
-pub(crate) fn check_address(session: &Session, state: &State, client: &Client) -> Result<()> {
+pub(crate) fn check_server_address_unchanged(
+    session: &Session,
+    state: &State,
+    client: &Client,
+) -> Result<()> {
     let here = client.address();
     match state.address.as_deref() {
         Some(began) if began != here && session.is_moved => {

@@ -3,7 +3,7 @@
 //! A copy works on two live collections. The job's state records the server of the target, as for a restore. This
 //! module stores the server of the source beside it, and lets the same checks run on the source.
 
-use super::{Marks, Same, adopt_current_collection};
+use super::{IdentityMarks, IsSameCollection, record_current_collection_as_the_jobs};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::journal::{JobFolder, Note, Reached, State};
@@ -21,7 +21,7 @@ pub(crate) fn record_source_address(state: &mut State, client: &Client, reached:
 
 /// Returns the state of a copy with the server and name of its source in the place of those of its target. The checks
 /// of address and identity, which read the target's fields, then apply to the source.
-pub fn as_source(state: &State) -> Result<State> {
+pub fn state_with_source_as_target(state: &State) -> Result<State> {
     let mut state = state.clone();
     state.address = SOURCE_ADDRESS.of(&state)?;
     state.reached = state.source_reached.take();
@@ -33,12 +33,12 @@ pub fn as_source(state: &State) -> Result<State> {
 /// Records the new address of the source server in a copy that continues because of `--moved`. If the identity of the
 /// source collection is not proven, also records the current collection as the source. This is the counterpart of
 /// [`record_server_address_if_moved`](super::record_server_address_if_moved), which handles the target.
-pub(crate) async fn record_source_move(
+pub(crate) async fn record_source_address_if_moved(
     session: &Session,
     folder: &JobFolder,
     (client, reached): (&Client, Option<&Reached>),
     name: &CollectionName,
-    same: &Same,
+    same: &IsSameCollection,
 ) -> Result<()> {
     if !session.is_moved {
         return Ok(());
@@ -47,12 +47,12 @@ pub(crate) async fn record_source_move(
     match same.is_yes() {
         true => Ok(()),
         false => {
-            adopt_current_collection(
+            record_current_collection_as_the_jobs(
                 session,
                 folder,
                 client,
                 name,
-                Marks::read_for_copy_source(folder, name)?,
+                IdentityMarks::read_for_copy_source(folder, name)?,
             )
             .await
         }

@@ -13,8 +13,8 @@ use futures_util::future::BoxFuture;
 use tokio::sync::RwLock;
 
 use super::{
-    IdentityDoubt, Marks, Proof, Renewal, Same, Witness, identify_activating_tenants,
-    identify_without_retries,
+    IdentityDoubt, IdentityMarks, IsSameCollection, Proof, Witness, WitnessRenewalRule,
+    identify_collection_activating_tenants, identify_without_retries,
 };
 use crate::commands::live::tenants::presence::TenantStateTracker;
 use crate::error::{Error, Kind, Restart, Result};
@@ -36,7 +36,7 @@ const MAX_CANDIDATES: usize = 16;
 
 /// Checks again and again, while a job runs, that its collection was not deleted or replaced by another of the same
 /// name. The guard also collects and saves the witnesses for those checks.
-pub(crate) struct Guard {
+pub(crate) struct IdentityGuard {
     client: Arc<Client>,
     name: CollectionName,
     folder: Arc<JobFolder>,
@@ -50,13 +50,13 @@ pub(crate) struct Guard {
     /// such changes.
     presence: Option<Arc<TenantStateTracker>>,
     /// Whether the job may accept new creation times after applications have rewritten all its witnesses.
-    renewal: Renewal,
+    renewal: WitnessRenewalRule,
 }
 
 /// The part of an [`IdentityGuard`] that changes while the job runs: what identifies the collection, and when that was
 /// last checked.
 struct GuardState {
-    marks: Marks,
+    marks: IdentityMarks,
     /// Objects that the job has read or written since the last identity check. They become witnesses if the next check
     /// succeeds.
     candidates: Vec<Witness>,
@@ -67,7 +67,7 @@ struct GuardState {
     offers: u64,
 }
 
-impl Guard {
+impl IdentityGuard {
     /// Creates the guard of a job's collection from the shard names and witnesses that are stored in the job's folder.
     /// For a copy, this is the guard of the target.
     pub fn new(
@@ -76,19 +76,19 @@ impl Guard {
         folder: Arc<JobFolder>,
         state: &State,
     ) -> Result<Self> {
-        let marks = Marks::read(&folder, state, &name)?;
-        Ok(Guard::from_marks(client, name, folder, marks))
+        let marks = IdentityMarks::read(&folder, state, &name)?;
+        Ok(IdentityGuard::from_marks(client, name, folder, marks))
     }
 
     /// Creates the guard of the source collection of a copy, from the shard names and witnesses that are stored in the
     /// job's folder.
-    pub fn of_source(
+    pub fn for_copy_source(
         client: Arc<Client>,
         name: CollectionName,
         folder: Arc<JobFolder>,
     ) -> Result<Self> {
-        let marks = Marks::read_for_copy_source(&folder, &name)?;
-        Ok(Guard::from_marks(client, name, folder, marks))
+        let marks = IdentityMarks::read_for_copy_source(&folder, &name)?;
+        Ok(IdentityGuard::from_marks(client, name, folder, marks))
     }
 
     /// Creates a guard that identifies the collection by `marks` and has not checked it yet.
@@ -96,7 +96,7 @@ impl Guard {
         client: Arc<Client>,
         name: CollectionName,
         folder: Arc<JobFolder>,
-        marks: Marks,
+        marks: IdentityMarks,
     ) -> Self {
         let known = GuardState {
             marks,
@@ -104,7 +104,7 @@ impl Guard {
             checked_at: None,
             offers: 0,
         };
-        Guard {
+        IdentityGuard {
             client,
             name,
             folder,
@@ -112,14 +112,14 @@ impl Guard {
             writes: RwLock::default(),
             early_check: tokio::sync::Mutex::default(),
             presence: None,
-            renewal: Renewal::Never,
+            renewal: WitnessRenewalRule::Never,
         }
     }
 
     /// Returns this guard for a job that continues when applications delete or deactivate tenants. `presence` tells the
     /// guard which tenants are deleted, and whether it may activate tenants to check their witnesses.
     pub fn with_tenant_presence(self, presence: &Arc<TenantStateTracker>) -> Self {
-        Guard {
+        IdentityGuard {
             presence: Some(presence.clone()),
             ..self
         }
@@ -128,13 +128,13 @@ impl Guard {
     /// Returns this guard with a rule for accepting new creation times after applications have rewritten all witnesses.
     /// The job must then watch [`IdentityGuard::witness_renewal_count`], and read or compare its objects again after a
     /// renewal.
-    pub fn with_witness_renewal(self, renewal: Renewal) -> Self {
-        Guard { renewal, ..self }
+    pub fn with_witness_renewal(self, renewal: WitnessRenewalRule) -> Self {
+        IdentityGuard { renewal, ..self }
     }
 
     /// How often the job, in all its attempts, has accepted new creation times because applications had rewritten all
     /// its witnesses.
-    pub fn renewal_count(&self) -> u32 {
+    pub fn witness_renewal_count(&self) -> u32 {
         self.lock_state().marks.renewals
     }
 
@@ -143,19 +143,19 @@ impl Guard {
     }
 
     /// The name of the collection whose identity this guard checks.
-    pub fn name(&self) -> &CollectionName {
+    pub fn collection_name(&self) -> &CollectionName {
         &self.name
     }
 
     /// A copy of the shard names, witnesses and schema that currently identify the job's collection.
-    pub fn marks(&self) -> Marks {
+    pub fn current_identity_marks(&self) -> IdentityMarks {
         self.lock_state().marks.clone()
     }
 
     /// The tenants that must stay active so that the collection can be identified: those of the first witness of each
     /// of the first two writes. If the process is killed while it repeats one of these writes, the other witness is
     /// still valid.
-    pub fn tenants_to_keep_active(&self) -> Vec<Tenant> {
+    pub fn witness_tenants_to_keep_active(&self) -> Vec<Tenant> {
         let known = self.lock_state();
         let all = known.marks.witnesses.iter().chain(&known.candidates);
         // Each write contributes two witnesses: its first and its last object.
@@ -167,7 +167,10 @@ impl Guard {
 
     /// Applies `change` to the marks that identify the collection, and saves them in the job's folder. They are durable
     /// on return.
-    pub fn update_marks(&self, change: impl FnOnce(&mut Marks)) -> Result<()> {
+    pub fn change_and_save_identity_marks(
+        &self,
+        change: impl FnOnce(&mut IdentityMarks),
+    ) -> Result<()> {
         let mut known = self.lock_state();
         change(&mut known.marks);
         known.marks.save(&self.folder)
@@ -175,58 +178,66 @@ impl Guard {
 
     /// Asks the server whether the collection is still that of the job, without retries. If no witness matches, the
     /// check is repeated with [`IdentityGuard::ask_if_same_with_own_writes_paused`].
-    pub async fn identify(&self) -> Result<Same> {
-        let same = identify_without_retries(&self.client, &self.name, &self.marks()).await?;
-        if matches!(same, Same::Unknown(IdentityDoubt::NotFound(..))) {
-            return Box::pin(self.identify_thoroughly()).await;
+    pub async fn ask_if_same_collection(&self) -> Result<IsSameCollection> {
+        let same =
+            identify_without_retries(&self.client, &self.name, &self.current_identity_marks())
+                .await?;
+        if matches!(same, IsSameCollection::Unknown(IdentityDoubt::NotFound(..))) {
+            return Box::pin(self.ask_if_same_with_own_writes_paused()).await;
         }
-        Ok(self.count_deleted_tenants_as_not_found(same))
+        Ok(self.treat_deleted_tenants_as_lost_witnesses(same))
     }
 
     /// Asks the server whether the collection is still that of the job, while the job's own writes are paused.
     /// Witnesses in inactive tenants are checked too, if the job may activate tenants. If all witnesses were rewritten
     /// and the job's [`WitnessRenewalRule`] allows it, their new creation times are saved and the answer is yes.
-    pub async fn identify_thoroughly(&self) -> Result<Same> {
+    pub async fn ask_if_same_with_own_writes_paused(&self) -> Result<IsSameCollection> {
         // Another lane may have rewritten the witnesses without having recorded their new times yet.
         let _no_writes = self.writes.write().await;
         let client = &self.client;
         let name = &self.name;
-        let marks = &self.marks();
+        let marks = &self.current_identity_marks();
         let same = match self.presence.as_ref().filter(|it| it.may_activate) {
             Some(it) => {
-                identify_activating_tenants(&it.live.policy, client, name, marks, &self.folder)
-                    .await?
+                identify_collection_activating_tenants(
+                    &it.live.policy,
+                    client,
+                    name,
+                    marks,
+                    &self.folder,
+                )
+                .await?
             }
             None => identify_without_retries(client, name, marks).await?,
         };
-        if matches!(same, Same::Unknown(IdentityDoubt::NotFound(..))) {
+        if matches!(same, IsSameCollection::Unknown(IdentityDoubt::NotFound(..))) {
             let renewed = self
                 .renewal
                 .read_renewed_witnesses(client, name, marks)
                 .await?;
             if !renewed.is_empty() {
                 self.lock_state().candidates.clear();
-                self.update_marks(|marks| {
+                self.change_and_save_identity_marks(|marks| {
                     marks.add_witnesses(renewed);
                     marks.renewals += 1;
                 })?;
-                return Ok(Same::Yes(Proof::Witness));
+                return Ok(IsSameCollection::Yes(Proof::Witness));
             }
         }
-        Ok(self.count_deleted_tenants_as_not_found(same))
+        Ok(self.treat_deleted_tenants_as_lost_witnesses(same))
     }
 
     /// Changes the answer "all witnesses are in inactive tenants" to "no witness was found" if all those tenants are
     /// known to be deleted. In a re-created collection, the tenants of all witnesses may seem merely deleted.
-    fn count_deleted_tenants_as_not_found(&self, same: Same) -> Same {
+    fn treat_deleted_tenants_as_lost_witnesses(&self, same: IsSameCollection) -> IsSameCollection {
         let witnesses = &self.lock_state().marks.witnesses;
         match (&same, &self.presence) {
-            (Same::Unknown(IdentityDoubt::Inactive(name)), Some(presence))
+            (IsSameCollection::Unknown(IdentityDoubt::Inactive(name)), Some(presence))
                 if witnesses
                     .iter()
                     .all(|it| presence.is_deleted(&it.key.tenant)) =>
             {
-                Same::Unknown(IdentityDoubt::NotFound(name.clone(), witnesses.len()))
+                IsSameCollection::Unknown(IdentityDoubt::NotFound(name.clone(), witnesses.len()))
             }
             _ => same,
         }
@@ -234,9 +245,9 @@ impl Guard {
 
     /// Checks the identity of the job's collection now. Fails if the collection is a different one, or can no longer be
     /// identified.
-    pub async fn check(&self) -> Result<()> {
+    pub async fn require_same_collection(&self) -> Result<()> {
         erased(async move {
-            let same = self.identify().await?;
+            let same = self.ask_if_same_collection().await?;
             self.accept_identity_or_stop(same)
         })
         .await
@@ -244,13 +255,17 @@ impl Guard {
 
     /// Applies the result of an identity check to a running job. Returns the error that stops the job if the collection
     /// is a different one or no witness matches; otherwise records the check as successful.
-    pub fn accept_identity_or_stop(&self, same: Same) -> Result<()> {
+    pub fn accept_identity_or_stop(&self, same: IsSameCollection) -> Result<()> {
         match same {
-            Same::Yes(_) => self.record_successful_check(true),
+            IsSameCollection::Yes(_) => self.record_successful_check(true),
             // There is nothing to compare with yet.
-            Same::Unknown(IdentityDoubt::NoMarks(_)) => self.record_successful_check(true),
-            Same::Unknown(IdentityDoubt::Inactive(_)) => self.record_successful_check(false),
-            Same::Unknown(why) => {
+            IsSameCollection::Unknown(IdentityDoubt::NoMarks(_)) => {
+                self.record_successful_check(true)
+            }
+            IsSameCollection::Unknown(IdentityDoubt::Inactive(_)) => {
+                self.record_successful_check(false)
+            }
+            IsSameCollection::Unknown(why) => {
                 let restart = Restart::start_over().followed_by(
                     "; only if you know that it was not deleted and created again, \
                      continue with --resume --moved",
@@ -259,7 +274,7 @@ impl Guard {
                     .identity_lost_error(Kind::Mismatch, &why.to_string())
                     .with_restart_hint(restart))
             }
-            Same::No(why) => {
+            IsSameCollection::No(why) => {
                 let kind = self.client.role().refused();
                 let first = match self.is_target_created_by_job()? {
                     true => {
@@ -317,10 +332,13 @@ impl Guard {
         match age {
             Some(age) if age < EARLY_CHECK_AFTER => Ok(()),
             Some(age) if age < CHECK_TRUSTED_FOR => match self.early_check.try_lock() {
-                Ok(_alone) => self.check().await.inspect_err(|_| self.distrust()),
+                Ok(_alone) => self
+                    .require_same_collection()
+                    .await
+                    .inspect_err(|_| self.distrust()),
                 Err(_) => Ok(()),
             },
-            _ => self.check().await,
+            _ => self.require_same_collection().await,
         }
     }
 
@@ -348,11 +366,11 @@ impl Guard {
     /// kill these tenants may be the only active ones, so their witnesses are valid at once. If the job has earlier
     /// marks, they are checked first, and the call fails if the page may be from another collection.
     pub async fn take_witnesses_from_activated_tenants(&self, page: &Page) -> Result<()> {
-        if self.lock_state().marks.has_any_evidence() {
-            self.check().await?;
+        if self.lock_state().marks.has_shards_witnesses_or_schema() {
+            self.require_same_collection().await?;
         }
         let witnesses = sample_witnesses_of_page(page)?;
-        self.update_marks(|marks| marks.add_witnesses(witnesses))
+        self.change_and_save_identity_marks(|marks| marks.add_witnesses(witnesses))
     }
 
     /// Adds objects to the candidates that become witnesses after the next successful identity check. If the job has no
@@ -376,26 +394,28 @@ impl Guard {
     /// Witnesses that the job has rewritten are valid at once, since nobody else changed them. The first and the last
     /// object of the batch become witnesses with the next successful identity check.
     async fn update_witnesses_after_write(&self, keys: &[Key]) -> Result<()> {
-        let marks = self.marks();
+        let marks = self.current_identity_marks();
         if !marks.need_witnesses() {
             return Ok(());
         }
         let is_known = |key: &&Key| marks.witnesses.iter().any(|witness| witness.key == **key);
-        let rewritten = self.read_as_witnesses(keys.iter().filter(is_known)).await?;
+        let rewritten = self
+            .fetch_creation_times_as_witnesses(keys.iter().filter(is_known))
+            .await?;
         if !rewritten.is_empty() {
-            self.update_marks(|marks| marks.add_witnesses(rewritten))?;
+            self.change_and_save_identity_marks(|marks| marks.add_witnesses(rewritten))?;
         }
         match self.wants_witnesses() {
             true => {
                 let ends = [keys.first(), keys.last()].into_iter().flatten();
-                self.add_candidate_witnesses(self.read_as_witnesses(ends).await?)
+                self.add_candidate_witnesses(self.fetch_creation_times_as_witnesses(ends).await?)
             }
             false => Ok(()),
         }
     }
 
     /// Reads the current creation time of each object in `keys`, and returns the objects that exist as witnesses.
-    async fn read_as_witnesses<'k>(
+    async fn fetch_creation_times_as_witnesses<'k>(
         &self,
         keys: impl Iterator<Item = &'k Key>,
     ) -> Result<Vec<Witness>> {
@@ -424,13 +444,13 @@ fn sample_witnesses_of_page(page: &Page) -> Result<Vec<Witness>> {
     Ok(witnesses.filter(|it| it.created != 0).collect())
 }
 
-impl Recognise for Guard {
+impl Recognise for IdentityGuard {
     fn check_if_stale(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(Guard::check_if_stale(self))
+        Box::pin(IdentityGuard::check_if_stale(self))
     }
 
     fn distrust(&self) {
-        Guard::distrust(self);
+        IdentityGuard::distrust(self);
     }
 
     fn wants_written(&self) -> bool {
@@ -471,7 +491,7 @@ mod tests {
 
     /// A test setup: the guard of a sandbox collection with one object, which is its only witness.
     struct Fixture {
-        guard: Guard,
+        guard: IdentityGuard,
         sandbox: Sandbox,
         keys: [Key; 1],
         _state: tempfile::TempDir,
@@ -486,11 +506,11 @@ mod tests {
                 tuning: Tuning::default(),
             };
             let jobs = StateDir::open(state.path()).unwrap();
-            let guard = Guard::from_marks(
+            let guard = IdentityGuard::from_marks(
                 Arc::new(Client::new(&sandbox.connection(), Role::Target).unwrap()),
                 CollectionName::parse("Article").unwrap(),
                 Arc::new(jobs.create(&spec, StoreKind::File).unwrap()),
-                Marks::default(),
+                IdentityMarks::default(),
             );
             let it = Fixture {
                 guard,
@@ -528,10 +548,10 @@ mod tests {
             drop(writing);
             Ok(())
         };
-        tokio::try_join!(guard.check(), lane).unwrap();
+        tokio::try_join!(guard.require_same_collection(), lane).unwrap();
 
         it.upsert();
-        let by_others = guard.check().await.unwrap_err();
+        let by_others = guard.require_same_collection().await.unwrap_err();
         assert_eq!(by_others.kind(), Kind::Mismatch);
     }
 
@@ -567,6 +587,6 @@ mod tests {
             is_last: true,
         };
         it.guard.take_witnesses_from_page(&page).unwrap();
-        assert_eq!(it.guard.marks().witnesses.len(), 1);
+        assert_eq!(it.guard.current_identity_marks().witnesses.len(), 1);
     }
 }

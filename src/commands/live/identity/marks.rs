@@ -47,7 +47,7 @@ pub(crate) struct FinishedContents {
 
 /// What a job records to tell its collection from others with the same name: shard names, witnesses and the schema.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Marks {
+pub(crate) struct IdentityMarks {
     version: u32,
     /// The sorted names of the collection's shards. The list is empty if shards cannot identify the collection: it has
     /// tenants, or the API key may not list shards.
@@ -87,17 +87,17 @@ pub(crate) struct LastDeletion {
     pub tenants: Vec<String>,
 }
 
-impl Default for Marks {
+impl Default for IdentityMarks {
     fn default() -> Self {
-        Marks::of_shards(Vec::new())
+        IdentityMarks::of_shards(Vec::new())
     }
 }
 
-impl Marks {
+impl IdentityMarks {
     /// Creates marks that hold only the given shard names. If `shards` is empty, the marks identify nothing until
     /// witnesses are added.
     pub fn of_shards(shards: Vec<String>) -> Self {
-        Marks {
+        IdentityMarks {
             version: VERSION,
             shards,
             witnesses: Vec::new(),
@@ -111,7 +111,7 @@ impl Marks {
     }
 
     /// True if the job has recorded anything about the collection's identity: shard names, a witness or a schema.
-    pub fn has_any_evidence(&self) -> bool {
+    pub fn has_shards_witnesses_or_schema(&self) -> bool {
         !self.shards.is_empty() || !self.witnesses.is_empty() || self.definition.is_some()
     }
 
@@ -162,34 +162,36 @@ impl Marks {
     /// Reads the marks of the collection `name` from the job's folder. Jobs of earlier releases recorded only shard
     /// names, in the job's state; those are used if there is no file.
     pub fn read(folder: &JobFolder, state: &State, name: &CollectionName) -> Result<Self> {
-        let of = Marks::storage_key(&state.spec.identity, name);
+        let of = IdentityMarks::storage_key_in_job_folder(&state.spec.identity, name);
         let text = folder.identity(of.as_deref())?;
         let marks = match text {
-            Some(text) => Marks::parse(&text)?,
-            None => Marks::of_shards(state.incarnation.clone().unwrap_or_default()),
+            Some(text) => IdentityMarks::parse(&text)?,
+            None => IdentityMarks::of_shards(state.incarnation.clone().unwrap_or_default()),
         };
-        Ok(Marks { of, ..marks })
+        Ok(IdentityMarks { of, ..marks })
     }
 
     /// Reads the marks of the source collection `name` of a copy from the job's folder; they are empty if none were
     /// saved. The other marks of the job are those of its targets.
     pub fn read_for_copy_source(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         let job = folder.state()?.spec.identity;
-        let unknown = Marks::default().keyed_as_copy_source(&job, name);
+        let unknown = IdentityMarks::default().with_storage_key_of_copy_source(&job, name);
         match folder.identity(unknown.of.as_deref())? {
-            Some(text) => Ok(Marks::parse(&text)?.keyed_as_copy_source(&job, name)),
+            Some(text) => {
+                Ok(IdentityMarks::parse(&text)?.with_storage_key_of_copy_source(&job, name))
+            }
             None => Ok(unknown),
         }
     }
 
     /// Returns these marks with the storage key of the source collection `name` of a copy, so that saving them does not
     /// overwrite the marks of a target.
-    pub fn keyed_as_copy_source(self, job: &Identity, name: &CollectionName) -> Self {
-        let of = match Marks::storage_key(job, name) {
+    pub fn with_storage_key_of_copy_source(self, job: &Identity, name: &CollectionName) -> Self {
+        let of = match IdentityMarks::storage_key_in_job_folder(job, name) {
             Some(name) => format!("{SOURCE_KEY}-{name}"),
             None => SOURCE_KEY.to_owned(),
         };
-        Marks {
+        IdentityMarks {
             of: Some(of),
             ..self
         }
@@ -197,7 +199,7 @@ impl Marks {
 
     /// The key under which the marks of the collection `name` are stored in the job's folder; `None` in a job with one
     /// collection.
-    pub fn storage_key(job: &Identity, name: &CollectionName) -> Option<String> {
+    pub fn storage_key_in_job_folder(job: &Identity, name: &CollectionName) -> Option<String> {
         job.is_group().then(|| name.to_string())
     }
 
@@ -238,7 +240,7 @@ mod tests {
 
     #[test]
     fn the_first_and_the_last_witnesses_are_kept() {
-        let mut marks = Marks::default();
+        let mut marks = IdentityMarks::default();
         for number in 0..200 {
             marks.add_witnesses([witness(number, 1)]);
         }
@@ -255,13 +257,19 @@ mod tests {
 
     #[test]
     fn marks_are_read_as_written_and_another_version_is_refused() {
-        let mut marks = Marks::of_shards(vec!["a".into()]);
+        let mut marks = IdentityMarks::of_shards(vec!["a".into()]);
         marks.add_witnesses([witness(1, 2)]);
         let text = marks.to_text().unwrap();
-        assert_eq!(Marks::parse(&text).unwrap().to_text().unwrap(), text);
+        assert_eq!(
+            IdentityMarks::parse(&text).unwrap().to_text().unwrap(),
+            text
+        );
         let newer = text.replacen("\"version\":1", "\"version\":2", 1);
-        let error = Marks::parse(&newer).unwrap_err();
+        let error = IdentityMarks::parse(&newer).unwrap_err();
         assert_eq!(error.kind(), Kind::Incompatible, "{error}");
-        assert_eq!(Marks::parse("{").unwrap_err().kind(), Kind::JournalDamaged);
+        assert_eq!(
+            IdentityMarks::parse("{").unwrap_err().kind(),
+            Kind::JournalDamaged
+        );
     }
 }

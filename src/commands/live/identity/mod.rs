@@ -34,21 +34,26 @@ use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Definition};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Incarnation, TenantStatus, definitions_match};
-pub(crate) use activation::identify_activating_tenants;
-pub(crate) use address::{are_different_clusters, check_address};
-pub(crate) use age::{CollectionAge, age_of_collection, age_of_tenants};
-pub use copy_source::as_source;
-pub(crate) use copy_source::{record_source_address, record_source_move};
-pub(crate) use guard::Guard;
-pub(crate) use marks::{FinishedContents, LastDeletion, Marks, Witness};
+pub(crate) use activation::identify_collection_activating_tenants;
+pub(crate) use address::{are_different_clusters, check_server_address_unchanged};
+pub(crate) use age::{
+    CollectionAge, search_collection_for_object_older_than_job,
+    search_tenants_for_object_older_than_job,
+};
+pub use copy_source::state_with_source_as_target;
+pub(crate) use copy_source::{record_source_address, record_source_address_if_moved};
+pub(crate) use guard::IdentityGuard;
+pub(crate) use marks::{FinishedContents, IdentityMarks, LastDeletion, Witness};
 pub(crate) use unfinished_batches::holds_only_unfinished_batches;
-pub(crate) use witness::{MAX_FIRST_WITNESSES, first_witnesses, witnesses_across_tenants};
-pub(crate) use witness_renewal::Renewal;
-pub(crate) use writers::{unfinished_writers, warn_of_unfinished_writers};
+pub(crate) use witness::{
+    MAX_FIRST_WITNESSES, read_first_objects_as_witnesses, witnesses_across_tenants,
+};
+pub(crate) use witness_renewal::WitnessRenewalRule;
+pub(crate) use writers::{unfinished_jobs_writing_to_collection, warn_of_unfinished_writers};
 
 /// The answer to the question whether the collection on the server is still the one that a job has worked on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Same {
+pub(crate) enum IsSameCollection {
     /// The collection is proven to be the one that the job has worked on. The value is the kind of proof.
     Yes(Proof),
     /// The job's collection no longer exists, was replaced by another one, or has a changed schema. The text gives the
@@ -106,28 +111,28 @@ pub(crate) enum Proof {
     Age,
 }
 
-impl Same {
+impl IsSameCollection {
     /// True if the collection is proven to be the one that the job has worked on.
     pub fn is_yes(&self) -> bool {
-        matches!(self, Same::Yes(_))
+        matches!(self, IsSameCollection::Yes(_))
     }
 
     /// The reason, as a text for the user, why the collection is not proven to be that of the job. The text is empty if
     /// the identity is proven.
     pub fn reason_unproven(&self) -> String {
         match self {
-            Same::Yes(_) => String::new(),
-            Same::No(why) => why.clone(),
-            Same::Unknown(doubt) => doubt.to_string(),
+            IsSameCollection::Yes(_) => String::new(),
+            IsSameCollection::No(why) => why.clone(),
+            IsSameCollection::Unknown(doubt) => doubt.to_string(),
         }
     }
 
     /// True if the identity of the collection is unknown because no witness could be compared: the job has recorded
     /// none, or only some in inactive tenants.
-    pub fn is_unknown_without_comparison(&self) -> bool {
+    pub fn is_unknown_as_no_witness_was_compared(&self) -> bool {
         matches!(
             self,
-            Same::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_))
+            IsSameCollection::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_))
         )
     }
 }
@@ -138,8 +143,8 @@ pub(crate) async fn identify_collection(
     policy: &Policy,
     client: &Client,
     name: &CollectionName,
-    marks: &Marks,
-) -> Result<Same> {
+    marks: &IdentityMarks,
+) -> Result<IsSameCollection> {
     let look = || identify_without_retries(client, name, marks);
     policy.run("check the collection", look).await
 }
@@ -149,15 +154,15 @@ pub(crate) async fn identify_collection(
 pub(crate) async fn identify_without_retries(
     client: &Client,
     name: &CollectionName,
-    marks: &Marks,
-) -> Result<Same> {
+    marks: &IdentityMarks,
+) -> Result<IsSameCollection> {
     let here = client.address();
     match client.collection(name).await? {
         Collection::Found(found) => identify_existing_collection(client, name, &found, marks).await,
-        Collection::Missing => Ok(Same::No(format!(
+        Collection::Missing => Ok(IsSameCollection::No(format!(
             "there is no collection `{name}` at {here}"
         ))),
-        Collection::Alias(real) => Ok(Same::No(format!(
+        Collection::Alias(real) => Ok(IsSameCollection::No(format!(
             "`{name}` at {here} is now an alias of `{real}`"
         ))),
     }
@@ -169,12 +174,12 @@ pub(crate) async fn identify_existing_collection(
     client: &Client,
     name: &CollectionName,
     found: &Definition,
-    marks: &Marks,
-) -> Result<Same> {
+    marks: &IdentityMarks,
+) -> Result<IsSameCollection> {
     let now = Incarnation::of(client, name, found).await?;
     let can_compare_shards = !now.shards.is_empty() && !marks.shards.is_empty();
     if can_compare_shards && now.shards != marks.shards {
-        return Ok(Same::No(format!(
+        return Ok(IsSameCollection::No(format!(
             "collection `{name}` was deleted and re-created"
         )));
     }
@@ -183,28 +188,28 @@ pub(crate) async fn identify_existing_collection(
             .iter()
             .find(|it| !(marks.may_gain_properties && it.added_property().is_some()))
     {
-        return Ok(Same::No(format!(
+        return Ok(IsSameCollection::No(format!(
             "the schema of collection `{name}` was changed: {first}"
         )));
     }
     if can_compare_shards {
-        return Ok(Same::Yes(Proof::Shards));
+        return Ok(IsSameCollection::Yes(Proof::Shards));
     }
     match (
         identify_by_witnesses(client, name, found, marks).await?,
         &marks.last_deletion,
     ) {
-        (Same::Unknown(_), Some(last))
-            if is_unchanged_since_last_deletion(client, name, found, last).await? =>
+        (IsSameCollection::Unknown(_), Some(last))
+            if has_schema_and_tenants_of_last_deletion(client, name, found, last).await? =>
         {
-            Ok(Same::Yes(Proof::Emptied))
+            Ok(IsSameCollection::Yes(Proof::Emptied))
         }
         (same, _) => Ok(same),
     }
 }
 
 /// True if the collection has the same schema and tenant names as when the job was about to delete its last witnesses.
-async fn is_unchanged_since_last_deletion(
+async fn has_schema_and_tenants_of_last_deletion(
     client: &Client,
     name: &CollectionName,
     found: &Definition,
@@ -227,10 +232,12 @@ async fn identify_by_witnesses(
     client: &Client,
     name: &CollectionName,
     found: &Definition,
-    marks: &Marks,
-) -> Result<Same> {
+    marks: &IdentityMarks,
+) -> Result<IsSameCollection> {
     if marks.witnesses.is_empty() {
-        return Ok(Same::Unknown(IdentityDoubt::NoMarks(name.clone())));
+        return Ok(IsSameCollection::Unknown(IdentityDoubt::NoMarks(
+            name.clone(),
+        )));
     }
     let has_tenants = found.has_tenants()?;
     let tenants = if has_tenants {
@@ -251,7 +258,7 @@ async fn identify_by_witnesses(
             if active.iter().any(|it| it == witness.key.tenant.as_str()) {
                 asked += 1;
                 if client.created(name, &witness.key).await? == Some(witness.created) {
-                    return Ok(Same::Yes(Proof::Witness));
+                    return Ok(IsSameCollection::Yes(Proof::Witness));
                 }
             }
         }
@@ -259,7 +266,7 @@ async fn identify_by_witnesses(
     if asked > 0 {
         client.expect_index(name).await?;
     }
-    Ok(Same::Unknown(match asked {
+    Ok(IsSameCollection::Unknown(match asked {
         0 => IdentityDoubt::Inactive(name.clone()),
         _ => IdentityDoubt::NotFound(name.clone(), asked),
     }))
@@ -279,20 +286,20 @@ pub(crate) enum Resumption {
 /// True if the user has passed `--moved` to say that the collection is that of the job, and the identity check `same`
 /// does not contradict that. A server that has moved still has the same objects, so at a new address missing witnesses
 /// are a contradiction.
-pub(crate) fn is_vouched_for(
+pub(crate) fn moved_flag_vouches_for_collection(
     session: &Session,
     state: &State,
     client: &Client,
-    same: &Same,
+    same: &IsSameCollection,
 ) -> bool {
     session.is_moved
         && match same {
-            Same::Yes(_) => true,
-            Same::No(_) => false,
-            Same::Unknown(IdentityDoubt::NotFound(..) | IdentityDoubt::Inactive(_)) => {
+            IsSameCollection::Yes(_) => true,
+            IsSameCollection::No(_) => false,
+            IsSameCollection::Unknown(IdentityDoubt::NotFound(..) | IdentityDoubt::Inactive(_)) => {
                 is_at_job_address(state, client)
             }
-            Same::Unknown(IdentityDoubt::NoMarks(_)) => true,
+            IsSameCollection::Unknown(IdentityDoubt::NoMarks(_)) => true,
         }
 }
 
@@ -306,13 +313,14 @@ pub(crate) fn is_at_job_address(state: &State, client: &Client) -> bool {
 /// True if the user vouches for the collection with `--moved` (see [`moved_flag_vouches_for_collection`]) and the
 /// server still has the job's address. Callers use this where `--moved` takes the place of a confirmation: at a new
 /// address the user must see the plan.
-pub(crate) fn is_vouched_for_at_job_address(
+pub(crate) fn moved_flag_vouches_at_same_address(
     session: &Session,
     state: &State,
     client: &Client,
-    same: &Same,
+    same: &IsSameCollection,
 ) -> bool {
-    is_at_job_address(state, client) && is_vouched_for(session, state, client, same)
+    is_at_job_address(state, client)
+        && moved_flag_vouches_for_collection(session, state, client, same)
 }
 
 /// Decides from the identity check `same` whether a resumed job continues, makes a new plan, or is refused with an
@@ -320,12 +328,12 @@ pub(crate) fn is_vouched_for_at_job_address(
 pub(crate) fn decide_resumption(
     session: &Session,
     (state, client): (&State, &Client),
-    same: &Same,
+    same: &IsSameCollection,
     has_committed: bool,
 ) -> Result<Resumption> {
     match same {
-        Same::Yes(_) => Ok(Resumption::AsItIs),
-        Same::No(why) => {
+        IsSameCollection::Yes(_) => Ok(Resumption::AsItIs),
+        IsSameCollection::No(why) => {
             let otherwise = format!(
                 "; if there is none, run `elysiactl jobs cancel {}`",
                 state.job
@@ -334,16 +342,18 @@ pub(crate) fn decide_resumption(
             Err(cannot_continue_error(state, why)
                 .with_restart_hint(restart.followed_by(&otherwise)))
         }
-        Same::Unknown(_) if !has_committed => Ok(Resumption::PlanAgain),
-        Same::Unknown(why) if is_vouched_for(session, state, client, same) => {
+        IsSameCollection::Unknown(_) if !has_committed => Ok(Resumption::PlanAgain),
+        IsSameCollection::Unknown(why)
+            if moved_flag_vouches_for_collection(session, state, client, same) =>
+        {
             session.warn(&format!("{why}; continuing because of --moved"));
             Ok(Resumption::AsItIs)
         }
-        Same::Unknown(why) if session.is_moved => {
+        IsSameCollection::Unknown(why) if session.is_moved => {
             Err(cannot_continue_error(state, &why.to_string())
                 .with_restart_hint(Restart::pass_to("start over")))
         }
-        Same::Unknown(why) => {
+        IsSameCollection::Unknown(why) => {
             let first = "if you know that it is the same collection, pass --moved; otherwise ";
             let restart = Restart::start_over().preceded_by(first);
             Err(cannot_continue_error(state, &why.to_string()).with_restart_hint(restart))
@@ -353,13 +363,13 @@ pub(crate) fn decide_resumption(
 
 /// Records the server's new address in a job that continues because of `--moved`. If the identity of the collection is
 /// not proven, also records the current collection as that of the job. Does nothing without `--moved`.
-pub(crate) async fn record_move(
+pub(crate) async fn record_server_address_if_moved(
     session: &Session,
     folder: &JobFolder,
     state: &State,
     client: &Client,
     name: &CollectionName,
-    same: &Same,
+    same: &IsSameCollection,
 ) -> Result<()> {
     if !session.is_moved {
         return Ok(());
@@ -373,12 +383,12 @@ pub(crate) async fn record_move(
     match same.is_yes() {
         true => Ok(()),
         false => {
-            adopt_current_collection(
+            record_current_collection_as_the_jobs(
                 session,
                 folder,
                 client,
                 name,
-                Marks::read(folder, state, name)?,
+                IdentityMarks::read(folder, state, name)?,
             )
             .await
         }
@@ -387,12 +397,12 @@ pub(crate) async fn record_move(
 
 /// Records the collection that is on the server now as that of the job, because the user vouches for it: saves `marks`
 /// with the current shard names and without the old witnesses.
-async fn adopt_current_collection(
+async fn record_current_collection_as_the_jobs(
     session: &Session,
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
-    mut marks: Marks,
+    mut marks: IdentityMarks,
 ) -> Result<()> {
     let policy = session.context().policy;
     let look = async || match client.collection(name).await? {

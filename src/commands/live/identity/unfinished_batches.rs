@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::listing::reconcile;
-use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::error::Result;
@@ -17,7 +17,7 @@ use crate::journal::JobFolder;
 /// True if a target collection holds only objects of the batches that the job was writing when it was interrupted. The
 /// check covers the active tenants and the tenants of those batches, of which a limited number is activated for it.
 pub(crate) async fn holds_only_unfinished_batches(
-    live: &Handle,
+    live: &CollectionHandle,
     folder: &JobFolder,
     member: Member,
 ) -> Result<bool> {
@@ -35,7 +35,7 @@ pub(crate) async fn holds_only_unfinished_batches(
             .map(str::to_owned),
     );
     let list = Box::pin(async {
-        let source = live.source(Fields::Keys, live.active_tenants().await?);
+        let source = live.new_object_source(Fields::Keys, live.active_tenants().await?);
         reconcile::first(&live.policy, &source, intended.len() + 1).await
     });
     let scope = TenantScope::new(&live.policy, folder, &live.client, &live.name);

@@ -6,7 +6,7 @@
 use super::Witness;
 use crate::commands::listing::pages::Pages;
 use crate::commands::listing::reconcile;
-use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::error::Result;
 use crate::job::Bounds;
 use crate::model::{Key, Tenant, Times};
@@ -20,7 +20,7 @@ pub(crate) const MAX_FIRST_WITNESSES: usize = 16;
 
 /// Reads the first objects of `source`, at most [`MAX_FIRST_WITNESSES`], and returns them as witnesses of its
 /// collection.
-pub(crate) async fn first_witnesses(
+pub(crate) async fn read_first_objects_as_witnesses(
     policy: &Policy,
     source: &CollectionSource,
 ) -> Result<Vec<Witness>> {
@@ -31,13 +31,13 @@ pub(crate) async fn first_witnesses(
 /// Chooses witnesses from the first objects of several of the given active tenants, which are picked from all over the
 /// list. So an application that rewrites or deletes one tenant does not destroy all witnesses.
 pub(crate) async fn witnesses_across_tenants(
-    live: &Handle,
+    live: &CollectionHandle,
     tenants: &[Tenant],
 ) -> Result<Vec<Witness>> {
     if tenants == [Tenant::NONE] {
-        return first_witnesses(
+        return read_first_objects_as_witnesses(
             &live.policy,
-            &live.source(Fields::KeysOverRest, [Tenant::NONE]),
+            &live.new_object_source(Fields::KeysOverRest, [Tenant::NONE]),
         )
         .await;
     }
@@ -49,7 +49,7 @@ pub(crate) async fn witnesses_across_tenants(
     let mut found = Vec::new();
     order.sort_by_key(|at| at % tenants.len().div_ceil(MAX_FIRST_WITNESSES));
     for at in order {
-        let source = live.source(Fields::KeysOverRest, [tenants[at].clone()]);
+        let source = live.new_object_source(Fields::KeysOverRest, [tenants[at].clone()]);
         match Pages::of(
             &live.policy,
             "read objects",

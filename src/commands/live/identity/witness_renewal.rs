@@ -4,7 +4,7 @@
 //! re-created with the same ids. So a job that reads the collection may accept the new times (a renewal), provided that
 //! it then reads or compares everything once more.
 
-use super::{Marks, Witness};
+use super::{IdentityMarks, Witness};
 use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::error::Result;
 use crate::model::CollectionName;
@@ -13,7 +13,7 @@ use crate::weaviate::{Client, TenantStatus};
 /// The rule for when a job accepts new creation times for its witnesses, after none of them has its recorded time any
 /// more.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Renewal {
+pub(crate) enum WitnessRenewalRule {
     /// The job never accepts new creation times for its witnesses, and stops if all of them were rewritten.
     Never,
     /// The job accepts new creation times if at least one witness still exists, with a later time. This is for a job
@@ -24,17 +24,17 @@ pub(crate) enum Renewal {
     IfAllExist,
 }
 
-impl Renewal {
+impl WitnessRenewalRule {
     /// Reads the witnesses in active tenants again, and returns those that were rewritten, with their new creation
     /// times. The list is empty if this rule does not let the job accept the new times.
     pub(super) async fn read_renewed_witnesses(
         self,
         client: &Client,
         name: &CollectionName,
-        marks: &Marks,
+        marks: &IdentityMarks,
     ) -> Result<Vec<Witness>> {
         let mut renewed = Vec::new();
-        if self == Renewal::Never {
+        if self == WitnessRenewalRule::Never {
             return Ok(renewed);
         }
         let mut active = marks.witness_tenants();
@@ -52,7 +52,7 @@ impl Renewal {
             }
             match client.created(name, &key).await? {
                 Some(created) if created > old.created => renewed.push(Witness { key, created }),
-                _ if self == Renewal::IfAllExist => return Ok(Vec::new()),
+                _ if self == WitnessRenewalRule::IfAllExist => return Ok(Vec::new()),
                 _ => {}
             }
         }

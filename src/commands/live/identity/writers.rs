@@ -3,7 +3,7 @@
 //! Such a collection may be only partly filled, which matters to a job that is about to read or change it. Only the
 //! jobs of this state directory are known.
 
-use crate::commands::live::identity::{Marks, Same, identify_collection};
+use crate::commands::live::identity::{IdentityMarks, IsSameCollection, identify_collection};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::job::{JobId, JobKind};
@@ -13,7 +13,7 @@ use crate::weaviate::Client;
 
 /// The unfinished restores and copies that write to the collection `name` on the server of `client`, oldest first. The
 /// caller's job, `own`, is not listed.
-pub(crate) async fn unfinished_writers(
+pub(crate) async fn unfinished_jobs_writing_to_collection(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -45,7 +45,9 @@ pub(crate) async fn warn_of_unfinished_writers(
     name: &CollectionName,
 ) -> Result<Option<JobId>> {
     let mut filler = None;
-    for State { job, spec, .. } in unfinished_writers(session, client, name, None).await? {
+    for State { job, spec, .. } in
+        unfinished_jobs_writing_to_collection(session, client, name, None).await?
+    {
         let is_creation = |it: &Obligation| matches!(it, Obligation::CreatedCollection { .. });
         if spec.identity.kind == JobKind::Restore
             || session.state.obligations_of(&job)?.iter().any(is_creation)
@@ -70,10 +72,11 @@ async fn job_writes_to_collection(
     name: &CollectionName,
 ) -> Result<bool> {
     let is_same_address = state.address.as_deref() == Some(client.address());
-    let key = Marks::storage_key(&state.spec.identity, name);
+    let key = IdentityMarks::storage_key_in_job_folder(&state.spec.identity, name);
     let text = session.state.identity_of(&state.job, key.as_deref());
     // A damaged job must not stop others; it reports the damage when it is resumed.
-    let Ok(Some(marks)) = text.and_then(|text| text.as_deref().map(Marks::parse).transpose())
+    let Ok(Some(marks)) =
+        text.and_then(|text| text.as_deref().map(IdentityMarks::parse).transpose())
     else {
         return Ok(is_same_address);
     };
@@ -83,8 +86,8 @@ async fn job_writes_to_collection(
     }
     let same = identify_collection(&session.context().policy, client, name, &marks).await?;
     Ok(match same {
-        Same::Yes(_) => true,
-        Same::No(_) => false,
-        Same::Unknown(_) => is_same_address,
+        IsSameCollection::Yes(_) => true,
+        IsSameCollection::No(_) => false,
+        IsSameCollection::Unknown(_) => is_same_address,
     })
 }

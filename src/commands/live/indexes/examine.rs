@@ -319,7 +319,7 @@ impl IndexCheck<'_> {
     /// Returns a reader for the vectors and coordinates of the `wanted` objects, which must belong to one tenant.
     pub(super) fn new_stored_object_reader(&self, wanted: BTreeSet<Key>) -> StoredObjectReader<'_> {
         let tenant = wanted.first().map(|key| key.tenant.clone());
-        let source = Arc::new(self.live.source(Fields::All, tenant));
+        let source = Arc::new(self.live.new_object_source(Fields::All, tenant));
         let before = |key: &Key| {
             let id = ObjectId::from_u128(key.id.to_u128().checked_sub(1)?);
             Some(Key::of(id).in_tenant(&key.tenant))
@@ -328,7 +328,9 @@ impl IndexCheck<'_> {
         let range = vec![Bounds::Keys { after, until }];
         StoredObjectReader {
             check: self,
-            range: self.live.pages(source.clone(), range, READ_BUDGET),
+            range: self
+                .live
+                .page_reader_for_ranges(source.clone(), range, READ_BUDGET),
             allowance: if wanted.len() > MAX_SCANNED_PER_WANTED_OBJECT {
                 wanted.len() * MAX_SCANNED_PER_WANTED_OBJECT
             } else {

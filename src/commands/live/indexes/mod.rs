@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use crate::commands::listing::key_merge::KeyStream;
-use crate::commands::live::handle::Handle;
+use crate::commands::live::handle::CollectionHandle;
 use crate::commands::session::Session;
 use crate::commands::session::progress_counter::ProgressCounter;
 use crate::count::counted;
@@ -168,7 +168,7 @@ impl CheckGaps {
 /// all checked objects must be active.
 pub(crate) struct IndexCheck<'a> {
     session: &'a Session,
-    pub live: Handle,
+    pub live: CollectionHandle,
     indexes: Indexes,
     /// The most results that a search may ask for. It is lowered when the server refuses a search as too large.
     limit: AtomicUsize,
@@ -195,7 +195,7 @@ pub(crate) struct IndexCheck<'a> {
 impl<'a> IndexCheck<'a> {
     /// Prepares the check of a collection's indexes. `definition` must be the schema that the server has now.
     pub fn new(session: &'a Session, client: Arc<Client>, definition: Definition) -> Result<Self> {
-        let mut live = Handle::new(session, &client, &definition.name()?, &definition);
+        let mut live = CollectionHandle::new(session, &client, &definition.name()?, &definition);
         live.policy = live.policy.apart();
         Ok(IndexCheck {
             indexes: Indexes::of(&definition)?,
@@ -343,7 +343,7 @@ impl<'a> IndexCheck<'a> {
             let mut old = i64::MAX;
             let is_last = began.elapsed() >= grace;
             if !is_last {
-                let now = self.live.server().server_time();
+                let now = self.live.server_handle().server_time();
                 old = now.await?.unwrap_or(0) - grace.as_millis() as i64;
             }
             misses.sort();

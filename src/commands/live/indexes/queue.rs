@@ -68,7 +68,11 @@ impl IndexCheck<'_> {
         &self,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<Option<Vec<ShardIndexes>>> {
-        let shards = self.live.server().shard_indexes(&self.live.name).await?;
+        let shards = self
+            .live
+            .server_handle()
+            .shard_indexes(&self.live.name)
+            .await?;
         let is_wanted = |it: &ShardIndexes| {
             tenants.contains(&Tenant::NONE) || tenants.contains(&Tenant::named(&it.name))
         };
@@ -78,7 +82,7 @@ impl IndexCheck<'_> {
     /// True if the server says that it is still indexing the collection. This is the fallback for an API key that may
     /// not see the lengths of the queues. If the key may not ask this either, the answer is false and a note says so.
     async fn is_server_still_indexing(&self) -> Result<bool> {
-        match self.live.server().is_indexing(&self.live.name).await {
+        match self.live.server_handle().is_indexing(&self.live.name).await {
             Err(error) if error.reaction() == Reaction::Forbidden => {
                 let note = "not checked whether the server still builds the index: the key lacks \
                     the permission read_nodes";
@@ -172,7 +176,11 @@ impl IndexCheck<'_> {
 
     /// Makes the server load the shards of these tenants, by listing one key of each.
     async fn make_server_load_shards(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
-        let list = |tenant| self.live.server().first_keys(&self.live.name, tenant, 1);
+        let list = |tenant| {
+            self.live
+                .server_handle()
+                .first_keys(&self.live.name, tenant, 1)
+        };
         map_concurrently(tenants, list).await.map(drop)
     }
 

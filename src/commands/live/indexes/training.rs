@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::archive::Training;
-use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::{Guard, first_witnesses};
+use crate::commands::live::handle::{CollectionHandle, Fields};
+use crate::commands::live::identity::{IdentityGuard, read_first_objects_as_witnesses};
 use crate::commands::live::indexes::queue::poll_interval;
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::quantizers::advice_on_training;
@@ -83,10 +83,10 @@ pub(crate) struct TrainingOutcome {
 /// Has the server train the vector compression (PQ or SQ) of one target collection, which must belong to the job.
 pub(crate) struct CompressionTrainer {
     pub session: Session,
-    pub live: Handle,
+    pub live: CollectionHandle,
     pub quantizers: Quantizers,
     pub folder: Arc<JobFolder>,
-    pub guard: Arc<Guard>,
+    pub guard: Arc<IdentityGuard>,
     pub inactive: Arc<InactiveTenants>,
 }
 
@@ -107,7 +107,7 @@ impl CompressionTrainer {
         if only.is_some_and(|only| !only.iter().any(is_wanted)) {
             return Ok(outcome);
         }
-        let shards = self.live.server().shard_indexes(name).await?;
+        let shards = self.live.server_handle().shard_indexes(name).await?;
         let trained = self.trained_tenants(shards.as_deref());
         if trained.is_none() && matches!(filled, FillProgress::Earlier) {
             // The server does not show which tenants are trained, so every sync would request the training again.
@@ -116,7 +116,7 @@ impl CompressionTrainer {
         let mut untrained = BTreeSet::from([Tenant::NONE]);
         if self.live.definition.has_tenants()? {
             untrained = BTreeSet::from_iter(active_tenants_among(
-                &self.live.server().tenants(name).await?,
+                &self.live.server_handle().tenants(name).await?,
             ));
         }
         untrained = &untrained - &trained.unwrap_or_default();
@@ -178,7 +178,7 @@ impl CompressionTrainer {
     /// Activates the tenants that were deactivated to keep them out of a training, including those that an interrupted
     /// training has left inactive.
     pub async fn activate_paused_tenants(&self) -> Result<()> {
-        let Handle { client, name, .. } = &self.live;
+        let CollectionHandle { client, name, .. } = &self.live;
         let end = || Box::pin(paused::activate_paused_tenants(&self.folder, client, name));
         self.live.policy.run("activate tenants", end).await
     }
@@ -210,7 +210,9 @@ impl CompressionTrainer {
             spared = counts.filter(|it| it.1 > 0).map(|it| it.0).collect();
         }
         policy
-            .run("check the collection", || self.guard.check())
+            .run("check the collection", || {
+                self.guard.require_same_collection()
+            })
             .await?;
         if !spared.is_empty() {
             self.ensure_witness_in_tenants_to_train(due).await?;
@@ -234,7 +236,7 @@ impl CompressionTrainer {
     /// Makes sure that one of the `due` tenants, which stay active during the training, holds a witness. After a crash,
     /// the next attempt can identify the collection only by objects in active tenants.
     async fn ensure_witness_in_tenants_to_train(&self, due: &BTreeSet<Tenant>) -> Result<()> {
-        let marks = self.guard.marks();
+        let marks = self.guard.current_identity_marks();
         if marks
             .witnesses
             .iter()
@@ -242,10 +244,12 @@ impl CompressionTrainer {
         {
             return Ok(());
         }
-        let source = self.live.source(Fields::KeysOverRest, due.first().cloned());
-        let found = first_witnesses(&self.live.policy, &source).await?;
+        let source = self
+            .live
+            .new_object_source(Fields::KeysOverRest, due.first().cloned());
+        let found = read_first_objects_as_witnesses(&self.live.policy, &source).await?;
         self.guard
-            .update_marks(|marks| marks.add_witnesses(found.into_iter().take(2)))
+            .change_and_save_identity_marks(|marks| marks.add_witnesses(found.into_iter().take(2)))
     }
 
     /// Requests the training by sending the unchanged schema, several times if necessary, and waits for it. Returns a
@@ -255,11 +259,14 @@ impl CompressionTrainer {
         let began = Instant::now();
         for _ in 0..MAX_TRAINING_REQUESTS {
             // The schema is read again, because the written objects may have added properties.
-            let Collection::Found(now) = self.live.server().collection(name).await? else {
+            let Collection::Found(now) = self.live.server_handle().collection(name).await? else {
                 let what = format!("collection `{name}` no longer exists");
                 return Err(Error::new(Kind::TargetRefused, what));
             };
-            self.live.server().update(name, &now.value()?).await?;
+            self.live
+                .server_handle()
+                .update(name, &now.value()?)
+                .await?;
             match self.wait_for_training().await? {
                 Some(trained) if trained.is_superset(due) => return Ok(None),
                 Some(_) => {}
@@ -291,7 +298,7 @@ impl CompressionTrainer {
         let name = &self.live.name;
         let began = Instant::now();
         loop {
-            let shards = self.live.server().shard_indexes(name).await?;
+            let shards = self.live.server_handle().shard_indexes(name).await?;
             let is_busy = match &shards {
                 Some(shards) => shards.iter().any(ShardIndexes::is_read_only),
                 None => (client.read_only_shards(name).await).is_ok_and(|it| !it.is_empty()),
@@ -333,7 +340,10 @@ impl CompressionTrainer {
         if tenants.is_empty() {
             return Ok(Vec::new());
         }
-        let counts = self.live.server().counts_of(&self.live.name, &tenants);
+        let counts = self
+            .live
+            .server_handle()
+            .counts_of(&self.live.name, &tenants);
         let counts = counts.await?;
         Ok(tenants.into_iter().zip(counts).collect())
     }

@@ -140,7 +140,7 @@ impl WriteBlock<'_> {
 
     /// Warns if the collection has read-only shards that this job has not blocked. Somebody else may have blocked them,
     /// such as a killed job with another state directory.
-    pub async fn warn_of_other_block(&self, policy: &Policy) -> Result<()> {
+    pub async fn warn_of_shards_blocked_by_others(&self, policy: &Policy) -> Result<()> {
         let name = self.name;
         let shards = ServerHandle::new(policy, self.client)
             .shard_states(name)
@@ -250,7 +250,7 @@ pub(crate) fn mark_blocks_as_temporary(folder: &JobFolder) -> Result<()> {
 
 /// Opens the folders of the backups that have ended with writes to the collection `name` still blocked, so that a clear
 /// can follow without losing a write.
-pub(crate) fn backups_blocking_until_clear(
+pub(crate) fn open_backups_that_left_writes_blocked(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -306,7 +306,10 @@ pub(crate) fn forget_write_blocks(folder: &JobFolder) -> Result<()> {
 
 /// Returns the schema `found` of a blocked collection with the automatic tenant settings that it had before the job
 /// blocked its writes.
-pub(crate) fn definition_before_block(folder: &JobFolder, found: Definition) -> Result<Definition> {
+pub(crate) fn schema_with_settings_before_block(
+    folder: &JobFolder,
+    found: Definition,
+) -> Result<Definition> {
     let mut found = found;
     for owed in folder.obligations()? {
         if let Obligation::BlockedWrites { flags, .. } = owed
@@ -341,7 +344,7 @@ fn set_blocks_outlast_job(folder: &JobFolder, is_to_stay: bool) -> Result<()> {
 
 /// True if at least one of the given shards of a collection refuses writes. A lasting error counts as false, because
 /// the collection may be deleted.
-pub(super) async fn are_any_blocked(
+pub(super) async fn is_any_shard_read_only(
     client: &Client,
     name: &CollectionName,
     shards: &[String],
@@ -376,7 +379,7 @@ async fn read_only_shards_among(
 /// Allows writes to the given shards again, and gives the automatic tenant settings their previous values, `flags`.
 /// Shards and settings that are already as before are not changed, because the API key may not have been allowed to
 /// change them in the first place.
-pub(super) async fn unblock(
+pub(super) async fn unblock_shards_and_restore_settings(
     client: &Client,
     (name, found): (&CollectionName, &Definition),
     shards: &[String],

@@ -35,7 +35,7 @@ pub(crate) fn default_drain_time(may_wait: bool, version: Option<(u32, u32)>) ->
 
 /// Records in the job's state that the source must stay blocked for `time` before writes are allowed again, whichever
 /// process allows them. Call this before an alias is switched.
-pub(crate) fn require_wait(folder: &JobFolder, time: Duration) -> Result<()> {
+pub(crate) fn record_pending_drain_time(folder: &JobFolder, time: Duration) -> Result<()> {
     let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     folder.update_state(|state| {
         PENDING_WAIT.set(state, &millis);

@@ -13,8 +13,9 @@ pub(crate) mod drain;
 use std::collections::BTreeSet;
 
 use crate::commands::live::identity::{
-    CollectionAge, Guard, Marks, Same, age_of_tenants, as_source, identify_collection,
-    is_at_job_address, is_vouched_for_at_job_address,
+    CollectionAge, IdentityGuard, IdentityMarks, IsSameCollection, identify_collection,
+    is_at_job_address, moved_flag_vouches_at_same_address,
+    search_tenants_for_object_older_than_job, state_with_source_as_target,
 };
 use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::commands::live::tenants::temporary_activation::{
@@ -67,7 +68,7 @@ fn concerns_copy_source(owed: &Obligation) -> bool {
 
 /// Undoes the temporary changes of a job in the collection `name`, except a block of writes that is meant to outlast
 /// the job. The caller must have checked the collection's identity. Safe to repeat.
-pub(crate) async fn undo_changes(
+pub(crate) async fn undo_changes_without_identity_check(
     session: &Session,
     folder: &JobFolder,
     client: &Client,
@@ -85,7 +86,7 @@ pub(crate) async fn undo_changes(
             })
             .await?;
         if let Some(note) = is_met {
-            discharge_and_report(session, folder, &owed, &note)?;
+            remove_obligation_and_tell_user(session, folder, &owed, &note)?;
         }
     }
     Ok(())
@@ -93,7 +94,7 @@ pub(crate) async fn undo_changes(
 
 /// Removes the obligation for a change that was undone from the job's folder, and shows `note` to the user. Shards may
 /// have been blocked in several steps, so the note that writes are allowed appears only when the last step is undone.
-fn discharge_and_report(
+fn remove_obligation_and_tell_user(
     session: &Session,
     folder: &JobFolder,
     owed: &Obligation,
@@ -142,7 +143,7 @@ async fn release_write_blocks(
             continue;
         };
         let name = CollectionName::parse(collection)?;
-        let look = || blocked_writes::are_any_blocked(client, &name, shards);
+        let look = || blocked_writes::is_any_shard_read_only(client, &name, shards);
         if url != client.address() || !policy.run("check the shards", look).await? {
             continue;
         }
@@ -155,7 +156,7 @@ async fn release_write_blocks(
         released.extend(undone.map(|note| (owed, note)));
     }
     for (owed, note) in released {
-        discharge_and_report(session, folder, owed, &note)
+        remove_obligation_and_tell_user(session, folder, owed, &note)
             .map_err(|error| error.within("writes are allowed again, but that is not recorded"))?;
     }
     Ok(())
@@ -164,14 +165,14 @@ async fn release_write_blocks(
 /// Undoes the temporary changes of a job that is running or has just finished: first its temporary blocks of writes,
 /// and then the rest, after `guard` has checked that the collection is still the same. If it is another collection, the
 /// call fails and the obligations stay recorded, unless `--moved` says to drop them.
-pub(crate) async fn undo_changes_if_same(
+pub(crate) async fn check_identity_and_undo_changes(
     session: &Session,
     folder: &JobFolder,
     client: &Client,
-    guard: &Guard,
+    guard: &IdentityGuard,
 ) -> Result<()> {
     release_temporary_write_blocks(session, folder, client).await?;
-    let name = guard.name();
+    let name = guard.collection_name();
     if !obligations_in_collection(folder, client, name)?
         .iter()
         .any(is_change_to_undo)
@@ -179,25 +180,25 @@ pub(crate) async fn undo_changes_if_same(
         return Ok(());
     }
     let policy = session.retry_policy_for_first_server_contact();
-    let same = policy.run("check the collection", || guard.identify());
+    let same = policy.run("check the collection", || guard.ask_if_same_collection());
     match same.await? {
-        Same::Yes(_) => {}
+        IsSameCollection::Yes(_) => {}
         // This attempt has just changed the collection, which has no objects to identify it by.
-        same if same.is_unknown_without_comparison() => {}
+        same if same.is_unknown_as_no_witness_was_compared() => {}
         same => {
-            let state = job_state_for_server(&folder.state()?, client)?;
+            let state = job_state_seen_from_clients_server(&folder.state()?, client)?;
             return undo_changes_if_identified(session, (folder, &state), (client, name), &same)
                 .await;
         }
     }
-    undo_changes(session, folder, client, name).await
+    undo_changes_without_identity_check(session, folder, client, name).await
 }
 
 /// The job's state as the checks of address and identity need it for the server of `client`. For the source of a copy,
 /// the source takes the place of the target.
-fn job_state_for_server(state: &State, client: &Client) -> Result<State> {
+fn job_state_seen_from_clients_server(state: &State, client: &Client) -> Result<State> {
     match is_source_of_copy(state, client) {
-        true => as_source(state),
+        true => state_with_source_as_target(state),
         false => Ok(state.clone()),
     }
 }
@@ -213,10 +214,10 @@ pub(crate) async fn undo_changes_after_attempt<T>(
     outcome: &Result<T>,
     session: &Session,
     (folder, client): (&JobFolder, &Client),
-    guard: &Guard,
+    guard: &IdentityGuard,
 ) -> Result<()> {
     match (
-        undo_changes_if_same(session, folder, client, guard).await,
+        check_identity_and_undo_changes(session, folder, client, guard).await,
         outcome,
     ) {
         (Err(error), Err(_)) => {
@@ -233,13 +234,13 @@ pub(crate) async fn undo_changes_after_attempt<T>(
 /// A job must activate a tenant before it can record a witness in it. So activations are also undone if no witness
 /// could be compared, the server has the job's address, and there are no other changes. The exception is a job that
 /// writes no objects there and finds only new ones in those tenants, as in a re-created collection.
-pub(crate) async fn may_undo_changes(
+pub(crate) async fn identity_allows_undoing_changes(
     session: &Session,
     (folder, state): (&JobFolder, &State),
     (client, name): (&Client, &CollectionName),
-    same: &Same,
+    same: &IsSameCollection,
 ) -> Result<bool> {
-    if same.is_yes() || is_vouched_for_at_job_address(session, state, client, same) {
+    if same.is_yes() || moved_flag_vouches_at_same_address(session, state, client, same) {
         return Ok(true);
     }
     let is_other_change = |owed: &Obligation| {
@@ -248,7 +249,7 @@ pub(crate) async fn may_undo_changes(
     let has_other_changes = obligations_in_collection(folder, client, name)?
         .iter()
         .any(is_other_change);
-    if !same.is_unknown_without_comparison()
+    if !same.is_unknown_as_no_witness_was_compared()
         || !is_at_job_address(state, client)
         || has_other_changes
     {
@@ -262,7 +263,10 @@ pub(crate) async fn may_undo_changes(
     }
     let look = || async {
         let active = tenants_with_status(client, name, &tenants, TenantStatus::Hot).await?;
-        Box::pin(age_of_tenants(client, name, &active, state)).await
+        Box::pin(search_tenants_for_object_older_than_job(
+            client, name, &active, state,
+        ))
+        .await
     };
     Ok(session
         .retry_policy_for_first_server_contact()
@@ -278,14 +282,14 @@ pub(crate) async fn undo_changes_if_identified(
     session: &Session,
     (folder, state): (&JobFolder, &State),
     (client, name): (&Client, &CollectionName),
-    same: &Same,
+    same: &IsSameCollection,
 ) -> Result<()> {
-    if may_undo_changes(session, (folder, state), (client, name), same).await? {
-        return undo_changes(session, folder, client, name).await;
+    if identity_allows_undoing_changes(session, (folder, state), (client, name), same).await? {
+        return undo_changes_without_identity_check(session, folder, client, name).await;
     }
     let is_home = is_at_job_address(state, client);
     match same {
-        Same::No(why) if session.is_moved && is_home => {
+        IsSameCollection::No(why) if session.is_moved && is_home => {
             session.warn(&format!(
                 "{why}: temporary changes are not undone, because of --moved"
             ));
@@ -306,18 +310,18 @@ pub(crate) async fn undo_changes_if_identified(
 
 /// Undoes all temporary changes of a cancelled job on the server of `client`, including blocks of writes that were
 /// meant to outlast the job. A change is undone only in the collection in which it was made.
-pub(crate) async fn undo_all_changes(
+pub(crate) async fn undo_changes_of_cancelled_job(
     session: &Session,
     job: (&JobFolder, &State),
     client: &Client,
 ) -> Result<()> {
-    undo_all_changes_except(session, job, client, &[]).await
+    undo_cancelled_job_except_in_collections(session, job, client, &[]).await
 }
 
 /// Undoes the temporary changes of a cancelled job like [`undo_changes_of_cancelled_job`], but in the collections
 /// `except` it only releases blocked writes. A collection that cannot be identified causes an error, but does not stop
 /// the work on the others.
-pub(crate) async fn undo_all_changes_except(
+pub(crate) async fn undo_cancelled_job_except_in_collections(
     session: &Session,
     (folder, state): (&JobFolder, &State),
     client: &Client,
@@ -331,13 +335,13 @@ pub(crate) async fn undo_all_changes_except(
     )
     .await?;
     blocked_writes::mark_blocks_as_temporary(folder)?;
-    let changed = changed_collections(&obligations_at_server(folder, client)?)?;
-    let at_end = job_state_for_server(state, client)?;
+    let changed = collections_with_changes_to_undo(&obligations_at_server(folder, client)?)?;
+    let at_end = job_state_seen_from_clients_server(state, client)?;
     let mut outcome = Ok(());
     for name in changed.iter().filter(|name| !except.contains(name)) {
         let marks = match is_source_of_copy(state, client) {
-            true => Marks::read_for_copy_source(folder, name)?,
-            false => Marks::read(folder, state, name)?,
+            true => IdentityMarks::read_for_copy_source(folder, name)?,
+            false => IdentityMarks::read(folder, state, name)?,
         };
         let same = identify_collection(
             &session.retry_policy_for_first_server_contact(),
@@ -354,7 +358,9 @@ pub(crate) async fn undo_all_changes_except(
 }
 
 /// The names of the collections in which the given obligations record a temporary change that must be undone.
-pub(crate) fn changed_collections(owed: &[Obligation]) -> Result<BTreeSet<CollectionName>> {
+pub(crate) fn collections_with_changes_to_undo(
+    owed: &[Obligation],
+) -> Result<BTreeSet<CollectionName>> {
     let changes = owed.iter().filter(|owed| is_change_to_undo(owed));
     let places = changes.filter_map(Obligation::place);
     places
@@ -422,7 +428,13 @@ async fn undo_one_change(
                     "collection `{name}` no longer exists; its writes were blocked"
                 )));
             };
-            blocked_writes::unblock(client, (&name, &found), shards, flags).await?;
+            blocked_writes::unblock_shards_and_restore_settings(
+                client,
+                (&name, &found),
+                shards,
+                flags,
+            )
+            .await?;
             Ok(Some(format!("writes to `{name}` are allowed again")))
         }
         _ => Ok(None),

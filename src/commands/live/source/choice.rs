@@ -33,7 +33,7 @@ const INACTIVE_SETTING: &str = "inactive tenants";
 impl Inactive {
     /// The name and value under which this treatment of inactive tenants is recorded in a job's identity; `None` for
     /// the default, `Refuse`.
-    pub(crate) fn job_identity_setting(self) -> Option<(String, String)> {
+    pub(crate) fn as_setting_in_job_identity(self) -> Option<(String, String)> {
         let word = match self {
             Inactive::Refuse => return None,
             Inactive::Skip => "left out",

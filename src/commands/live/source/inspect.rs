@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use crate::archive::tenants_hash;
 use crate::commands::listing::reconcile;
-use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::{Marks, witnesses_across_tenants};
+use crate::commands::live::handle::{CollectionHandle, Fields};
+use crate::commands::live::identity::{IdentityMarks, witnesses_across_tenants};
 use crate::commands::live::lookup;
 use crate::commands::live::lookup::LiveCollection;
 use crate::commands::live::source::ReadScope;
@@ -28,7 +28,7 @@ const SELECTED_TENANTS_HASH: Note<String> = Note::named("selected tenants");
 
 /// What a backup or a copy has found in its source collection before reading it: shard names, tenants and object
 /// counts.
-pub(crate) struct SourceState {
+pub(crate) struct InspectedSource {
     /// The random shard names of the source collection, which identify it.
     pub incarnation: Incarnation,
     /// Every tenant of the source collection with its state, whether or not the job reads it.
@@ -53,14 +53,14 @@ pub(crate) struct SourceState {
     /// unknown.
     pub server_time: Option<i64>,
     /// The handle through which the job reads the source collection.
-    pub live: Handle,
+    pub live: CollectionHandle,
     /// Tracks which of the tenants to read were deactivated or deleted since this inspection.
     pub presence: Arc<TenantStateTracker>,
     /// The parts of each object that the job reads: everything, or everything but the vectors.
     pub fields: Fields,
 }
 
-impl SourceState {
+impl InspectedSource {
     /// Inspects the source collection of a job: lists its tenants, chooses those to read, and counts their objects.
     /// `activated` names the tenants that an earlier attempt has activated, which count as inactive.
     pub async fn inspect(
@@ -70,8 +70,10 @@ impl SourceState {
         reads: ReadScope<'_>,
         activated: &BTreeSet<String>,
     ) -> Result<Self> {
-        SourceState::inspect_with_recorded_tenants(session, client, found, reads, activated, None)
-            .await
+        InspectedSource::inspect_with_recorded_tenants(
+            session, client, found, reads, activated, None,
+        )
+        .await
     }
 
     /// Inspects the source collection like [`InspectedSource::inspect`]. If `at_start` has the tenants that a resumed
@@ -97,7 +99,7 @@ impl SourceState {
         let mut tenants = Vec::new();
         let is_resumed = at_start.is_some();
         if found.definition.has_tenants()? {
-            lookup::check_sees_all_tenants(session, client, name, reads.tenants).await?;
+            lookup::check_api_key_sees_all_tenants(session, client, name, reads.tenants).await?;
             tenants = match at_start {
                 Some(tenants) => tenants,
                 None => session.server_handle(client).tenants(name).await?,
@@ -124,7 +126,7 @@ impl SourceState {
             active.retain(|tenant| ranges.iter().any(|range| range.touches(tenant)));
         }
 
-        let live = Handle::new(session, client, name, &found.definition);
+        let live = CollectionHandle::new(session, client, name, &found.definition);
         let chosen = Vec::from_iter(chosen);
         let presence = TenantStateTracker::new(
             &live,
@@ -155,7 +157,7 @@ impl SourceState {
             if filled.is_empty() { &active } else { &filled },
         )
         .await?;
-        Ok(SourceState {
+        Ok(InspectedSource {
             incarnation,
             tenants,
             chosen,
@@ -175,7 +177,7 @@ impl SourceState {
 
     /// True if no objects were counted but the job has inactive tenants to activate, so that all objects that it may
     /// find are in tenants that are not counted yet.
-    pub fn has_objects_only_in_inactive_tenants(&self) -> bool {
+    pub fn only_inactive_tenants_may_have_objects(&self) -> bool {
         self.count == 0 && !self.to_activate.is_empty()
     }
 
@@ -197,7 +199,7 @@ impl SourceState {
         }
         let source = self
             .live
-            .source(Fields::Properties, self.active_tenants().cloned());
+            .new_object_source(Fields::Properties, self.active_tenants().cloned());
         let source = source.counted(self.counts.iter().cloned());
         let policy = session.context().policy;
         let source = source.only(selection.clone());
@@ -208,8 +210,8 @@ impl SourceState {
 
     /// Builds the marks by which the job recognises its source collection from now on: the shard names, or witnesses
     /// that are read now if the shard names cannot identify it.
-    pub async fn collect_identity_marks(&self) -> Result<Marks> {
-        let mut marks = Marks::of_shards(self.incarnation.shards.clone());
+    pub async fn collect_identity_marks(&self) -> Result<IdentityMarks> {
+        let mut marks = IdentityMarks::of_shards(self.incarnation.shards.clone());
         if marks.need_witnesses() {
             marks.add_witnesses(witnesses_across_tenants(&self.live, &self.filled).await?);
         }
@@ -217,7 +219,7 @@ impl SourceState {
     }
 
     /// A hash of the names of the tenants that `--tenant` selects; empty without `--tenant`.
-    pub fn tenants_hash(&self) -> String {
+    pub fn hash_of_selected_tenant_names(&self) -> String {
         let names = self.selected.as_ref();
         let hash = |names: &BTreeSet<String>| tenants_hash(names.iter().map(String::as_str));
         names.map(hash).unwrap_or_default()
@@ -225,7 +227,7 @@ impl SourceState {
 
     /// The tenants that a backup lists in its archive, which are all or those that `--tenant` selects, and the number
     /// of the collection's other tenants.
-    pub fn archived_tenants(&self) -> (Vec<&TenantState>, u64) {
+    pub fn tenants_for_archive_and_count_of_others(&self) -> (Vec<&TenantState>, u64) {
         let is_selected = |state: &&TenantState| {
             let selected = self.selected.as_ref();
             selected.is_none_or(|names| names.contains(&state.name))
@@ -239,7 +241,7 @@ impl SourceState {
     /// must select the same tenants.
     pub fn record_tenant_selection(&self, state: &mut State) {
         if self.selected.is_some() {
-            SELECTED_TENANTS_HASH.set(state, &self.tenants_hash());
+            SELECTED_TENANTS_HASH.set(state, &self.hash_of_selected_tenant_names());
         }
     }
 
@@ -247,7 +249,7 @@ impl SourceState {
     /// in the archive's header.
     pub fn check_tenant_selection_unchanged(&self, state: &State) -> Result<()> {
         match SELECTED_TENANTS_HASH.of(state)? {
-            Some(then) if then != self.tenants_hash() => Err(Error::new(
+            Some(then) if then != self.hash_of_selected_tenant_names() => Err(Error::new(
                 Kind::Mismatch,
                 format!(
                     "--tenant selects other tenants of `{}` than at the start of job {}",
@@ -262,7 +264,7 @@ impl SourceState {
 
 /// Adds the aliases of a collection to the plan that the user sees, if it has any, or the reason why they cannot be
 /// listed. `fate` is the text that says what the job does with the aliases.
-pub(crate) async fn describe_aliases(
+pub(crate) async fn add_aliases_to_plan(
     session: &Session,
     client: &Client,
     name: &CollectionName,

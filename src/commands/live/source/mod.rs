@@ -7,7 +7,7 @@ mod choice;
 mod inspect;
 
 pub use choice::Inactive;
-pub(crate) use inspect::{SourceState, describe_aliases};
+pub(crate) use inspect::{InspectedSource, add_aliases_to_plan};
 
 use crate::job::Bounds;
 use crate::model::CollectionName;

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::commands::listing::pages::Pages;
-use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::Guard;
+use crate::commands::live::handle::{CollectionHandle, Fields};
+use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::presence::{TenantObstacle, TenantStateTracker};
 use crate::commands::live::tenants::window::TenantWindow;
@@ -82,7 +82,7 @@ impl CollectionBackedSource for CollectionSource {
 /// them afterwards.
 pub(crate) struct ActivatingSource<S = CollectionSource> {
     source: S,
-    live: Handle,
+    live: CollectionHandle,
     folder: Arc<JobFolder>,
     /// All tenants to read, sorted.
     tenants: Vec<Tenant>,
@@ -97,7 +97,7 @@ pub(crate) struct ActivatingSource<S = CollectionSource> {
     windows: tokio::sync::Mutex<HashMap<LaneId, TenantWindow>>,
     /// The guard that checks before each page that the collection was not replaced, and collects witnesses from the
     /// pages.
-    guard: Option<Arc<Guard>>,
+    guard: Option<Arc<IdentityGuard>>,
     /// True if the objects read in each activated tenant are compared with the server's count. False if the source
     /// reads only some objects of its tenants.
     is_counting: bool,
@@ -134,7 +134,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     /// Wraps `source`, which reads `tenants`, so that the tenants in `to_activate` are active while they are read.
     pub fn new(
         source: S,
-        live: &Handle,
+        live: &CollectionHandle,
         folder: &Arc<JobFolder>,
         tenants: &[Tenant],
         to_activate: &BTreeSet<Tenant>,
@@ -188,7 +188,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// Makes the source check with `guard`, before it reads, that the collection was not replaced by another of the
     /// same name.
-    pub fn with_identity_guard(self, guard: Option<Arc<Guard>>) -> Self {
+    pub fn with_identity_guard(self, guard: Option<Arc<IdentityGuard>>) -> Self {
         ActivatingSource { guard, ..self }
     }
 
@@ -435,7 +435,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         tenants: &[Tenant],
         last: Option<&Page>,
     ) -> Result<()> {
-        let Handle { client, name, .. } = &self.live;
+        let CollectionHandle { client, name, .. } = &self.live;
         let mut uncounted = 0;
         for (tenant, count) in tenants.iter().zip(client.counts_of(name, tenants).await?) {
             let in_last: u64 = last
@@ -478,11 +478,13 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         read: u64,
         count: u64,
     ) -> Result<bool> {
-        let Handle { client, name, .. } = &self.live;
+        let CollectionHandle { client, name, .. } = &self.live;
         if count == read || !client.checks_replicas(name) || !client.lists_each_node() {
             return Ok(count == read);
         }
-        let keys = self.live.source(Fields::KeysOverRest, [tenant.clone()]);
+        let keys = self
+            .live
+            .new_object_source(Fields::KeysOverRest, [tenant.clone()]);
         let listed = Box::pin(keys.count_by_listing(tenant)).await?;
         Ok(listed == Some(read) && !client.evidence(name).misses_a_node(read, count))
     }
@@ -508,7 +510,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         };
         let source = self
             .live
-            .source(Fields::KeysOverRest, [tenant.clone()])
+            .new_object_source(Fields::KeysOverRest, [tenant.clone()])
             .only(selection);
         let mut pages = Pages::of(
             &self.live.policy,

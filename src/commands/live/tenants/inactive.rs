@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::commands::live::identity::Guard;
+use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::change::{self, pair_tenant_names_with_status};
 use crate::commands::live::tenants::presence::visible_tenants;
@@ -33,7 +33,7 @@ pub(crate) struct InactiveTenants {
     client: Arc<Client>,
     pub name: CollectionName,
     /// The guard that checks the identity of the collection; `None` for a collection that the job only refers to.
-    guard: Option<Arc<Guard>>,
+    guard: Option<Arc<IdentityGuard>>,
     folder: Arc<JobFolder>,
     record: Mutex<CreatedTenantsRecord>,
     existing: Mutex<ExistingTenants>,
@@ -88,7 +88,7 @@ impl InactiveTenants {
         client: Arc<Client>,
         name: &CollectionName,
         folder: Arc<JobFolder>,
-        guard: Option<Arc<Guard>>,
+        guard: Option<Arc<IdentityGuard>>,
         own_writes: Option<OwnWritesFile>,
     ) -> Result<Arc<Self>> {
         Ok(Arc::new(InactiveTenants {
@@ -393,7 +393,7 @@ impl InactiveTenants {
     fn tenants_holding_identity_witnesses(&self) -> Vec<Tenant> {
         self.guard
             .iter()
-            .flat_map(|it| it.tenants_to_keep_active())
+            .flat_map(|it| it.witness_tenants_to_keep_active())
             .collect()
     }
 

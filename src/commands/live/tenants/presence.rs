@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::commands::live::handle::Handle;
+use crate::commands::live::handle::CollectionHandle;
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Tenant};
 use crate::sync::Mutex;
@@ -46,7 +46,7 @@ pub(crate) async fn deleted_tenants(
 /// Passes on the `outcome` of a request about one tenant, but returns `None` if the request has failed because the
 /// tenant is deleted.
 pub(crate) async fn none_if_tenant_deleted<T>(
-    live: &Handle,
+    live: &CollectionHandle,
     tenant: &Tenant,
     outcome: Result<T>,
 ) -> Result<Option<T>> {
@@ -116,7 +116,7 @@ pub(crate) enum TenantObstacle {
 /// Tracks whether each tenant that a job reads was last seen active, inactive or deleted. All lanes and stages of the
 /// job share one such value.
 pub(crate) struct TenantStateTracker {
-    pub live: Handle,
+    pub live: CollectionHandle,
     /// True if the job may activate a tenant that it finds deactivated.
     pub may_activate: bool,
     known: Mutex<KnownTenants>,
@@ -135,7 +135,7 @@ struct KnownTenants {
 impl TenantStateTracker {
     /// Starts to track `tenants`. All of them count as active, except those in `inactive`, which the job may activate.
     pub fn new(
-        live: &Handle,
+        live: &CollectionHandle,
         tenants: &[Tenant],
         inactive: &BTreeSet<Tenant>,
         may_activate: bool,
@@ -220,7 +220,7 @@ impl TenantStateTracker {
     /// Asks the server which tracked tenants were deactivated or deleted, and remembers that. Returns the tenants that
     /// the server lists as active, except those that already count as absent.
     pub async fn refresh_deactivations_and_deletions(&self) -> Result<Vec<Tenant>> {
-        let Handle { client, name, .. } = &self.live;
+        let CollectionHandle { client, name, .. } = &self.live;
         let mut unlisted = self.tenants();
         if unlisted.is_empty() {
             return Ok(Vec::new());

@@ -5,8 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::live::identity::{Marks, Same, identify_collection, is_at_job_address};
-use crate::commands::live::obligations::may_undo_changes;
+use crate::commands::live::identity::{
+    IdentityMarks, IsSameCollection, identify_collection, is_at_job_address,
+};
+use crate::commands::live::obligations::identity_allows_undoing_changes;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::record::CreatedTenantsRecord;
 use crate::commands::live::tenants::scope::TenantScope;
@@ -35,9 +37,11 @@ pub(crate) async fn restore_tenant_states(
 ) -> Result<()> {
     let policy = session.retry_policy_for_first_server_contact();
     for name in targets_with_tenant_changes(folder, state)? {
-        let marks = Marks::read(folder, state, &name)?;
+        let marks = IdentityMarks::read(folder, state, &name)?;
         let same = identify_collection(&policy, client, &name, &marks).await?;
-        if !may_undo_changes(session, (folder, state), (client, &name), &same).await? {
+        if !identity_allows_undoing_changes(session, (folder, state), (client, &name), &same)
+            .await?
+        {
             continue;
         }
         let end_pause = || Box::pin(paused::activate_paused_tenants(folder, client, &name));
@@ -69,14 +73,16 @@ pub(crate) async fn deactivate_borrowed_tenants(
     for (name, entry) in borrowed::read_borrowed_tenants_by_collection(folder)? {
         let name = CollectionName::parse(&name)?;
         let state = folder.state()?;
-        let mut marks = Marks::default();
+        let mut marks = IdentityMarks::default();
         if state.spec.identity.targets().any(|it| it == name.as_str()) {
-            marks = Marks::read(folder, &state, &name)?;
+            marks = IdentityMarks::read(folder, &state, &name)?;
             marks.definition = None;
         }
         // A collection that was re-created meanwhile has only new objects, and these keep their tenants active.
         let same = identify_collection(&policy, client, &name, &marks).await?;
-        if same.is_yes() || is_at_job_address(&state, client) && !matches!(same, Same::No(_)) {
+        if same.is_yes()
+            || is_at_job_address(&state, client) && !matches!(same, IsSameCollection::No(_))
+        {
             let tenants = Vec::from_iter(entry.active.into_keys());
             TenantScope::new(&policy, folder, client, &name)
                 .deactivate_tenants_activated_by_job(&tenants)

@@ -3,7 +3,7 @@
 //! Opening a window records and activates its tenants and checks their replicas, and closing it deactivates them.
 //! `activation` decides which tenants form a window.
 
-use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::quantizers;
 use crate::commands::live::tenants::temporary_activation;
 use crate::error::Result;
@@ -38,7 +38,7 @@ impl TenantWindow {
     /// checks their replicas and records whether their vector compression is trained.
     pub async fn activate_tenants_and_check_replicas(
         &mut self,
-        live: &Handle,
+        live: &CollectionHandle,
         folder: &JobFolder,
     ) -> Result<()> {
         if !self.is_active {
@@ -52,10 +52,10 @@ impl TenantWindow {
             self.is_active = true;
         }
         if !self.is_checked {
-            live.source(Fields::KeysOverRest, self.tenants.clone())
+            live.new_object_source(Fields::KeysOverRest, self.tenants.clone())
                 .check_replica()
                 .await?;
-            Box::pin(quantizers::record_activated_tenants(
+            Box::pin(quantizers::record_training_of_activated_tenants(
                 live,
                 folder,
                 &self.tenants,
@@ -67,7 +67,7 @@ impl TenantWindow {
     }
 
     /// Deactivates those tenants of the window that the job has activated.
-    pub async fn deactivate(&self, live: &Handle, folder: &JobFolder) -> Result<()> {
+    pub async fn deactivate(&self, live: &CollectionHandle, folder: &JobFolder) -> Result<()> {
         temporary_activation::undo_tenant_activations_of_job(
             folder,
             &live.client,

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::commands::live::identity::Marks;
+use crate::commands::live::identity::IdentityMarks;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::aliases::switch::AliasSwitch;
 use crate::commands::receiver::target::created_collection::CreatedCollection;
@@ -168,7 +168,7 @@ fn job_still_writes_objects_or_references(
     name: &CollectionName,
 ) -> Result<bool> {
     let job = folder.open_store()?.job;
-    let marks = Marks::read(folder, &folder.state()?, name)?;
+    let marks = IdentityMarks::read(folder, &folder.state()?, name)?;
     let references = marks
         .definition
         .map_or(Ok(Vec::new()), |it| it.references())?;

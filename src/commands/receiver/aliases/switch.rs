@@ -4,7 +4,7 @@
 //! the alias at a third collection in the meantime, the job refuses to move it. Applications see the switch as one
 //! step, and the old collection stays as it is.
 
-use crate::commands::live::permissions::{self, Step};
+use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::live::server::ServerHandle;
 use crate::commands::receiver::aliases::locked_out_roles::locked_out_roles_warning;
 use crate::commands::receiver::target::tenants::version_supports_aliases;
@@ -130,8 +130,11 @@ impl TargetPlan {
         let step = self
             .aliased
             .as_ref()
-            .map_or(Step::CreateAlias, |_| Step::SwitchAlias);
-        permissions::check_key_allows_steps(session, client, name.as_str(), &[Some(step)]).await?;
+            .map_or(StepNeedingPermission::CreateAlias, |_| {
+                StepNeedingPermission::SwitchAlias
+            });
+        permissions::check_api_key_has_permissions(session, client, name.as_str(), &[Some(step)])
+            .await?;
         if let Some(old) = &self.aliased {
             let cautions = locked_out_roles_warning(session, client, old, name).await?;
             self.cautions.extend(cautions);
@@ -216,7 +219,7 @@ impl Target<'_> {
         let Some(AliasSwitch { alias, .. }) = self.recorded_alias_switch()? else {
             return Ok(());
         };
-        self.guard.check().await?;
+        self.guard.require_same_collection().await?;
         self.record_that_job_points_alias_at_target(alias.as_str())?;
         let client = &self.client;
         let name = &self.name;

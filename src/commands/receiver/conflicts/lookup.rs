@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::tenants::presence::none_if_tenant_deleted;
 use crate::commands::receiver::conflicts::content_hashes::{
     ContentHasher, ContentMatch, Contents, HashedContent,
@@ -45,7 +45,7 @@ fn next_page_budget(expected: usize, read: usize) -> Budget {
 /// Reads the objects of a target collection by their keys, and hashes them and the source's objects so that both can be
 /// compared.
 pub(in crate::commands) struct TargetObjectReader {
-    live: Handle,
+    live: CollectionHandle,
     /// Knows the nudges of the job, which the comparison must ignore. `None` before the job has begun, when no object
     /// has a nudge.
     mender: Option<Arc<Mender>>,
@@ -66,7 +66,7 @@ impl TargetObjectReader {
     /// Creates a reader for the existing objects of the collection `live`. `ours` hashes the source's objects; the
     /// target's objects are hashed by the same rules, with the target's schema.
     pub fn new(
-        live: Handle,
+        live: CollectionHandle,
         ours: ContentHasher,
         with_vectors: bool,
         mender: Option<Arc<Mender>>,
@@ -213,7 +213,7 @@ impl TargetObjectReader {
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
             let ids = self
                 .live
-                .source(Fields::Keys, [of_tenant[0].tenant.clone()]);
+                .new_object_source(Fields::Keys, [of_tenant[0].tenant.clone()]);
             let most = (of_tenant.len() * MAX_DENSITY).max(MAX_PAGE.objects as usize);
             let read = async {
                 let expected = of_tenant.len() + of_tenant.len() / 16;
@@ -246,7 +246,11 @@ impl TargetObjectReader {
     /// Requests the target's objects with these keys by their ids. The keys must be sorted and of one tenant.
     async fn fetch_by_ids(&self, keys: &[Key]) -> Result<Vec<Page>> {
         let tenant = keys.first().map(|it| it.tenant.clone());
-        let page = self.live.source(self.fields, tenant).these(keys).await?;
+        let page = self
+            .live
+            .new_object_source(self.fields, tenant)
+            .these(keys)
+            .await?;
         Ok(vec![self.record_keys_found_in_target(keys, page)?])
     }
 
@@ -256,9 +260,13 @@ impl TargetObjectReader {
         let [first, ..] = keys else {
             return Ok(Vec::new());
         };
-        let objects = self.live.source(self.fields, [first.tenant.clone()]);
+        let objects = self
+            .live
+            .new_object_source(self.fields, [first.tenant.clone()]);
         let most = keys.len() * MAX_DENSITY + 100;
-        let ids = self.live.source(Fields::Keys, [first.tenant.clone()]);
+        let ids = self
+            .live
+            .new_object_source(Fields::Keys, [first.tenant.clone()]);
         let Some(listed) = self
             .fetch_key_range_unless_too_many(&ids, keys, keys.len() + keys.len() / 16, most)
             .await?

@@ -9,8 +9,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::between_passes::ChangedObjectsLookout;
-use crate::commands::live::handle::Handle;
-use crate::commands::live::identity::{Guard, Marks, check_address, identify_activating_tenants};
+use crate::commands::live::handle::CollectionHandle;
+use crate::commands::live::identity::{
+    IdentityGuard, IdentityMarks, check_server_address_unchanged,
+    identify_collection_activating_tenants,
+};
 use crate::commands::live::indexes::open_mender;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::scope::TenantScope;
@@ -95,23 +98,23 @@ pub(in crate::commands) async fn add_pending_references(
         }
         let client = server.new_client(Role::Target)?;
         let policy = session.retry_policy_for_first_server_contact();
-        check_address(session, &state, &client)?;
+        check_server_address_unchanged(session, &state, &client)?;
         ServerHandle::new(&policy, &client).meta().await?;
         let found = ServerHandle::new(&policy, &client).collection(&name);
         let Collection::Found(definition) = found.await? else {
             continue;
         };
         let mut failed = ours.len();
-        let marks = Marks::read(folder, &state, &name)?;
-        let same = identify_activating_tenants(&policy, &client, &name, &marks, folder);
+        let marks = IdentityMarks::read(folder, &state, &name)?;
+        let same = identify_collection_activating_tenants(&policy, &client, &name, &marks, folder);
         if same.await?.is_yes() {
-            let guard = Arc::new(Guard::new(
+            let guard = Arc::new(IdentityGuard::new(
                 client.clone(),
                 name.clone(),
                 folder.clone(),
                 &state,
             )?);
-            let live = Handle::new(session, &client, &name, &definition);
+            let live = CollectionHandle::new(session, &client, &name, &definition);
             failed = Box::pin(write_recorded_references(
                 &live,
                 folder,
@@ -142,9 +145,9 @@ pub(in crate::commands) async fn add_pending_references(
 /// Writes the recorded references in `ours` to the objects of the collection that have not changed since. Returns the
 /// number of objects that did not get all their references.
 async fn write_recorded_references(
-    live: &Handle,
+    live: &CollectionHandle,
     folder: &Arc<JobFolder>,
-    guard: Arc<Guard>,
+    guard: Arc<IdentityGuard>,
     ours: BTreeMap<Key, HashedContent>,
 ) -> Result<usize> {
     let client = &live.client;

@@ -147,7 +147,10 @@ impl Target<'_> {
     ) -> Result<MakeSearchableStage<'s>> {
         let policy = self.session.context().policy;
         let look = async || {
-            let (same, definition) = tokio::join!(self.guard.check(), self.fetch_current_schema());
+            let (same, definition) = tokio::join!(
+                self.guard.require_same_collection(),
+                self.fetch_current_schema()
+            );
             same.and(definition)
         };
         let definition = policy.run("check the collection", look).await?;
@@ -364,7 +367,9 @@ impl<'a> MakeSearchableStage<'a> {
                 return Ok(());
             }
             policy
-                .run("check the collection", || target.guard.check())
+                .run("check the collection", || {
+                    target.guard.require_same_collection()
+                })
                 .await?;
             if target.rules.merge || !target.is_created_by_job_and_not_handed_over()? {
                 // Objects that the job has found equal stay untouched.
@@ -405,7 +410,7 @@ impl<'a> MakeSearchableStage<'a> {
     /// True if the job has created the target collection, and nothing shows that applications use it.
     async fn is_target_unused_by_applications(&self) -> Result<bool> {
         let target = self.target;
-        let server = self.check.live.server();
+        let server = self.check.live.server_handle();
         Ok(self.writer.is_only_writer()
             && target.is_created_by_job_and_not_handed_over()?
             && !server.is_behind_alias(&target.name).await?)
@@ -500,7 +505,9 @@ impl<'a> MakeSearchableStage<'a> {
         let mut lost = found.absent;
         lost.retain(|_| !self.writer.copies_missing_objects_itself());
         policy
-            .run("check the collection", || target.guard.check())
+            .run("check the collection", || {
+                target.guard.require_same_collection()
+            })
             .await?;
         if !missed.is_empty() {
             let mut around = found.around;
@@ -573,12 +580,12 @@ impl<'a> MakeSearchableStage<'a> {
         let stuck = keys_of_misses(stuck);
         if target.guard.knows_any(&mut stuck.iter()) {
             let is_kept = |key: &Key| stuck.binary_search(key).is_err();
-            target
-                .guard
-                .update_marks(|marks| marks.witnesses.retain(|it| is_kept(&it.key)))?;
+            target.guard.change_and_save_identity_marks(|marks| {
+                marks.witnesses.retain(|it| is_kept(&it.key))
+            })?;
         }
         for key in &stuck {
-            let server = self.check.live.server();
+            let server = self.check.live.server_handle();
             match server.delete_everywhere(&target.name, key).await {
                 Err(error) if error.reaction() == Reaction::Forbidden => break,
                 deleted => deleted?,

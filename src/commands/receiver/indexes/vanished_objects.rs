@@ -74,7 +74,7 @@ impl Target<'_> {
     ) -> Result<()> {
         let ends = [ObjectId::NIL, ObjectId::MAX].map(|id| Key::of(id).in_tenant(tenant));
         let live = self.collection_handle(made);
-        let source = live.source(Fields::Keys, [tenant.clone()]);
+        let source = live.new_object_source(Fields::Keys, [tenant.clone()]);
         let mut wanted = written.around(&ends);
         let mut listed = Keys::of(&live.policy.apart(), &source);
         // The key that was last read from the listing: `None` before the first one, and `Some(None)` after the end.

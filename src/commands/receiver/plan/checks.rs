@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use crate::commands::live::lookup;
-use crate::commands::live::permissions::{self, Step};
+use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::live::tenants::presence::visible_tenants;
 use crate::commands::receiver::plan::curl_command::curl_put_command;
 use crate::commands::receiver::plan::missing_modules::find_missing_modules;
@@ -95,17 +95,25 @@ impl TargetPlan {
         let has_tenants = self.fitted.definition.has_tenants()?;
         if has_tenants {
             // With a key that cannot see all tenants, the job could not count what it has written.
-            lookup::check_sees_all_tenants(session, &self.client, &self.name, tenants).await?;
+            lookup::check_api_key_sees_all_tenants(session, &self.client, &self.name, tenants)
+                .await?;
         }
         let creates_expiry = !self.collection_exists()
             && self.fitted.definition.has_ttl()?
             && Capability::TimeToLivePermission.is_in(self.version.as_str());
         let steps = [
-            writes.then_some(Step::WriteObjects),
-            (writes && has_tenants && !self.collection_exists()).then_some(Step::CreateTenants),
-            (deletes || creates_expiry).then_some(Step::DeleteObjects),
+            writes.then_some(StepNeedingPermission::WriteObjects),
+            (writes && has_tenants && !self.collection_exists())
+                .then_some(StepNeedingPermission::CreateTenants),
+            (deletes || creates_expiry).then_some(StepNeedingPermission::DeleteObjects),
         ];
-        permissions::check_key_allows_steps(session, &self.client, self.name.as_str(), &steps).await
+        permissions::check_api_key_has_permissions(
+            session,
+            &self.client,
+            self.name.as_str(),
+            &steps,
+        )
+        .await
     }
 
     /// Adds a caution to the plan that names the inactive tenants of collection `name` that the job will activate for a
@@ -146,8 +154,9 @@ impl TargetPlan {
             text += "; a dry run cannot read them, so they are not in these numbers";
         }
         self.cautions.push(Caution::new("activation", text));
-        let steps = [Some(Step::ActivateTenants)];
-        permissions::check_key_allows_steps(session, &self.client, name.as_str(), &steps).await
+        let steps = [Some(StepNeedingPermission::ActivateTenants)];
+        permissions::check_api_key_has_permissions(session, &self.client, name.as_str(), &steps)
+            .await
     }
 }
 

@@ -38,7 +38,7 @@ impl TargetPlan {
         let wanted = &self.wanted;
         let fitted = &self.fitted;
         let rules = self.rules;
-        lookup::describe_definition(plan, &wanted.definition);
+        lookup::add_schema_summary_to_plan(plan, &wanted.definition);
         if !wanted.changes.is_empty() {
             let changes = wanted.changes.join("; ");
             plan.words("schema changed", &changes)

@@ -5,12 +5,13 @@
 //! one with the same name. The evidence for that comes from `commands::live::identity`.
 
 use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::handle::Handle;
+use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{
-    CollectionAge, IdentityDoubt, Marks, Proof, Resumption, Same, age_of_collection,
-    cannot_continue_error, decide_resumption, holds_only_unfinished_batches,
-    identify_activating_tenants, identify_collection, is_at_job_address,
-    is_vouched_for_at_job_address, record_move, unfinished_writers,
+    CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Proof, Resumption,
+    cannot_continue_error, decide_resumption, holds_only_unfinished_batches, identify_collection,
+    identify_collection_activating_tenants, is_at_job_address, moved_flag_vouches_at_same_address,
+    record_server_address_if_moved, search_collection_for_object_older_than_job,
+    unfinished_jobs_writing_to_collection,
 };
 use crate::commands::live::obligations;
 use crate::commands::receiver::schema::merge_compatibility::check_schemas_can_merge;
@@ -30,8 +31,12 @@ use crate::weaviate::Collection;
 
 impl TargetPlan {
     /// A handle for reading the existing target collection on its server. `found` is the schema that it has there.
-    pub fn handle_for_existing_collection(&self, session: &Session, found: &Definition) -> Handle {
-        Handle::new(session, &self.client, &self.name, found)
+    pub fn handle_for_existing_collection(
+        &self,
+        session: &Session,
+        found: &Definition,
+    ) -> CollectionHandle {
+        CollectionHandle::new(session, &self.client, &self.name, found)
     }
 
     /// Refuses the merge if the schema `found` of the existing collection is not compatible with the schema that the
@@ -110,7 +115,8 @@ impl TargetPlan {
         own: Option<&JobId>,
     ) -> Result<()> {
         let name = &self.name;
-        for state in unfinished_writers(session, &self.client, name, own).await? {
+        for state in unfinished_jobs_writing_to_collection(session, &self.client, name, own).await?
+        {
             let job = &state.job;
             let source = &state.spec.identity.source;
             if !self.was_collection_created_by_job(session, job)? {
@@ -144,7 +150,9 @@ impl TargetPlan {
         session: &Session,
         own: Option<&JobId>,
     ) -> Result<Option<State>> {
-        for state in unfinished_writers(session, &self.client, &self.name, own).await? {
+        for state in
+            unfinished_jobs_writing_to_collection(session, &self.client, &self.name, own).await?
+        {
             if self.was_collection_created_by_job(session, &state.job)? {
                 return Ok(Some(state));
             }
@@ -181,17 +189,25 @@ impl TargetPlan {
         let Some(earlier) = earlier.filter(|it| it.continues()) else {
             return Ok(false);
         };
-        let marks = Marks::read(&earlier.folder, &earlier.state, &self.name)?;
+        let marks = IdentityMarks::read(&earlier.folder, &earlier.state, &self.name)?;
         match self
             .decide_if_collection_is_still_the_same(session, &earlier.folder, &marks)
             .await?
         {
-            same if is_vouched_for_at_job_address(session, &earlier.state, &self.client, &same) => {
+            same if moved_flag_vouches_at_same_address(
+                session,
+                &earlier.state,
+                &self.client,
+                &same,
+            ) =>
+            {
                 Ok(true)
             }
-            Same::Unknown(_) => Ok(PLANNED.is_in(&earlier.state) || earlier.has_committed()?),
+            IsSameCollection::Unknown(_) => {
+                Ok(PLANNED.is_in(&earlier.state) || earlier.has_committed()?)
+            }
             // A different collection is refused later.
-            Same::Yes(_) | Same::No(_) => Ok(true),
+            IsSameCollection::Yes(_) | IsSameCollection::No(_) => Ok(true),
         }
     }
 
@@ -202,16 +218,18 @@ impl TargetPlan {
         &self,
         session: &Session,
         folder: &JobFolder,
-        marks: &Marks,
-    ) -> Result<Same> {
+        marks: &IdentityMarks,
+    ) -> Result<IsSameCollection> {
         let policy = session.context().policy;
         let client = &self.client;
         let name = &self.name;
         if !self.rules.merge || session.is_dry_run {
             return identify_collection(&policy, client, name, marks).await;
         }
-        let same = identify_activating_tenants(&policy, client, name, marks, folder).await?;
-        let (Same::Unknown(doubt), Collection::Found(found)) = (&same, &self.current_collection)
+        let same =
+            identify_collection_activating_tenants(&policy, client, name, marks, folder).await?;
+        let (IsSameCollection::Unknown(doubt), Collection::Found(found)) =
+            (&same, &self.current_collection)
         else {
             return Ok(same);
         };
@@ -223,13 +241,17 @@ impl TargetPlan {
         let was_empty = matches!(doubt, IdentityDoubt::NoMarks(_))
             && is_at_job_address(&folder.state()?, client);
         let live = self.handle_for_existing_collection(session, found);
-        let read_age = || Box::pin(age_of_collection(client, name, folder, true));
+        let read_age = || {
+            Box::pin(search_collection_for_object_older_than_job(
+                client, name, folder, true,
+            ))
+        };
         let is_same = match policy.run("check the collection", read_age).await? {
             CollectionAge::OlderThanJob => true,
             CollectionAge::Empty => was_empty,
             CollectionAge::Unknown => {
                 was_empty
-                    && marks.has_any_evidence()
+                    && marks.has_shards_witnesses_or_schema()
                     && holds_only_unfinished_batches(&live, folder, self.member).await?
             }
         };
@@ -238,7 +260,11 @@ impl TargetPlan {
             marks.witnesses.clear();
             marks.save(folder)?;
         }
-        Ok(if is_same { Same::Yes(Proof::Age) } else { same })
+        Ok(if is_same {
+            IsSameCollection::Yes(Proof::Age)
+        } else {
+            same
+        })
     }
 
     /// Decides whether the `earlier`, unfinished job can continue with the collection that now has the target's name,
@@ -256,17 +282,19 @@ impl TargetPlan {
         let client = &*self.client;
         let name = &self.name;
         let (folder, state) = earlier.job();
-        let mut marks = Marks::read(folder, state, name)?;
+        let mut marks = IdentityMarks::read(folder, state, name)?;
         let found = match &self.current_collection {
             Collection::Found(found) => found,
             // The job has not created the collection yet.
-            Collection::Missing if !marks.has_any_evidence() => return Ok(Fate::Continues),
+            Collection::Missing if !marks.has_shards_witnesses_or_schema() => {
+                return Ok(Fate::Continues);
+            }
             Collection::Missing => {
                 let why = format!(
                     "collection `{name}` no longer exists at {}",
                     client.address()
                 );
-                decide_resumption(session, (state, client), &Same::No(why), true)?;
+                decide_resumption(session, (state, client), &IsSameCollection::No(why), true)?;
                 return Ok(Fate::Continues);
             }
             Collection::Alias(_) => {
@@ -289,13 +317,15 @@ impl TargetPlan {
 
         let has_committed = match &same {
             // A share (one task of a partitioned job) begins without witnesses.
-            Same::Unknown(IdentityDoubt::NoMarks(_)) if PLANNED.is_in(state) => false,
+            IsSameCollection::Unknown(IdentityDoubt::NoMarks(_)) if PLANNED.is_in(state) => false,
 
             // The job whose rejects are sent again has written to the collection.
-            Same::Unknown(_) if self.rules.retried_since.is_some() => true,
+            IsSameCollection::Unknown(_) if self.rules.retried_since.is_some() => true,
             // A merge is planned again as a whole.
-            Same::Unknown(_) if self.rules.merge => earlier.has_committed()?,
-            Same::Unknown(_) => folder.open_store()?.job.tally_of(self.member).batches > 0,
+            IsSameCollection::Unknown(_) if self.rules.merge => earlier.has_committed()?,
+            IsSameCollection::Unknown(_) => {
+                folder.open_store()?.job.tally_of(self.member).batches > 0
+            }
             _ => true,
         };
         let of_others = || {
@@ -314,14 +344,14 @@ impl TargetPlan {
             return marks.save(folder).map(|()| Fate::Continues);
         }
         // A restart would have to delete the collection, which is not the job's.
-        if let (Same::No(why), true) = (&same, is_claimed) {
+        if let (IsSameCollection::No(why), true) = (&same, is_claimed) {
             return Err(
                 cannot_continue_error(state, why).with_hint(hint_for_replaced_collection(state))
             );
         }
         match decide_resumption(session, (state, client), &same, has_committed)? {
             Resumption::AsItIs => {
-                record_move(session, folder, state, client, name, &same).await?;
+                record_server_address_if_moved(session, folder, state, client, name, &same).await?;
                 Ok(Fate::Continues)
             }
             Resumption::PlanAgain if self.rules.merge => {
@@ -351,7 +381,7 @@ impl TargetPlan {
                 // An attempt that was killed while it repeated its first batch has left witnesses that are out of date.
                 marks.witnesses.clear();
                 marks.save(folder)?;
-                record_move(session, folder, state, client, name, &same).await?;
+                record_server_address_if_moved(session, folder, state, client, name, &same).await?;
                 Ok(Fate::Continues)
             }
         }

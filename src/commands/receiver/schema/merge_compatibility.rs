@@ -300,15 +300,16 @@ impl Target<'_> {
         &self,
         additions: &MissingProperties,
     ) -> Result<Definition> {
-        self.guard.check().await?;
+        self.guard.require_same_collection().await?;
         // After a crash the collection may have any subset of the new properties, so its schema cannot identify it.
-        self.guard.update_marks(|marks| marks.definition = None)?;
+        self.guard
+            .change_and_save_identity_marks(|marks| marks.definition = None)?;
         for body in &additions.bodies {
             self.client.add_property(&self.name, body).await?;
         }
         let made = self.fetch_current_schema().await?;
         self.guard
-            .update_marks(|marks| marks.definition = Some(made.clone()))?;
+            .change_and_save_identity_marks(|marks| marks.definition = Some(made.clone()))?;
         Ok(made)
     }
 

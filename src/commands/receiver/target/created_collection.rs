@@ -7,10 +7,10 @@
 
 use std::sync::Arc;
 
-use crate::commands::live::handle::Handle;
+use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{
-    IdentityDoubt, Marks, Same, cannot_continue_error, holds_only_unfinished_batches,
-    identify_activating_tenants, identify_collection,
+    IdentityDoubt, IdentityMarks, IsSameCollection, cannot_continue_error,
+    holds_only_unfinished_batches, identify_collection, identify_collection_activating_tenants,
 };
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::session::Session;
@@ -27,7 +27,7 @@ const MAY_HOLD_OTHERS: &str = "it may hold objects that do not belong to the job
 pub(in crate::commands) struct CreatedCollection {
     pub name: CollectionName,
     /// What the job has recorded in order to recognise the collection.
-    pub marks: Marks,
+    pub marks: IdentityMarks,
 }
 
 /// Whether the collection that now has the name of a job's target is the one that the job created.
@@ -72,7 +72,7 @@ impl CreatedCollection {
             };
             let name = CollectionName::parse(&name)?;
             if all.iter().all(|known| known.name != name) {
-                let marks = Marks::read(folder, state, &name)?;
+                let marks = IdentityMarks::read(folder, state, &name)?;
                 all.push(CreatedCollection { name, marks });
             }
         }
@@ -94,13 +94,15 @@ impl CreatedCollection {
         match check_collection_is_still_job_target(session, client, &self.name, &self.marks, folder)
             .await?
         {
-            Same::Yes(_) => return Ok(Ownership::Ours(found)),
-            Same::No(why) => return Ok(Ownership::NotIdentified(why)),
+            IsSameCollection::Yes(_) => return Ok(Ownership::Ours(found)),
+            IsSameCollection::No(why) => return Ok(Ownership::NotIdentified(why)),
             // The job wrote objects that could be checked; if they are missing, this is probably another collection.
-            Same::Unknown(doubt @ (IdentityDoubt::NotFound(..) | IdentityDoubt::Inactive(_))) => {
+            IsSameCollection::Unknown(
+                doubt @ (IdentityDoubt::NotFound(..) | IdentityDoubt::Inactive(_)),
+            ) => {
                 return Ok(Ownership::NotIdentified(doubt.to_string()));
             }
-            Same::Unknown(_) => {}
+            IsSameCollection::Unknown(_) => {}
         };
         // Nothing identifies the collection yet, so the job has committed no object. Objects in it may be anybody's,
         // whatever the user vouches for.
@@ -130,7 +132,7 @@ impl CreatedCollection {
         found: &Definition,
     ) -> Result<bool> {
         let identity = folder.state()?.spec.identity;
-        let live = Handle::new(session, client, &self.name, found);
+        let live = CollectionHandle::new(session, client, &self.name, found);
         let Some((member, _)) = (0..)
             .zip(identity.targets())
             .find(|it| it.1 == self.name.as_str())
@@ -167,12 +169,12 @@ pub(in crate::commands::receiver) async fn check_collection_is_still_job_target(
     session: &Session,
     client: &Client,
     name: &CollectionName,
-    marks: &Marks,
+    marks: &IdentityMarks,
     folder: &JobFolder,
-) -> Result<Same> {
+) -> Result<IsSameCollection> {
     let policy = session.context().policy;
     if marks.left.is_some() && !session.is_dry_run {
-        return Box::pin(identify_activating_tenants(
+        return Box::pin(identify_collection_activating_tenants(
             &policy, client, name, marks, folder,
         ))
         .await;

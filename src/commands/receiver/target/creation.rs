@@ -10,9 +10,10 @@ use std::sync::atomic::Ordering;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{
-    Same, first_witnesses, identify_existing_collection, replicas, witnesses_across_tenants,
+    IsSameCollection, identify_existing_collection, read_first_objects_as_witnesses, replicas,
+    witnesses_across_tenants,
 };
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, undo};
 use crate::commands::live::{lookup, obligations};
@@ -110,7 +111,7 @@ impl Target<'_> {
                 .save_obligation(&Obligation::CreatedCollection {
                     url: self.client.address().to_owned(),
                     name: self.name.to_string(),
-                    shards: self.guard.marks().shards,
+                    shards: self.guard.current_identity_marks().shards,
                 })?;
         }
         // Only a merge counts existing objects: those in the job's own collection come from an earlier attempt.
@@ -159,8 +160,8 @@ impl Target<'_> {
     }
 
     /// A handle for reading the target collection on its server. `made` is the schema that the collection has there.
-    pub fn collection_handle(&self, made: &Definition) -> Handle {
-        Handle::new(self.session, &self.client, &self.name, made)
+    pub fn collection_handle(&self, made: &Definition) -> CollectionHandle {
+        CollectionHandle::new(self.session, &self.client, &self.name, made)
     }
 
     /// Records what identifies the target collection while this job writes to it: its shard names, its schema and, for
@@ -173,7 +174,7 @@ impl Target<'_> {
     ) -> Result<()> {
         let live = self.collection_handle(made);
         let rules = self.rules;
-        let mut marks = self.guard.marks();
+        let mut marks = self.guard.current_identity_marks();
         marks.shards = Incarnation::of(&self.client, &self.name, made)
             .await?
             .shards;
@@ -189,8 +190,10 @@ impl Target<'_> {
         let erases = rules.on_conflict == ConflictPolicy::Overwrite && !is_replace;
         marks.may_gain_properties = rules.merge && (!erases || rules.force_schema);
         if rules.merge && marks.need_witnesses() && marks.witnesses.is_empty() {
-            let source = live.source(Fields::Keys, live.active_tenants().await?);
-            marks.add_witnesses(first_witnesses(&live.policy.apart(), &source).await?);
+            let source = live.new_object_source(Fields::Keys, live.active_tenants().await?);
+            marks.add_witnesses(
+                read_first_objects_as_witnesses(&live.policy.apart(), &source).await?,
+            );
         }
         if marks.witnesses.is_empty() && !borrowed.is_empty() {
             let first = Vec::from_iter(borrowed.into_iter().take(TENANTS_PER_WINDOW));
@@ -199,7 +202,8 @@ impl Target<'_> {
                     .await?,
             );
         }
-        self.guard.update_marks(|known| *known = marks)?;
+        self.guard
+            .change_and_save_identity_marks(|known| *known = marks)?;
         self.guard.mark_as_just_checked()
     }
 
@@ -208,12 +212,17 @@ impl Target<'_> {
     /// merge and has lost its journal also accepts a collection with objects. The journal's progress is no evidence,
     /// because an older copy of the journal may have been restored.
     pub(super) async fn was_created_by_this_job(&self, found: &Definition) -> Result<bool> {
-        match identify_existing_collection(&self.client, &self.name, found, &self.guard.marks())
-            .await?
+        match identify_existing_collection(
+            &self.client,
+            &self.name,
+            found,
+            &self.guard.current_identity_marks(),
+        )
+        .await?
         {
-            Same::Yes(_) => Ok(true),
-            Same::No(_) => Ok(false),
-            Same::Unknown(_) => Ok(self.is_created_by_job_and_not_handed_over()?
+            IsSameCollection::Yes(_) => Ok(true),
+            IsSameCollection::No(_) => Ok(false),
+            IsSameCollection::Unknown(_) => Ok(self.is_created_by_job_and_not_handed_over()?
                 && has_only_active_tenants(&self.client, &self.name, found).await?
                 // A job that has lost its journal has compared the objects with its source before it continued.
                 && (!self.rules.merge && JOURNAL_LOST.is_in(&self.folder.state()?)
@@ -284,13 +293,13 @@ impl Target<'_> {
                 &self.client,
                 &self.name,
                 &found,
-                &self.guard.marks(),
+                &self.guard.current_identity_marks(),
             )
             .await?
             {
-                Same::Yes(_) => true,
-                Same::No(_) => false,
-                Same::Unknown(_) => {
+                IsSameCollection::Yes(_) => true,
+                IsSameCollection::No(_) => false,
+                IsSameCollection::Unknown(_) => {
                     is_maker
                         && of_archive
                         && has_only_active_tenants(&self.client, &self.name, &found).await?
@@ -328,7 +337,8 @@ impl Target<'_> {
         }
         self.delete_own_empty_collection(refused).await?;
         if self.rules.merge {
-            obligations::undo_changes_if_same(self.session, folder, client, &self.guard).await?;
+            obligations::check_identity_and_undo_changes(self.session, folder, client, &self.guard)
+                .await?;
             undo::restore_tenant_states(self.session, client, folder, &state).await?;
         }
         let there = self

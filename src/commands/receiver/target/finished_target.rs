@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::commands::live::identity::{
-    FinishedContents, Marks, Same, identify_collection, is_at_job_address,
+    FinishedContents, IdentityMarks, IsSameCollection, identify_collection, is_at_job_address,
 };
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::receiver::aliases::switch::AliasSwitch;
@@ -27,7 +27,7 @@ impl Target<'_> {
     /// them so that a repeated command can tell whether the target has changed.
     pub async fn record_final_counts(&self) -> Result<Vec<(Tenant, u64)>> {
         let counts = self.object_counts_by_tenant(&self.definition).await?;
-        self.guard.update_marks(|marks| {
+        self.guard.change_and_save_identity_marks(|marks| {
             let tenants = Vec::new();
             let counts = counts.clone();
             marks.left = Some(FinishedContents { tenants, counts });
@@ -39,11 +39,11 @@ impl Target<'_> {
     /// run again, can recognise the collection.
     pub async fn record_final_schema_and_tenants(&self) -> Result<()> {
         // After the final count, a job changes only tenants and their settings.
-        if let Marks {
+        if let IdentityMarks {
             definition: Some(known),
             left: Some(_),
             ..
-        } = self.guard.marks()
+        } = self.guard.current_identity_marks()
             && !known.has_tenants()?
         {
             return Ok(());
@@ -55,7 +55,7 @@ impl Target<'_> {
             true => self.client.tenants(&self.name).await?,
             false => Vec::new(),
         };
-        self.guard.update_marks(|marks| {
+        self.guard.change_and_save_identity_marks(|marks| {
             marks.definition = Some(definition);
             let counts = marks.left.take().map(|left| left.counts);
             let counts = counts.unwrap_or_default();
@@ -76,20 +76,20 @@ impl TargetPlan {
     ) -> Result<Option<String>> {
         let client = &self.client;
         let name = &self.name;
-        let key = Marks::storage_key(&state.spec.identity, name);
+        let key = IdentityMarks::storage_key_in_job_folder(&state.spec.identity, name);
         let Some(text) = session.state.identity_of(&state.job, key.as_deref())? else {
             let why = "the job was run by an earlier release and cannot identify it";
             return Ok(Some(why.to_owned()));
         };
-        let mut marks = Marks::parse(&text)?;
+        let mut marks = IdentityMarks::parse(&text)?;
         marks.may_gain_properties |= may_grow;
         match identify_collection(&session.context().policy, client, name, &marks).await? {
-            Same::Yes(_) => {}
-            Same::No(why) => return Ok(Some(why)),
-            Same::Unknown(doubt) if session.is_moved => {
+            IsSameCollection::Yes(_) => {}
+            IsSameCollection::No(why) => return Ok(Some(why)),
+            IsSameCollection::Unknown(doubt) if session.is_moved => {
                 session.warn(&format!("{doubt}; continuing because of --moved"));
             }
-            Same::Unknown(doubt) => return Ok(Some(doubt.to_string())),
+            IsSameCollection::Unknown(doubt) => return Ok(Some(doubt.to_string())),
         }
         let Some(left) = marks.left else {
             return Ok(Some("the job has no record of the counts".to_owned()));

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::commands::live::handle::Handle;
-use crate::commands::live::identity::{Marks, identify_collection};
+use crate::commands::live::handle::CollectionHandle;
+use crate::commands::live::identity::{IdentityMarks, identify_collection};
 use crate::commands::live::indexes::read_writes_with_unknown_outcome;
 use crate::commands::live::indexes::{IndexCheck, open_mender};
 use crate::commands::live::server::ServerHandle;
@@ -89,7 +89,7 @@ async fn reindex_interrupted_batches(
                  adds them, or names them if it has --on-conflict skip or newer"
             ));
         }
-        let marks = Marks::read(folder, &state, &name)?;
+        let marks = IdentityMarks::read(folder, &state, &name)?;
         if keys.is_empty()
             || !identify_collection(&policy, &client, &name, &marks)
                 .await?
@@ -97,7 +97,7 @@ async fn reindex_interrupted_batches(
         {
             continue;
         }
-        let live = Handle::new(session, &client, &name, &definition);
+        let live = CollectionHandle::new(session, &client, &name, &definition);
         let active = BTreeSet::from_iter(live.active_tenants().await?);
         let keys = Vec::from_iter(keys.into_iter().filter(|it| active.contains(&it.tenant)));
         let mender = open_mender(&client, folder, &definition)?;

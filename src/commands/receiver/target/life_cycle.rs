@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::identity::{Guard, Marks, check_address};
+use crate::commands::live::identity::{
+    IdentityGuard, IdentityMarks, check_server_address_unchanged,
+};
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::live::tenants::undo;
 use crate::commands::live::tenants::writes::OwnWritesFile;
@@ -129,7 +131,13 @@ pub(in crate::commands) async fn delete_targets_on_restart_and_check_writable(
         let has_bare =
             delete_created_collections(session, client, &all, (folder, state), true).await?;
         let created = Vec::from_iter(all.iter().map(|it| &it.name));
-        obligations::undo_all_changes_except(session, (folder, state), client, &created).await?;
+        obligations::undo_cancelled_job_except_in_collections(
+            session,
+            (folder, state),
+            client,
+            &created,
+        )
+        .await?;
         if has_bare {
             return Ok(owed);
         }
@@ -165,9 +173,9 @@ pub(in crate::commands) async fn are_all_written_targets_gone(
         ) {
             return Ok(false);
         }
-        let key = Marks::storage_key(identity, &name);
+        let key = IdentityMarks::storage_key_in_job_folder(identity, &name);
         if let Some(text) = session.state.identity_of(&job.job, key.as_deref())? {
-            has_written |= Marks::parse(&text)?.has_any_evidence();
+            has_written |= IdentityMarks::parse(&text)?.has_shards_witnesses_or_schema();
         }
     }
     Ok(has_written)
@@ -232,7 +240,8 @@ impl<'a> Target<'a> {
         let client = &plan.client;
         let name = &plan.name;
         let folder = &claimed.folder;
-        let guard = Guard::new(client.clone(), name.clone(), folder.clone(), &claimed.state)?;
+        let guard =
+            IdentityGuard::new(client.clone(), name.clone(), folder.clone(), &claimed.state)?;
         let guard = Arc::new(guard);
         let definition = plan.fitted.definition.clone();
         let mut own = None;
@@ -289,7 +298,7 @@ pub(in crate::commands) async fn check_cancel_is_safe(
 ) -> Result<Arc<Client>> {
     let client = server.new_client(Role::Target)?;
     let state = &folder.state()?;
-    check_address(session, state, &client)?;
+    check_server_address_unchanged(session, state, &client)?;
     if remove_target {
         lookup::connect_and_check_version(session, &client).await?;
         refuse_if_used_through_alias(session, &client, (folder, state), JobAction::RemoveTarget)
@@ -333,10 +342,17 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         }
         // A collection that was never created, or was just deleted, has no settings to restore.
         let is_gone = |it: &&CreatedCollection| {
-            remove_target || missing.contains(&it.name) && !it.marks.has_any_evidence()
+            remove_target
+                || missing.contains(&it.name) && !it.marks.has_shards_witnesses_or_schema()
         };
         let gone = Vec::from_iter(all.iter().filter(is_gone).map(|it| &it.name));
-        obligations::undo_all_changes_except(session, (&folder, state), client, &gone).await?;
+        obligations::undo_cancelled_job_except_in_collections(
+            session,
+            (&folder, state),
+            client,
+            &gone,
+        )
+        .await?;
         // Tenants are deactivated last, because only active tenants identify a collection.
         undo::restore_tenant_states(session, client, &folder, state).await?;
     }

@@ -187,7 +187,13 @@ impl Target<'_> {
         }
         self.inactive.create_missing_tenants().await?;
         change::set_tenant_states(&self.client, &self.name, &others).await?;
-        obligations::undo_changes(self.session, &self.folder, &self.client, &self.name).await
+        obligations::undo_changes_without_identity_check(
+            self.session,
+            &self.folder,
+            &self.client,
+            &self.name,
+        )
+        .await
     }
 
     /// Hands the target collection over to the user, so that a restart no longer deletes it. Its final schema and

@@ -21,9 +21,11 @@ use crate::commands::driver::{Driver, NewJob, Operation};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::listing::key_merge::KeyStream as _;
 use crate::commands::listing::keys::Keys;
-use crate::commands::live::identity::{Marks, Same, Witness, check_address, identify_collection};
+use crate::commands::live::identity::{
+    IdentityMarks, IsSameCollection, Witness, check_server_address_unchanged, identify_collection,
+};
 use crate::commands::live::lookup;
-use crate::commands::live::permissions::{self, Step};
+use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::receiver::{
     Reshape, join_collection_names_for_display, non_vectorizer_modules,
     patch_removing_module_settings,
@@ -168,7 +170,7 @@ pub(in crate::commands) async fn cancel(
 ) -> Result<()> {
     if !folder.obligations()?.is_empty() {
         let client = server.new_client(Role::Target)?;
-        check_address(session, &folder.state()?, &client)?;
+        check_server_address_unchanged(session, &folder.state()?, &client)?;
         scratch::remove(session, &client, &folder).await?;
     }
     restore::cancel(session, server, folder, archives, false).await
@@ -208,8 +210,11 @@ impl DrillOperation<'_> {
                     .with_kept("nothing was changed")
                     .with_hint(format!("back up `{target}`, or pass --skip-references")));
             }
-            let steps = [Some(Step::DeleteCollection), Some(Step::ListShards)];
-            permissions::check_key_allows_steps(
+            let steps = [
+                Some(StepNeedingPermission::DeleteCollection),
+                Some(StepNeedingPermission::ListShards),
+            ];
+            permissions::check_api_key_has_permissions(
                 session,
                 client,
                 planned.target.name.as_str(),
@@ -383,7 +388,7 @@ async fn is_own_cluster(session: &Session, planned: &ArchivePlan) -> Result<bool
         return Ok(true);
     }
     let policy = session.context().policy;
-    let mut marks = Marks::of_shards(header.options.shards());
+    let mut marks = IdentityMarks::of_shards(header.options.shards());
     if marks.need_witnesses() {
         let source = planned.archive.source();
         let mut keys = Keys::of(&policy, &source);
@@ -398,6 +403,6 @@ async fn is_own_cluster(session: &Session, planned: &ArchivePlan) -> Result<bool
     match identify_collection(&policy, client, &header.collection, &marks).await {
         // The key of a drill may be limited to the scratch collections.
         Err(error) if error.kind() == Kind::Unauthorised => Ok(false),
-        same => Ok(matches!(same?, Same::Yes(_))),
+        same => Ok(matches!(same?, IsSameCollection::Yes(_))),
     }
 }

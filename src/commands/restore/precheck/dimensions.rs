@@ -10,7 +10,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use crate::archive::{Archive, Selection, dimensions};
 use crate::commands::listing::pages::Pages;
-use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::restore::precheck::affected_objects::Affected;
 use crate::error::Result;
 use crate::job::{Bounds, Lane};
@@ -149,7 +149,7 @@ pub(super) async fn misfits(
 
 /// The readable part of a collection to merge into.
 pub(in crate::commands::restore) struct There {
-    pub live: Handle,
+    pub live: CollectionHandle,
     /// The active tenants.
     pub tenants: Vec<Tenant>,
 }
@@ -180,7 +180,7 @@ impl There {
 
         names: usize,
     ) -> Result<(Tenant, BTreeMap<String, usize>)> {
-        let source = self.live.source(Fields::All, [tenant.clone()]);
+        let source = self.live.new_object_source(Fields::All, [tenant.clone()]);
         let doing = "read existing vectors";
         let mut pages = Pages::of(policy, doing, &source, vec![Bounds::ALL_KEYS], LOOK);
         let (mut seen, mut objects) = (Seen::default(), 0);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::archive::{Archive, Selection};
 use crate::commands::inventory::SAME_SERVER;
 use crate::commands::inventory::points::archive_words;
-use crate::commands::live::handle::Handle;
+use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{incompatible_error, warning_that_blob_hashes_stay_empty};
 use crate::commands::restore::RestoreOptions;
@@ -126,7 +126,7 @@ impl Precheck<'_> {
             let unindexed = dimensions::unindexed(self.definition)?;
             return Ok(contents.lengths.wanted(&Known::new(), &unindexed));
         };
-        let live = Handle::new(self.session, self.client, self.name, &definition);
+        let live = CollectionHandle::new(self.session, self.client, self.name, &definition);
         let tenants = live.active_tenants().await?;
         if let Some(tenant) = tenants.first() {
             lookup::check_grpc_is_same_server(self.session, self.client, self.name, tenant).await?;

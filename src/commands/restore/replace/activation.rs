@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use crate::commands::driver::{NewJob, take_job_folder_out_of_arc};
 use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::handle::Handle;
-use crate::commands::live::identity::{Guard, Marks, witnesses_across_tenants};
+use crate::commands::live::handle::CollectionHandle;
+use crate::commands::live::identity::{IdentityGuard, IdentityMarks, witnesses_across_tenants};
 use crate::commands::live::obligations;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::scope::TenantScope;
@@ -25,17 +25,17 @@ const PROVISIONAL: Flag = Flag::named("provisional");
 
 /// The inactive tenants of one comparison.
 pub(super) struct Activation<'a> {
-    live: &'a Handle,
+    live: &'a CollectionHandle,
     tenants: &'a [Tenant],
     folder: Arc<JobFolder>,
     /// `None` in the folder of an earlier job, which keeps its own.
-    marks: Option<Marks>,
+    marks: Option<IdentityMarks>,
 }
 
 impl<'a> Activation<'a> {
     /// Changes nothing on the server.
     pub async fn prepare(
-        live: &'a Handle,
+        live: &'a CollectionHandle,
         tenants: &'a [Tenant],
         active: &[Tenant],
         earlier: Option<&Earlier>,
@@ -44,8 +44,8 @@ impl<'a> Activation<'a> {
         let (folder, marks) = if let Some(earlier) = earlier {
             (earlier.folder.clone(), None)
         } else {
-            let mut marks = Marks::of_shards(Vec::new());
-            marks.of = Marks::storage_key(&job, &live.name);
+            let mut marks = IdentityMarks::of_shards(Vec::new());
+            marks.of = IdentityMarks::storage_key_in_job_folder(&job, &live.name);
             marks.add_witnesses(witnesses_across_tenants(live, active).await?);
             let note = |state: &mut State| {
                 PROVISIONAL.set(state);
@@ -111,9 +111,9 @@ pub(in crate::commands::restore) async fn put_back(
     }
     earlier.fate = Fate::Replaced(None);
     let folder = &earlier.folder;
-    for name in obligations::changed_collections(&folder.obligations()?)? {
-        let guard = Guard::new(client.clone(), name, folder.clone(), &earlier.state)?;
-        obligations::undo_changes_if_same(session, folder, client, &guard).await?;
+    for name in obligations::collections_with_changes_to_undo(&folder.obligations()?)? {
+        let guard = IdentityGuard::new(client.clone(), name, folder.clone(), &earlier.state)?;
+        obligations::check_identity_and_undo_changes(session, folder, client, &guard).await?;
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::pages::Pages;
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{LastDeletion, MAX_FIRST_WITNESSES, Witness};
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::presence::none_if_tenant_deleted;
@@ -43,7 +43,7 @@ pub(in crate::commands::restore) async fn delete_surplus(
     let doing = "delete the objects that the archive lacks";
     if let Some((first, _)) = &next {
         target.session.reporter.event(&Event::Stage { doing });
-        target.guard.check().await?;
+        target.guard.require_same_collection().await?;
         let tenant = [first.tenant.clone()];
         target
             .with_tenants_active(&tenant, target.confirm_grpc_reaches_same_server())
@@ -71,7 +71,7 @@ pub(in crate::commands::restore) async fn delete_surplus(
 
 struct Deletion<'a> {
     target: &'a Target<'a>,
-    live: Handle,
+    live: CollectionHandle,
     done: Deleted,
 }
 
@@ -79,7 +79,7 @@ impl Deletion<'_> {
     /// Makes sure that the collection can be identified without the surplus.
     async fn keep_identity(&self, surplus: &Versions) -> Result<()> {
         let (guard, live) = (&self.target.guard, &self.live);
-        if !guard.marks().need_witnesses() {
+        if !guard.current_identity_marks().need_witnesses() {
             return Ok(());
         }
         let (mut tenants, mut readable) = (Vec::new(), vec![Tenant::NONE]);
@@ -87,7 +87,7 @@ impl Deletion<'_> {
             tenants = live.client.tenants(&live.name).await?;
             readable = active_tenants_among(&tenants);
         }
-        let source = live.source(Fields::Keys, readable);
+        let source = live.new_object_source(Fields::Keys, readable);
         let (mut keys, mut doomed) = (
             Keys::of(&live.policy.apart(), &source),
             surplus.between(None, None),
@@ -100,7 +100,7 @@ impl Deletion<'_> {
                 staying.push(Witness { key, created });
             }
         }
-        guard.update_marks(|marks| {
+        guard.change_and_save_identity_marks(|marks| {
             marks.last_deletion = staying.is_empty().then(|| LastDeletion {
                 definition: Definition::clone(&live.definition),
                 tenants: tenants.into_iter().map(|it| it.name).collect(),
@@ -123,7 +123,7 @@ impl Deletion<'_> {
             after: before.map(|id| Key::of(id).in_tenant(&first.tenant)),
             until: open.keys().next_back().cloned(),
         };
-        let source = self.live.source(Fields::Keys, [first.tenant]);
+        let source = self.live.new_object_source(Fields::Keys, [first.tenant]);
         // A listing is no progress: a stage that fails after it would be repeated for ever.
         let pages = Pages::of(
             &self.live.policy.apart(),

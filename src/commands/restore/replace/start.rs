@@ -5,8 +5,8 @@ use std::path::Path;
 
 use crate::commands::backup::safety_backup::SafetyBackup;
 use crate::commands::driver::Driver;
-use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::{Marks, Same, identify_collection};
+use crate::commands::live::handle::{CollectionHandle, Fields};
+use crate::commands::live::identity::{IdentityMarks, IsSameCollection, identify_collection};
 use crate::commands::live::source::Inactive;
 use crate::commands::receiver::{
     path_of_keys_found_in_target, path_of_update_times_read_by_replace,
@@ -26,8 +26,8 @@ use crate::weaviate::Collection;
 pub(in crate::commands::restore) struct Start<'a> {
     planned: &'a ArchivePlan,
     survey: &'a Survey,
-    live: Handle,
-    marks: Marks,
+    live: CollectionHandle,
+    marks: IdentityMarks,
     overwrite_until: i64,
 }
 
@@ -47,16 +47,16 @@ impl<'a> Start<'a> {
         let mut start = Start {
             planned,
             survey,
-            live: Handle::new(
+            live: CollectionHandle::new(
                 driver.session,
                 &planned.target.client,
                 &planned.target.name,
                 found,
             ),
-            marks: Marks::of_shards(survey.shards.clone()),
+            marks: IdentityMarks::of_shards(survey.shards.clone()),
             overwrite_until: survey.seen_until,
         };
-        start.marks.of = Marks::storage_key(job, &planned.target.name);
+        start.marks.of = IdentityMarks::storage_key_in_job_folder(job, &planned.target.name);
         if let Some(destination) = &planned.request.backup_to
             && !survey.replaced.is_empty()
         {
@@ -89,7 +89,7 @@ impl<'a> Start<'a> {
             // A backup leaves a tenant active that others have written to.
             let active = &BTreeSet::from_iter(live.active_tenants().await?)
                 & &BTreeSet::from_iter(tenants.clone());
-            let source = live.source(Fields::KeysOverRest, active);
+            let source = live.new_object_source(Fields::KeysOverRest, active);
             saved.exclude_changes(driver.session, &source).await?;
         }
         saved.announce(driver.session);
@@ -97,13 +97,15 @@ impl<'a> Start<'a> {
     }
 
     async fn identify(&mut self, active: &[Tenant]) -> Result<()> {
-        let Handle {
+        let CollectionHandle {
             policy,
             client,
             name,
             ..
         } = &self.live;
-        if let Same::No(why) = identify_collection(policy, client, name, &self.marks).await? {
+        if let IsSameCollection::No(why) =
+            identify_collection(policy, client, name, &self.marks).await?
+        {
             return Err(
                 Error::new(Kind::Mismatch, format!("{why} after the comparison"))
                     .with_kept("nothing was changed")

@@ -11,7 +11,7 @@ use crate::commands::driver::NewJob;
 use crate::commands::earlier::Earlier;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::Versions;
-use crate::commands::live::handle::Handle;
+use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{Witness, witnesses_across_tenants};
 use crate::commands::live::lookup;
 use crate::commands::live::obligations::definition::active_tenants_among;
@@ -68,7 +68,7 @@ impl Survey {
 /// Witnesses in these active tenants. One batch may overwrite all first objects of a tenant, so they include one that no
 /// batch has.
 pub(super) async fn find_witnesses(
-    live: &Handle,
+    live: &CollectionHandle,
     tenants: &[Tenant],
     files: Option<&Surveyed>,
 ) -> Result<Vec<Witness>> {
@@ -77,7 +77,7 @@ pub(super) async fn find_witnesses(
         && let Some((key, _)) = surplus.between(None, None).next().await?
         && tenants.contains(&key.tenant)
     {
-        let created = live.server().created(&live.name, &key).await?;
+        let created = live.server_handle().created(&live.name, &key).await?;
         found.extend(created.map(|created| Witness { key, created }));
     }
     Ok(found)
@@ -166,7 +166,7 @@ impl ArchivePlan {
                     Vec::new(),
                 ),
                 Some(new) => {
-                    let live = Handle::new(session, &client, &name, &found);
+                    let live = CollectionHandle::new(session, &client, &name, &found);
                     let mut activation =
                         Activation::prepare(&live, &inactive, &hot, earlier, new).await?;
                     let compared = Box::pin(async {

@@ -4,8 +4,8 @@ use std::sync::{Arc, OnceLock};
 
 use crate::archive::{Archive, SKIPPED};
 use crate::commands::compare::diff::end::{Holds, Live, Seen};
-use crate::commands::live::handle::Handle;
-use crate::commands::live::identity::Marks;
+use crate::commands::live::handle::CollectionHandle;
+use crate::commands::live::identity::IdentityMarks;
 use crate::commands::live::identity::witnesses_across_tenants;
 use crate::commands::live::lookup::{self, LiveCollection};
 use crate::commands::session::Session;
@@ -16,9 +16,9 @@ use crate::weaviate::{Client, TenantState, TenantStatus};
 
 /// A collection without tenants and replicas that a job has just inspected.
 pub(crate) struct Inspected {
-    pub handle: Handle,
+    pub handle: CollectionHandle,
     pub found: LiveCollection,
-    pub marks: Marks,
+    pub marks: IdentityMarks,
     pub count: u64,
 }
 
@@ -87,8 +87,8 @@ pub(super) async fn look_live(
     };
     let (active, inactive) = by_activity(states.as_deref());
     lookup::check_grpc_is_same_server_among_tenants(session, &client, name, &active).await?;
-    let handle = Handle::new(session, &client, name, &found.definition);
-    let mut marks = Marks::of_shards(now.shards);
+    let handle = CollectionHandle::new(session, &client, name, &found.definition);
+    let mut marks = IdentityMarks::of_shards(now.shards);
     if marks.need_witnesses() {
         marks.add_witnesses(witnesses_across_tenants(&handle, &active).await?);
     }
@@ -120,7 +120,7 @@ pub(super) async fn look_live(
 }
 
 async fn may_hide(session: &Session, client: &Client, name: &CollectionName) -> Result<bool> {
-    match lookup::check_sees_all_tenants(session, client, name, &[]).await {
+    match lookup::check_api_key_sees_all_tenants(session, client, name, &[]).await {
         Ok(()) => Ok(false),
         Err(error) if error.kind() == Kind::Unauthorised => Ok(true),
         Err(error) => Err(error),

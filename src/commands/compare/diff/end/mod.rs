@@ -20,9 +20,11 @@ use crate::commands::compare::diff::report::Comparison;
 use crate::commands::compare::diff::sorted_tenants::SortedTenants;
 use crate::commands::compare::diff::{PAGE, sort};
 use crate::commands::listing::pages::{Pages, ParallelPages};
-use crate::commands::live::assurance::{ReplicaCheck, warn_of_unproven_read};
-use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::{IdentityDoubt, Marks, Same, identify_collection};
+use crate::commands::live::assurance::{StaleReplicaCheck, warn_of_unproven_read};
+use crate::commands::live::handle::{CollectionHandle, Fields};
+use crate::commands::live::identity::{
+    IdentityDoubt, IdentityMarks, IsSameCollection, identify_collection,
+};
 use crate::commands::live::lookup;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::activation::{
@@ -91,7 +93,7 @@ enum Holds {
 struct Live {
     client: Arc<Client>,
     name: CollectionName,
-    marks: Marks,
+    marks: IdentityMarks,
     tenants: Vec<Tenant>,
     inactive: Vec<String>,
     /// Inactive tenants that are activated to be read; they are not in `inactive`.
@@ -103,7 +105,7 @@ struct Live {
     conversion: Option<Arc<Conversion>>,
     /// True if it holds converted objects, whose properties a selection does not know by their new names.
     is_converted: bool,
-    handle: Handle,
+    handle: CollectionHandle,
     /// Active tenants with their number of objects before the comparison.
     counted: OnceLock<Vec<(Tenant, u64)>>,
     /// The number of objects, if a job has just counted them.
@@ -173,12 +175,12 @@ impl Seen {
         session: &'a Session,
         policy: &'a Policy,
         scope: &Scope,
-    ) -> Option<ReplicaCheck<'a>> {
+    ) -> Option<StaleReplicaCheck<'a>> {
         let Holds::Live(live) = &self.holds else {
             return None;
         };
         let tenants = live.in_scope(&live.tenants, scope).collect();
-        let check = ReplicaCheck::new(session, policy, &live.client, &live.name, tenants);
+        let check = StaleReplicaCheck::new(session, policy, &live.client, &live.name, tenants);
         Some(match &live.presence {
             Some(presence) => check.with_tenant_presence(presence),
             None => check,
@@ -356,11 +358,11 @@ impl Seen {
         };
         let policy = session.context().policy;
         match identify_collection(&policy, &live.client, &live.name, &live.marks).await? {
-            Same::Yes(_) => Ok(None),
+            IsSameCollection::Yes(_) => Ok(None),
             // The collection was empty.
-            Same::Unknown(IdentityDoubt::NoMarks(_)) => Ok(None),
-            Same::Unknown(doubt) => Ok(Some(format!("{}: {doubt}", self.title))),
-            Same::No(why) => Err(Error::new(
+            IsSameCollection::Unknown(IdentityDoubt::NoMarks(_)) => Ok(None),
+            IsSameCollection::Unknown(doubt) => Ok(Some(format!("{}: {doubt}", self.title))),
+            IsSameCollection::No(why) => Err(Error::new(
                 Kind::SourceRefused,
                 format!("{why} while it was read"),
             )
@@ -394,7 +396,10 @@ impl Live {
         let counts = self.count(policy, &active).await?;
         let of_tenants = ranges_of(&counts);
         let fields = Fields::whole_objects(!scope.selection.without_vectors);
-        let source = self.handle.source(fields, all.clone()).counted(counts);
+        let source = self
+            .handle
+            .new_object_source(fields, all.clone())
+            .counted(counts);
         let source = source
             .shown_in(self.moved.clone())
             .only(selection)
@@ -426,7 +431,10 @@ impl Live {
     ) -> Vec<Feed> {
         let source = Arc::new(source);
         if ranges.len() == 1 && of_tenants.len() > 1 {
-            let pages = |lanes| self.handle.pages(source.clone(), lanes, SMALLER_PAGE);
+            let pages = |lanes| {
+                self.handle
+                    .page_reader_for_ranges(source.clone(), lanes, SMALLER_PAGE)
+            };
             return vec![Feed::Tenants(ParallelPages::of(of_tenants, pages))];
         }
         let most = if ranges.len() == 1 {
@@ -435,7 +443,9 @@ impl Live {
             SMALLER_PAGE
         };
         let of_range = |(range, number): (&Bounds, _)| {
-            let pages = self.handle.pages(source.clone(), vec![range.clone()], most);
+            let pages =
+                self.handle
+                    .page_reader_for_ranges(source.clone(), vec![range.clone()], most);
             feed(pages.one_of(ranges.len(), number))
         };
         ranges.iter().zip(0..).map(of_range).collect()
