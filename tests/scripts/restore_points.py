@@ -396,6 +396,11 @@ def main():
     with contextlib.ExitStack() as stack:
         cluster, bucket = start_servers(options, stack)
         for name in filter(re.compile(options.only).search, CASES):
+            if name.startswith("sixty_nights"):
+                # After many thousand activations of tenants, the server has no memory mappings left until it restarts.
+                cluster.stop(1)
+                cluster.launch(1)
+                cluster.wait_for_all()
             site = Site(options, cluster, vectorizer=None)
             site.variables = bucket
             try:
