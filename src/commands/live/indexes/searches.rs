@@ -75,7 +75,7 @@ impl IndexCheck<'_> {
 
     /// True if a search for an object's own vector or coordinates finds the object, or if the results prove nothing
     /// because near-duplicates fill them. `trusts_ids` says that a search filtered to one id asks the index, so that a
-    /// hit there is enough.
+    /// hit there is enough. Also true if this node cannot search the index, which is recorded as a gap of the check.
     pub(super) async fn is_found_by_own_vector_or_geo(
         &self,
         node: &Client,

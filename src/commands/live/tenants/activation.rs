@@ -30,7 +30,7 @@ const TENANTS_LISTED_PER_PAGE: u64 = 500;
 const RELISTING_BUDGET: Budget = Budget::of(1_000, 4 << 20);
 
 /// An entry in the job's state: the number of activated tenants in which the server counts more or fewer objects than
-/// the job has read.
+/// the job has read, unless a second listing explains the difference.
 pub(crate) const TENANTS_WITH_COUNT_MISMATCH: Note<u64> = Note::named("uncounted tenants");
 
 /// A flag in the job's state: the job has left out a deactivated tenant, although it may have read some of its objects.

@@ -244,7 +244,7 @@ impl Sink for OverwriteSink {
     }
 }
 
-/// How much of a step's batch is written, in the unit in which `Sink::done` reports progress.
+/// How far one of the writes that overwrite a batch has come: that of its objects, or that of their references.
 fn progress_of_one_write(step: &OverwriteStep) -> usize {
     match step {
         OverwriteStep::Whole(batch) | OverwriteStep::WithoutReferences(_, batch) => {
