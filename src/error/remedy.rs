@@ -59,6 +59,8 @@ impl AdvisedOption {
 pub(crate) struct Restart {
     before: String,
     phrase: Phrase,
+    /// `--restart` as the sentence spells it, with or without backticks.
+    flag: &'static str,
     after: String,
 }
 
@@ -77,6 +79,7 @@ impl Restart {
         Restart {
             before: String::new(),
             phrase: Phrase::Imperative,
+            flag: "--restart",
             after: String::new(),
         }
     }
@@ -94,6 +97,12 @@ impl Restart {
         }
     }
 
+    /// Puts the flag in backticks, for a sentence that does so with its other flags.
+    pub fn with_flag_in_backticks(mut self) -> Self {
+        self.flag = "`--restart`";
+        self
+    }
+
     /// Puts `words` at the start of the sentence. They bring their own punctuation and spaces.
     pub fn preceded_by(mut self, words: impl Into<String>) -> Self {
         self.before = words.into() + &self.before;
@@ -108,7 +117,7 @@ impl Restart {
 
     /// The sentence for a command that takes `--restart`.
     pub fn sentence(&self) -> String {
-        self.sentence_with("pass", "--restart")
+        self.sentence_with("pass", self.flag)
     }
 
     /// The sentence for a job that only this other `command` starts over.

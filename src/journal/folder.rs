@@ -98,7 +98,7 @@ impl JobFolder {
         let state = self.state()?;
         let opened = self.open_for(&state);
         opened.map_err(|error| match error.kind() {
-            Kind::JournalDamaged => with_hint_for_lost_journal(error, state.spec.identity.kind),
+            Kind::JournalDamaged => with_hint_for_lost_journal(error, &state),
             _ => error,
         })
     }
@@ -390,10 +390,17 @@ impl JobFolder {
 
 pub(super) fn read_obligations(folder: &Path) -> Result<Vec<Obligation>> {
     let path = folder.join("obligations.json");
-    match durable::read(&path)? {
-        Some(bytes) => obligation::decode(&bytes).map_err(|error| error.within(path.display())),
-        None => Ok(Vec::new()),
-    }
+    let Some(bytes) = durable::read(&path)? else {
+        return Ok(Vec::new());
+    };
+    let decoded = obligation::decode(&bytes).map_err(|error| error.within(path.display()));
+    decoded.map_err(|error| match error.kind() {
+        Kind::JournalDamaged => error.with_hint(
+            "save a copy of the folder of the job, and delete this file; then undo the job's \
+             temporary changes yourself, such as blocked writes and activated tenants",
+        ),
+        _ => error,
+    })
 }
 
 /// Opens or creates the journal in the folder of a job.
@@ -421,14 +428,17 @@ fn check_is_there(is_there: bool, state: &State) -> Result<()> {
 }
 
 /// Adds to an error how the user can continue after the journal was lost.
-fn with_hint_for_lost_journal(error: Error, kind: JobKind) -> Error {
-    match kind {
+fn with_hint_for_lost_journal(error: Error, state: &State) -> Error {
+    match state.spec.identity.kind {
         JobKind::Backup => error.with_hint("start the backup over with `--restart`"),
         JobKind::Restore | JobKind::Copy => {
-            error.with_restart_hint(Restart::start_over().followed_by(
-                ", which deletes a collection that the job has created; \
-                 to keep it, run `jobs cancel`, then repeat the command with `--merge`",
-            ))
+            let consequence = format!(
+                ", which deletes a collection that the job has created; to keep it, \
+                 run `elysiactl jobs cancel {}`, then repeat the command with `--merge`",
+                state.job
+            );
+            let restart = Restart::start_over().with_flag_in_backticks();
+            error.with_restart_hint(restart.followed_by(&consequence))
         }
         JobKind::Clear => error.with_hint(
             "run the clear again with `--restart`; \

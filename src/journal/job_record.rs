@@ -47,8 +47,6 @@ pub(crate) enum OnRestart {
 pub(crate) enum OnDamage {
     /// The record counts as missing, because its loss costs only time or a detail of a report.
     Ignore,
-    /// The job stops without advice.
-    Stop,
     /// The job stops, and the user is told to start it over.
     StartOver,
     /// The job stops, and the user is told to delete the file and then to start over. The new job would otherwise
@@ -166,7 +164,6 @@ impl OnDamage {
         let restart = Restart::pass_to("start over");
         Err(match self {
             OnDamage::Ignore => return Ok(None),
-            OnDamage::Stop => error,
             OnDamage::StartOver => error.with_restart_hint(restart),
             OnDamage::DeleteAndStartOver => {
                 error.with_restart_hint(restart.preceded_by(format!("{DELETE}, and ")))
@@ -291,7 +288,6 @@ mod tests {
         assert_eq!(read(OnDamage::Ignore).unwrap(), None);
         let consequence = Some("counts are lost");
         for (on_damage, hint) in [
-            (OnDamage::Stop, None),
             (OnDamage::StartOver, Some("pass --restart to start over")),
             (
                 OnDamage::DeleteAndStartOver,
@@ -313,7 +309,7 @@ mod tests {
     fn no_concurrent_update_is_lost() {
         let dir = tempfile::tempdir().unwrap();
         let folder = new_job(&dir);
-        let record = counts(OnRestart::Dropped, OnDamage::Stop);
+        let record = counts(OnRestart::Dropped, OnDamage::StartOver);
         let append = |number| {
             let appended = |all: Option<Vec<u64>>| [all.unwrap_or_default(), vec![number]].concat();
             record
@@ -338,7 +334,7 @@ mod tests {
         ] {
             let dir = tempfile::tempdir().unwrap();
             let [old, new] = [new_job(&dir), new_job(&dir)];
-            let record = counts(on_restart, OnDamage::Stop);
+            let record = counts(on_restart, OnDamage::StartOver);
             record.in_folder(&old).save(&vec![7]).unwrap();
             if let Some(copy) = record.in_folder(&old).inherited_copy().unwrap() {
                 copy.save_in(&new).unwrap();

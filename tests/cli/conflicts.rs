@@ -416,3 +416,21 @@ fn a_removal_lists_the_choices_for_an_unfinished_clear() {
     assert!(said.ends_with(hint), "{ended:#?}");
     assert_eq!(world.store().count("Article"), 30);
 }
+
+#[test]
+#[ignore = "thorough"]
+fn the_hint_for_a_damaged_record_of_a_restore_leads_out() {
+    for file in ["identity.json", "obligations.json", "doubts-Copy"] {
+        let (world, words) = killed_restore();
+        let job = world.unfinished().unwrap();
+        let path = job_folder(&world).join(file);
+        std::fs::write(&path, "junk").unwrap();
+        let said = world.run(&format!("{words} --resume")).with(9).stderr;
+        let (error, hint) = said.split_once("hint: ").expect(&said);
+        assert!(error.contains(file) && hint.contains("delete "), "{said}");
+        std::fs::remove_file(path).unwrap();
+        world.run(&format!("jobs cancel {job} --force")).with(0);
+        world.run(&format!("{words} --merge --force")).with(0);
+        world.assert_equal("Article", "Copy");
+    }
+}

@@ -42,7 +42,6 @@ fn declaration(text: &str) -> Declaration {
         },
         if_damaged: match variant("OnDamage::").as_str() {
             "Ignore" => "ignored",
-            "Stop" => "stops",
             "StartOver" => "stops; start over",
             "Delete" => "stops; delete it",
             "DeleteAndStartOver" => "stops; delete it and start over",

@@ -24,7 +24,7 @@ const TRAINED_QUANTIZERS: JobRecord<FilePerCollection, TrainedByTenant> = JobRec
     file: FilePerCollection::Topic("quantizers"),
     encoding: Encoding::SORTED_JSON,
     on_restart: OnRestart::Dropped,
-    on_damage: OnDamage::Stop,
+    on_damage: OnDamage::StartOver,
 };
 
 /// Advice on how to train the vector compression of a collection by hand. It ends a message that says that the

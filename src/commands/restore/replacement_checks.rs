@@ -99,7 +99,8 @@ pub(super) fn check_options(request: &RestoreOptions) -> Result<()> {
             let refused = refuse(format!("{flag} cannot be used with {other}"));
             refused.map_err(|error| match *other == RESHAPING {
                 true => error.with_hint(
-                    "to apply --schema-patch, pass --merge instead, or restore under a new --name",
+                    "to apply --schema-patch or another such change, pass --merge instead, \
+                     or restore under a new --name",
                 ),
                 false => error,
             })

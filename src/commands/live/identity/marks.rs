@@ -210,9 +210,11 @@ impl IdentityMarks {
             version: u32,
         }
         let damaged = |cause: serde_json::Error| {
+            // A restart and a cancellation read the file too, before they touch the collection.
+            let first = "delete it from the folder of the job, and ";
             Error::new(Kind::JournalDamaged, "cannot read `identity.json`")
                 .with_cause(cause)
-                .with_restart_hint(Restart::pass_to("start over"))
+                .with_restart_hint(Restart::pass_to("start over").preceded_by(first))
         };
         let versioned: Versioned = serde_json::from_str(text).map_err(damaged)?;
         match versioned.version {

@@ -26,7 +26,9 @@ pub(crate) const DOUBTS: JobRecord<FilePerCollection, Doubts> = JobRecord {
         encode: |doubts| Ok(doubts.to_bytes()?),
     },
     on_restart: OnRestart::Inherited,
-    on_damage: OnDamage::Stop,
+    on_damage: OnDamage::Delete {
+        consequence: Some("when the job has ended, run `col check` and compare the collection"),
+    },
 };
 
 /// Reads the job's doubts about one collection: its writes whose outcome is unknown. Without a record there are none.

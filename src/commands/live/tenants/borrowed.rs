@@ -36,7 +36,9 @@ const ACTIVATED_TENANTS: JobRecord<FilePerCollection, Vec<String>> = JobRecord {
     file: FilePerCollection::Topic("activated"),
     encoding: Encoding::LINES,
     on_restart: OnRestart::Dropped,
-    on_damage: OnDamage::Stop,
+    on_damage: OnDamage::Delete {
+        consequence: Some("some tenants may then stay active"),
+    },
 };
 
 /// The record of the inactive tenants that a restore or a copy has activated in one collection.

@@ -18,7 +18,9 @@ const PAUSED_TENANTS: JobRecord<FilePerCollection, Vec<String>> = JobRecord {
     file: FilePerCollection::Topic("paused"),
     encoding: Encoding::LINES,
     on_restart: OnRestart::Dropped,
-    on_damage: OnDamage::Stop,
+    on_damage: OnDamage::Delete {
+        consequence: Some("some tenants may then stay inactive"),
+    },
 };
 
 /// Records these tenants as paused, and deactivates them until [`activate_paused_tenants`] is called. Any earlier pause
