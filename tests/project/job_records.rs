@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::floors::product;
+use crate::layers::product;
 
 const PAGE: &str = include_str!("../../docs/reference/journal.md");
 

@@ -2,7 +2,7 @@
 
 mod conformance;
 mod docs;
-mod floors;
 mod job_records;
+mod layers;
 mod released;
 mod tiers;

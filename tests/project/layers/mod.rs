@@ -1,4 +1,4 @@
-//! The architecture rules: modules import only from lower floors and never in cycles. sled, clap, indicatif and backoff
+//! The architecture rules: modules import only from lower layers and never in cycles. sled, clap, indicatif and backoff
 //! are each used in one module only. Only `cli` prints.
 //!
 //! The sources are read as text, without comments, literals and test modules.
@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 
 use source::{Source, Token};
 
-/// The modules with their floors, as in the table in `ARCHITECTURE.md`.
-const FLOORS: [(&str, u8); 22] = [
+/// The modules with their layers, as in the table in `ARCHITECTURE.md`.
+const LAYERS: [(&str, u8); 23] = [
     ("main", 8),
     ("compat", 8),
     ("cli", 7),
@@ -34,10 +34,11 @@ const FLOORS: [(&str, u8); 22] = [
     ("model", 0),
     ("error", 0),
     ("count", 0),
+    ("printed", 0),
     ("sync", 0),
 ];
 
-/// Exceptions on the same floor: the demo starts a sandbox, and an invalid name is an error.
+/// Exceptions within one layer: the demo starts a sandbox, and an invalid name is an error.
 const SIDEWAYS: [(&str, &str); 2] = [("commands", "sandbox"), ("model", "error")];
 
 /// Crates, each with the only place where it may be used.
@@ -51,19 +52,19 @@ const AT_HOME: [(&str, &str); 5] = [
 
 const PRINTS: [&str; 5] = ["println", "eprintln", "print", "eprint", "dbg"];
 
-fn floor(room: &str) -> Option<u8> {
-    FLOORS
+fn layer(module: &str) -> Option<u8> {
+    LAYERS
         .iter()
-        .find(|(name, _)| *name == room)
-        .map(|(_, floor)| *floor)
+        .find(|(name, _)| *name == module)
+        .map(|(_, layer)| *layer)
 }
 
 /// The violations in one file, one line each; `path` is relative to `src`.
 fn violations(path: &str, text: &str) -> Vec<String> {
     let source = Source::read(path, text);
     let mut found = Vec::new();
-    for (line, room) in source.rooms() {
-        if let Some(why) = climbs(source.room(), &room) {
+    for (line, module) in source.top_modules() {
+        if let Some(why) = climbs(source.top_module(), &module) {
             found.push(format!("src/{path}:{line}: {why}"));
         }
     }
@@ -92,9 +93,9 @@ fn climbs(from: &str, to: &str) -> Option<String> {
     if from == "lib" || from == to || SIDEWAYS.contains(&(from, to)) {
         return None;
     }
-    match (floor(from), floor(to)) {
-        (None, _) => Some(format!("{from} is on no floor")),
-        (_, None) => Some(format!("{to} is on no floor")),
+    match (layer(from), layer(to)) {
+        (None, _) => Some(format!("{from} is in no layer")),
+        (_, None) => Some(format!("{to} is in no layer")),
         (Some(here), Some(there)) if here > there => None,
         _ => Some(format!("{from} imports {to}")),
     }
@@ -135,7 +136,7 @@ pub fn product() -> Vec<(String, String)> {
 
 #[test]
 #[ignore = "thorough"]
-fn imports_only_go_to_lower_floors_and_crates_stay_in_their_module() {
+fn imports_only_go_to_lower_layers_and_crates_stay_in_their_module() {
     let files = product();
     let found = files.iter().flat_map(|(path, text)| violations(path, text));
     let found: Vec<String> = found.collect();
@@ -143,7 +144,7 @@ fn imports_only_go_to_lower_floors_and_crates_stay_in_their_module() {
 }
 
 #[test]
-fn every_import_from_a_higher_floor_is_found() {
+fn every_import_from_a_higher_layer_is_found() {
     for (path, text) in [
         ("job/law.rs", "use crate::engine::Stop;"),
         ("job/law.rs", "use crate::{error::Error, engine::Stop};"),

@@ -1,10 +1,10 @@
 //! Import circles, imports of everything, and the order inside `commands` and `weaviate`.
 
-use crate::floors::circles::Imports;
-use crate::floors::product;
-use crate::floors::source::Source;
+use crate::layers::circles::Imports;
+use crate::layers::product;
+use crate::layers::source::Source;
 
-/// The rooms of `commands`, from the bottom.
+/// The modules of `commands`, from the bottom.
 const COMMANDS: [&str; 19] = [
     "session",
     "listing",
@@ -52,13 +52,13 @@ fn imports_of_everything(files: &[(String, String)]) -> Vec<String> {
 
 /// The imports inside `commands` that do not go down.
 fn climbing_commands(files: &[(String, String)]) -> Vec<String> {
-    let floor = |room: &str| COMMANDS.iter().position(|it| *it == room);
+    let layer = |part: &str| COMMANDS.iter().position(|it| *it == part);
     let mut found = Vec::new();
     for (here, there) in imports(files).pairs() {
         if let ([top, from, ..], [other, to, ..]) = (here, there)
             && [top, other] == ["commands"; 2]
-            && floor(from)
-                .zip(floor(to))
+            && layer(from)
+                .zip(layer(to))
                 .is_none_or(|(from, to)| from < to)
         {
             found.push(format!("{} -> {}", here.join("/"), there.join("/")));
@@ -78,7 +78,10 @@ fn there_are_no_cycles_hidden_imports_or_climbing_commands() {
 
 /// The imports by which the transport of `weaviate` depends on the calls that are built on it.
 fn climbing_transport(files: &[(String, String)]) -> Vec<String> {
-    let is_in = |module: &[String], rooms: [&str; 2]| matches!(module, [top, room, ..] if top == "weaviate" && rooms.contains(&room.as_str()));
+    let is_in = |module: &[String], parts: [&str; 2]| match module {
+        [top, part, ..] => top == "weaviate" && parts.contains(&part.as_str()),
+        _ => false,
+    };
     imports(files)
         .pairs()
         .filter(|(here, there)| is_in(here, ["http", "grpc"]) && is_in(there, ["api", "checks"]))

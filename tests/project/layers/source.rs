@@ -16,7 +16,7 @@ pub struct Named {
     pub alias: String,
     pub place: Place,
     /// The first module with its line, if the path goes through the root of the crate.
-    room: Option<(usize, String)>,
+    top_module: Option<(usize, String)>,
 }
 
 /// The kind of statement that a path is in.
@@ -49,7 +49,7 @@ impl Source {
     }
 
     /// The first module in the path of the file.
-    pub fn room(&self) -> &str {
+    pub fn top_module(&self) -> &str {
         &self.module[0]
     }
 
@@ -68,21 +68,25 @@ impl Source {
 
     /// The module path of the file, such as `["engine", "worker"]`; empty for the root of the crate.
     pub fn module(&self) -> &[String] {
-        match self.room() {
+        match self.top_module() {
             "lib" | "main" => &[],
             _ => &self.module,
         }
     }
 
     /// Every top-level module that is used, with its line. A `pub use` that keeps an old path of `compat` is no use.
-    pub fn rooms(&self) -> Vec<(usize, String)> {
+    pub fn top_modules(&self) -> Vec<(usize, String)> {
         let mut names = self.names();
         names.retain(|it| {
-            it.place != Place::Reexport || it.path.first().is_none_or(|room| room != "compat")
+            it.place != Place::Reexport
+                || it
+                    .path
+                    .first()
+                    .is_none_or(|top_module| top_module != "compat")
         });
-        let mut rooms: Vec<_> = names.into_iter().filter_map(|it| it.room).collect();
-        rooms.dedup();
-        rooms
+        let mut top_modules: Vec<_> = names.into_iter().filter_map(|it| it.top_module).collect();
+        top_modules.dedup();
+        top_modules
     }
 
     /// Every module path that is used.
@@ -170,7 +174,7 @@ impl Source {
         &self,
         at: usize,
         mut module: Vec<String>,
-        mut room: Option<(usize, String)>,
+        mut top_module: Option<(usize, String)>,
         found: &mut Vec<Named>,
     ) -> usize {
         let Some(token) = self.tokens.get(at) else {
@@ -182,16 +186,16 @@ impl Source {
                 module.pop();
             }
             "self" => {}
-            "{" => return self.follow_group(at, &module, room.as_ref(), found),
+            "{" => return self.follow_group(at, &module, top_module.as_ref(), found),
             name => {
                 if module.is_empty() {
-                    room = Some((token.line, name.to_owned()));
+                    top_module = Some((token.line, name.to_owned()));
                 }
                 module.push(name.to_owned());
             }
         }
         if self.is(at + 1, "::") {
-            return self.follow_from(at + 2, module, room, found);
+            return self.follow_from(at + 2, module, top_module, found);
         }
         let is_renamed = self.is(at + 1, "as");
         let end = if is_renamed { at + 3 } else { at + 1 };
@@ -203,7 +207,7 @@ impl Source {
             place: self.place(at),
             path: module,
             alias,
-            room,
+            top_module,
         });
         end
     }
@@ -212,7 +216,7 @@ impl Source {
         &self,
         at: usize,
         module: &[String],
-        room: Option<&(usize, String)>,
+        top_module: Option<&(usize, String)>,
         found: &mut Vec<Named>,
     ) -> usize {
         let mut at = at + 1;
@@ -220,7 +224,7 @@ impl Source {
             at = if self.is(at, ",") {
                 at + 1
             } else {
-                self.follow_from(at, module.to_vec(), room.cloned(), found)
+                self.follow_from(at, module.to_vec(), top_module.cloned(), found)
             };
         }
         at + 1

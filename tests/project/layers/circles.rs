@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::floors::source::{Place, Source};
+use crate::layers::source::{Place, Source};
 
 type Module = Vec<String>;
 
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_reexported_name_counts_for_its_defining_file() {
-        let through_a_room = [
+        let through_a_parent = [
             (
                 "a/mod.rs",
                 "mod one; mod two; pub use one::One; use two::Two as Second;",
@@ -161,7 +161,7 @@ mod tests {
             ("a/one.rs", "use super::Second;"),
             ("a/two.rs", "use crate::a::One;"),
         ];
-        assert_eq!(circles(&through_a_room), ["a/one a/two"]);
+        assert_eq!(circles(&through_a_parent), ["a/one a/two"]);
         let only_passed_on = [
             ("a/mod.rs", "mod one; pub use one::One;"),
             ("a/one.rs", "use crate::b::Two;"),
