@@ -1,4 +1,4 @@
-//! The scenarios that the owner of the project asked for.
+//! The basic scenarios of a backup, a restore and a clear, from the command line.
 
 use support::program::{Moment, World};
 
