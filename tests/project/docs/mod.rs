@@ -7,6 +7,7 @@
 mod blocks;
 mod commands;
 mod deploy;
+mod image;
 mod link;
 mod pages;
 mod recipes;

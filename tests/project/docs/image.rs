@@ -1,0 +1,38 @@
+//! Where archives go with the variables and the working folder of the container image.
+
+use support::program::{Ended, World, start};
+
+use crate::docs::pages;
+
+/// Runs the program as the image would, with the world's folder as its root.
+fn in_image(world: &World, words: &str) -> Ended {
+    let file = std::fs::read_to_string(pages::root().join("deploy/container/Containerfile"));
+    let file = file.unwrap();
+    let (_, last_stage) = file.split_once("\nFROM scratch\n").unwrap();
+    let inside = |path: &str| world.at(path.trim_start_matches('/'));
+    let mut command = world.command(words);
+    for line in last_stage.lines() {
+        if let Some(variables) = line.strip_prefix("ENV ") {
+            let pairs = variables.split(' ').map(|it| it.split_once('=').unwrap());
+            command.envs(pairs.map(|(name, path)| (name, inside(path))));
+        } else if let Some(folder) = line.strip_prefix("WORKDIR ") {
+            std::fs::create_dir_all(inside(folder)).unwrap();
+            command.current_dir(inside(folder));
+        }
+    }
+    start(command).wait()
+}
+
+#[test]
+fn the_output_of_a_profile_holds_in_the_image() {
+    let world = World::with(3);
+    in_image(&world, "col backup Article").with(0);
+    assert_eq!(world.archives("data/backups").len(), 1);
+
+    let init = format!("config init --output {}", world.at("vault"));
+    world.run(&init).with(0);
+    assert_eq!(in_image(&world, "col backup -q").with(0).stderr, "");
+    assert_eq!(world.archives("vault").len(), 1);
+    assert_eq!(world.archives("data/backups").len(), 1);
+    in_image(&world, "status").with(0);
+}
