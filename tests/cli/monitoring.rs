@@ -244,15 +244,25 @@ fn the_parser_of_prometheus_accepts_the_metrics() {
 }
 
 #[test]
-fn an_address_in_use_is_an_error_before_the_job() {
+fn metrics_that_cannot_be_written_or_served_never_prevent_a_backup() {
     let world = World::with(1);
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = taken.local_addr().unwrap();
-    let words = format!("col backup Article -o out --metrics-listen {address}");
-    let ended = world.run(&words).with(2);
-    let said = format!("cannot serve metrics on {address}: address already in use");
-    assert!(ended.stderr.contains(&said), "{ended:#?}");
-    assert!(world.sandbox.requests().is_empty() && world.jobs().is_empty());
+    let listen = format!("--metrics-listen {}", taken.local_addr().unwrap());
+    std::fs::write(world.at("notes"), "mine\n").unwrap();
+    for (flags, cause) in [
+        (&*format!("{listen} --metrics-file m.prom"), "in use"),
+        ("--metrics-file missing/m.prom", "missing"),
+        ("--metrics-file notes", "is not a file with metrics"),
+    ] {
+        let words = format!("col backup Article -o out {flags}");
+        let said = world.run(&words).with(0).stderr;
+        assert!(said.contains("warning: the job runs without"), "{said}");
+        assert!(said.contains(cause), "{said}");
+    }
+    assert_eq!(world.archives("out").len(), 3);
+    let read = |name| std::fs::read_to_string(world.at(name)).unwrap();
+    assert!(read("m.prom").contains("elysiactl_last_success_timestamp_seconds{"));
+    assert_eq!(read("notes"), "mine\n");
 }
 
 /// A server with the key `s3cret`.

@@ -5,13 +5,14 @@ use clap::Command;
 use super::suggestions::is_harmless;
 
 /// Commands of other programs, and what does the same here.
-const COMMANDS: [(&str, &str); 7] = [
+const COMMANDS: [(&str, &str); 8] = [
     ("completion", "completions"),
     ("snapshots snapshot archives", "backups ls"),
     ("version", "--version"),
     ("logs log history events", "jobs show <ID>"),
     ("ps", "jobs ls"),
     ("count", "col ls"),
+    ("tenants tenant", "col show <NAME>"),
     ("forget", "backups prune --dry-run"),
 ];
 
@@ -27,6 +28,7 @@ pub(super) fn about_command(group: &str, typed: &str) -> Option<String> {
         }
         // As in `kubectl get pods`. `col get` would need a name.
         "get" if group == "elysiactl" => "col ls",
+        "get" | "view" | "list" if group == "elysiactl config" => "config show",
         _ => {
             let is_typed = |words: &str| words.split(' ').any(|word| word == typed);
             COMMANDS.iter().find(|it| is_typed(it.0))?.1
@@ -54,6 +56,9 @@ pub(super) fn about_flag(command: &str, typed: &str) -> Option<String> {
         }
         "-o" | "--output" => "for output as JSON, pass --json",
         "--host" | "--port" => "pass the whole address, such as --url http://localhost:8080",
+        "--as" | "--rename" if command.ends_with(" restore") => {
+            "--name sets the collection to restore into"
+        }
         "--target" if command.ends_with(" restore") => {
             "--name sets the collection to restore into, and --url its server"
         }

@@ -270,9 +270,14 @@ impl Screen {
             .data(&folded(text, self.stdout.width().unwrap_or(usize::MAX)))
     }
 
+    /// True if standard output is a terminal that folds wide tables.
+    pub(crate) fn folds_tables(&self) -> bool {
+        self.stdout.width().is_some()
+    }
+
     /// The heading of a table with the zone of its times, on a terminal. Scripts get the released heading.
     pub(crate) fn with_zone<'a>(&self, heading: &[&'a str]) -> Vec<&'a str> {
-        let is_time = |name| name == "started" && self.stdout.width().is_some();
+        let is_time = |name| name == "started" && self.folds_tables();
         heading
             .iter()
             .map(|it| if is_time(*it) { "started (UTC)" } else { it })

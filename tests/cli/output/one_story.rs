@@ -377,6 +377,9 @@ fn words_of_other_programs_get_a_hint() {
         ("col count Article", "`elysiactl col ls`"),
         ("col rename Article New", "`elysiactl col copy "),
         ("get collections", "`elysiactl col ls`"),
+        ("config get url", "`elysiactl config show`"),
+        ("tenants ls", "`elysiactl col show <NAME>`"),
+        ("col restore --as New", "--name sets"),
     ] {
         let said = world.run(words).with(2).stderr;
         assert!(said.contains(hint), "{said}");

@@ -18,7 +18,7 @@ use crate::cli::exit::ExitCode;
 use crate::cli::listeners::{Ending, Listener, Slots};
 use crate::cli::output::Clock;
 use crate::commands::request::{BackupOptions, Work};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::event::{Event, Reporter};
 use crate::job::{JobKind, LaneId, Verdict};
 use crate::model::CollectionName;
@@ -83,23 +83,33 @@ impl Metrics {
     /// Starts the server and opens the file, if they are wanted. Fails if the address is in use, or if the file cannot
     /// be written.
     pub fn open(listen: Option<SocketAddr>, file: Option<&Path>, clock: Clock) -> Result<Self> {
-        let file = file.map(TextFile::open).transpose()?;
+        let (metrics, failures) = Metrics::open_available(listen, file, clock);
+        failures.into_iter().next().map_or(Ok(metrics), Err)
+    }
+
+    /// Like [`Metrics::open`], but does without a file or an address that cannot be used, and returns why.
+    pub(crate) fn open_available(
+        listen: Option<SocketAddr>,
+        file: Option<&Path>,
+        clock: Clock,
+    ) -> (Self, Vec<Error>) {
+        let mut failures = Vec::new();
+        let file = file.and_then(|path| TextFile::open(path).map_err(|it| failures.push(it)).ok());
         let numbers = Arc::new(Numbers::new(file.as_ref().map(TextFile::label)));
         if let Some(file) = &file {
             numbers.keep_times(&file.read(), |_| false);
         }
-        let server = match listen {
-            Some(address) => Some(Server::start(address, numbers.clone())?),
-            None => None,
-        };
-        Ok(Metrics {
+        let server = listen.map(|address| Server::start(address, numbers.clone()));
+        let server = server.and_then(|started| started.map_err(|it| failures.push(it)).ok());
+        let metrics = Metrics {
             clock,
             numbers,
             current: Mutex::default(),
             collections: Mutex::default(),
             file,
             server,
-        })
+        };
+        (metrics, failures)
     }
 
     /// The address of the server, with the port that it got.
@@ -266,7 +276,7 @@ mod tests {
     use super::*;
     use crate::cli::listeners::testing::*;
     use crate::cli::output::testing::Hands;
-    use crate::error::{Error, Kind};
+    use crate::error::Kind;
 
     const SUCCESS: &str = "elysiactl_last_success_timestamp_seconds";
 

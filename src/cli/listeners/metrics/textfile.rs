@@ -19,12 +19,7 @@ pub(super) struct TextFile {
 impl TextFile {
     /// Fails with [`Kind::Usage`] if the folder is not writable, or if the file has another content.
     pub fn open(path: &Path) -> Result<Self> {
-        let refused = |error: Error| {
-            error
-                .with_kind(Kind::Usage)
-                .with_kept("no job was started")
-                .with_hint("pass another path with --metrics-file")
-        };
+        let refused = |error: Error| error.with_kind(Kind::Usage);
         let folder = match path.parent() {
             Some(folder) if !folder.as_os_str().is_empty() => folder,
             _ => Path::new("."),

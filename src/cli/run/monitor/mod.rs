@@ -54,7 +54,7 @@ impl Monitor {
         let Some(args) = &command.monitoring() else {
             return Ok(Monitor::default());
         };
-        serve_metrics(args, screen)?;
+        serve_metrics(args, screen);
         // Without a state directory the command fails.
         if let Some(path) = state_dir {
             let jobs = StateDir::look(&path);
@@ -135,17 +135,20 @@ impl Monitor {
     }
 }
 
-fn serve_metrics(args: &MonitoringArgs, screen: &mut Screen) -> Result<()> {
+/// Attaches the metrics that the flags ask for. A job runs without those that cannot be written or served.
+fn serve_metrics(args: &MonitoringArgs, screen: &mut Screen) {
     if args.metrics_listen.is_none() && args.metrics_file.is_none() {
-        return Ok(());
+        return;
     }
     let file = args.metrics_file.as_deref();
-    let metrics = Metrics::open(args.metrics_listen, file, Clock::system())?;
+    let (metrics, failures) = Metrics::open_available(args.metrics_listen, file, Clock::system());
+    for failure in failures {
+        screen.event(&Event::Warning(&format!("the job runs without these metrics: {failure}")));
+    }
     if let Some(address) = metrics.address() {
         screen.event(&Event::Note(&format!("metrics: http://{address}/metrics")));
     }
     screen.attach_metrics(metrics);
-    Ok(())
 }
 
 /// Flags take precedence over the profile.
