@@ -230,6 +230,8 @@ pub enum Notice<'a> {
     Counted(u64, Option<u64>),
     /// The pass over the objects starts.
     Moving,
+    /// The pass has this many objects, including those in batches that are not yet committed because they take long.
+    Gathered(u64),
     /// The operation of the next [`Event::Retry`] is given up after this time, if ever.
     GivesUpIn(Option<Duration>),
     /// An operation needs no more retries. Its last try began this long ago.

@@ -73,6 +73,53 @@ impl Archive {
         }
     }
 
+    /// True if these counts and digests of sorted tenants are those that the archive states.
+    pub(crate) fn has_objects(&self, tenants: &[TenantTally]) -> bool {
+        self.trailer().is_some_and(|trailer| {
+            let mut tallies = Tallies::default();
+            for (found, said) in tenants.iter().zip(&trailer.integrity.tenants) {
+                let vectors = found.vectors.as_deref().or(said.vectors.as_deref());
+                tallies.add(&found.tenant, found.count, Digest(found.digest), vectors);
+            }
+            tallies.list().len() == tenants.len() && check_tallies(trailer, &tallies).is_ok()
+        })
+    }
+
+    /// Compares the stored bytes with their checksums without decoding them, except those that a source has just read.
+    /// It skips the first `checked` units or files. After each further one, `on_checked` gets their number so far.
+    pub(crate) fn verify_stored(
+        &self,
+        checked: u64,
+        mut on_checked: impl FnMut(u64) -> Result<()>,
+    ) -> Result<()> {
+        if self.is_readable() {
+            let read = self.0.read_whole.lock().clone();
+            for index in (checked..self.0.units.count()).filter(|it| !read.contains(it)) {
+                let intact = self.0.units.check(index);
+                intact.map_err(|error| self.0.blame(error, index))?;
+                on_checked(index + 1)?;
+            }
+            return self.check_files();
+        }
+        let mut passed = 0;
+        let mut check_envelope = |archive: &Archive| {
+            let Some(envelope) = archive.envelope() else {
+                return Ok(());
+            };
+            let named = |error: Error| error.within(format_args!("`{}`", archive.path().display()));
+            for file in envelope.files() {
+                passed += 1;
+                if passed > checked {
+                    envelope.check(file).map_err(named)?;
+                    on_checked(passed)?;
+                }
+            }
+            envelope.check_all_added().map_err(named)
+        };
+        check_envelope(self)?;
+        self.base()?.map_or(Ok(()), |base| check_envelope(&base))
+    }
+
     /// Reads all units, a range of them on each core. Returns their tallies and the number of objects that belong to
     /// other collections, or the error of the first damaged unit.
     fn read_in_parallel(&self) -> Result<(Tallies, u64)> {

@@ -25,6 +25,7 @@ pub struct Ends {
     expected: Option<u64>,
     lanes: Option<Vec<(Member, Bounds)>>,
     last: Vec<Member>,
+    commits_early: bool,
 }
 
 impl Ends {
@@ -36,6 +37,7 @@ impl Ends {
             expected: None,
             lanes: None,
             last: Vec::new(),
+            commits_early: false,
         }
     }
 
@@ -56,6 +58,14 @@ impl Ends {
     /// Sets the collections whose lanes begin only when all other lanes have ended.
     pub(crate) fn ending_with(self, last: Vec<Member>) -> Self {
         Ends { last, ..self }
+    }
+
+    /// Says whether the first batches of each lane are short. A job whose attempts may end before a whole batch needs that.
+    pub(crate) fn committing_early(self, commits_early: bool) -> Self {
+        Ends {
+            commits_early,
+            ..self
+        }
     }
 
     /// Says whether the sink is far away. It then needs as many batches in flight as memory allows.
@@ -95,6 +105,8 @@ impl Ends {
         let work = Work {
             lanes,
             expected: job.expected,
+            commits_early: self.commits_early,
+            committed: job.tally.accepted + job.tally.rejected,
             linked: job
                 .references
                 .values()

@@ -5,9 +5,10 @@
 //! happen in one place.
 //!
 //! The engine guarantees: an intent is durable before its effect; a commit follows its durable effect; after a crash
-//! at most one batch per lane is repeated; an early stop leaves the same kind of state as a crash; progress counts
+//! at most one batch per lane is repeated; an early stop leaves the same kind of state as a crash; events count
 //! only committed objects; the pages in memory stay within one limit in bytes.
 
+mod batch_limit;
 mod committer;
 mod context;
 mod ends;

@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::engine::Context;
+use crate::engine::batch_limit::BatchLimit;
 use crate::engine::committer::Committer;
 use crate::engine::memory::Memory;
 use crate::engine::page_size;
@@ -28,11 +29,18 @@ const WORTH_SEVERAL_LANES: u64 = 5_000;
 /// The minimum time between two reports of the load.
 const LOAD_EVERY: Duration = Duration::from_secs(1);
 
+/// The minimum time between two reports of the objects in unfinished batches.
+const GATHERED_EVERY: Duration = Duration::from_secs(1);
+
 /// The lanes to walk.
 pub(super) struct Work {
     pub lanes: VecDeque<Lane>,
     /// The number of objects of the whole pass, if known.
     pub expected: Option<u64>,
+    /// True if the first batches of each lane are short.
+    pub commits_early: bool,
+    /// The number of objects that are committed so far.
+    pub committed: u64,
     /// The number of objects whose references earlier attempts have written.
     pub linked: u64,
 }
@@ -51,9 +59,13 @@ pub(super) struct Shared<S: Source, K: Sink> {
     size: Mutex<PageSize>,
     /// `None` if the sink is no server, or if the user has chosen a batch size.
     pub write_size: Option<Mutex<WriteSize>>,
+    /// True if the first batches of each lane are short.
+    commits_early: bool,
     /// The progress of a references pass, which the tally of the job does not show.
     linked: AtomicU64,
     expected: Option<u64>,
+    /// The objects that are committed or in a batch, and when that number was last reported.
+    gathered: Mutex<(u64, Instant)>,
     /// The bytes of the pages of the last batch, divided by those that the sink made of them.
     pub page_multiple: Mutex<Option<f64>>,
     /// Cancelled when no new work may start, because of a signal or because a lane failed.
@@ -125,8 +137,10 @@ impl<S: Source, K: Sink> Shared<S, K> {
             write_rate: RateLimiter::new(&context.tuning),
             size: Mutex::new(size),
             write_size: is_timed.then(|| Mutex::new(WriteSize::new(workers, total))),
+            commits_early: work.commits_early,
             linked: work.linked.into(),
             expected: total,
+            gathered: Mutex::new((work.committed, Instant::now())),
             page_multiple: Mutex::default(),
             halt: context.stop.token().child_token(),
             context: context.clone(),
@@ -158,6 +172,29 @@ impl<S: Source, K: Sink> Shared<S, K> {
         self.context
             .reporter
             .notice(Notice::Counted(done, self.expected));
+    }
+
+    /// When the batches of a lane that starts now end, if they are not full before.
+    pub fn batch_limit(&self) -> BatchLimit {
+        BatchLimit::new(self.has_file_per_batch(), self.commits_early)
+    }
+
+    /// True if the sink makes a file of each batch. Servers take each page as it comes, and a document has one file.
+    fn has_file_per_batch(&self) -> bool {
+        !K::NEEDS_INTENT && self.sink.origin().is_none()
+    }
+
+    /// Counts objects that were added to a batch. A file takes too long for its commit alone to show the progress.
+    pub fn count_gathered(&self, objects: usize) {
+        if !self.has_file_per_batch() {
+            return;
+        }
+        let mut gathered = self.gathered.lock();
+        gathered.0 += objects as u64;
+        if gathered.1.elapsed() >= GATHERED_EVERY {
+            gathered.1 = Instant::now();
+            self.context.reporter.notice(Notice::Gathered(gathered.0));
+        }
     }
 
     /// True if a worker is idle.

@@ -49,17 +49,25 @@ pub(super) async fn walk<S: Source, K: Sink>(
     let mut before = None;
     // What was read since the last batch without finding a selected object.
     let (mut reached, mut unselected) = (lane.cursor.clone(), 0);
+    let mut limit = shared.batch_limit();
     loop {
         let mut batch = shared.sink.begin(&lane);
         let mut gathered = Gathered::at(reached.clone());
         let end = loop {
-            let page = match reader.next().await {
-                Ok(page) => page,
-                Err(error) => break End::Failed(error),
+            let has_moved = gathered.end != lane.cursor;
+            let page = tokio::select! {
+                biased;
+                () = limit.reached(), if has_moved => break End::Open,
+                page = reader.next() => match page {
+                    Ok(page) => page,
+                    Err(error) => break End::Failed(error),
+                },
             };
             let appetite = shared.sink.append(&mut batch, &page)?;
             let is_last = page.is_last;
             unselected += page.unselected.len();
+            limit.count_page();
+            shared.count_gathered(page.keys.len());
             gathered.add(page);
             if is_last {
                 break End::Drained;
@@ -73,12 +81,15 @@ pub(super) async fn walk<S: Source, K: Sink>(
         };
         settle(&mut before).await?;
         // Store what was read before the failure, because the network may be down for long.
-        let is_checkpoint = unselected >= CHECKPOINT && !matches!(end, End::Drained);
+        let is_overdue = limit.is_reached() && gathered.end != lane.cursor;
+        let is_checkpoint =
+            (unselected >= CHECKPOINT || is_overdue) && !matches!(end, End::Drained);
         reached = gathered.end.clone();
         let objects = gathered.keys.len() as u64;
         if objects > 0 || is_checkpoint {
             before = Some(write(&shared, &mut lane, &mut batch, gathered).await?);
             unselected = 0;
+            limit.start_batch();
             if lane.pass == Pass::References {
                 shared.count_linked(objects);
             }

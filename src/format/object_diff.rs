@@ -42,7 +42,7 @@ struct Numbers {
 
 /// A difference between two objects. `None` means absent. Long values are shortened to the text around the
 /// difference.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Part {
     /// A property.
     Property {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Key, Tenant};
+use crate::model::{Key, ObjectId, Tenant};
 
 /// The number of a lane within its job. It is never reused for another range.
 pub type LaneId = u32;
@@ -85,6 +85,24 @@ impl Bounds {
         };
         after.as_ref().is_none_or(|it| it.tenant <= *tenant)
             && until.as_ref().is_none_or(|it| *tenant <= it.tenant)
+    }
+
+    /// Like [`Bounds::touches`], and false for a tenant after whose last possible key these bounds begin.
+    pub(crate) fn reaches(&self, tenant: &Tenant) -> bool {
+        let is_passed = |key: &Key| key.tenant == *tenant && key.id == ObjectId::MAX;
+        self.touches(tenant)
+            && !matches!(self, Bounds::Keys { after: Some(key), .. } if is_passed(key))
+    }
+
+    /// The same range of ids in another tenant, for bounds that lie within one tenant.
+    pub(crate) fn in_tenant(&self, tenant: &Tenant) -> Bounds {
+        let Bounds::Keys { after, until } = self else {
+            return self.clone();
+        };
+        Bounds::Keys {
+            after: after.as_ref().map(|key| key.in_tenant(tenant)),
+            until: until.as_ref().map(|key| key.in_tenant(tenant)),
+        }
     }
 
     /// True if no key or frame can lie within these bounds.

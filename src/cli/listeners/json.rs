@@ -303,7 +303,10 @@ impl Reporter for JsonLines {
         let run = progress.runs.current_mut();
         if run.job.is_some() && run.summary.is_none() {
             run.notice(notice, now);
-            if matches!(notice, Notice::Activity(_) | Notice::Counted(..)) {
+            if matches!(
+                notice,
+                Notice::Activity(_) | Notice::Counted(..) | Notice::Gathered(_)
+            ) {
                 let _ = self.status_if_due(&mut progress, now);
             }
         }

@@ -160,7 +160,9 @@ impl Reporter for Lines {
         match notice {
             Notice::Activity(_) => state.unannounced = Some((state.run.heading(), now)),
             Notice::Moving => state.unannounced = Some((started(&state.run), now)),
-            Notice::Counted(..) => self.print_dated(self.status_if_due(state, now)),
+            Notice::Counted(..) | Notice::Gathered(_) => {
+                self.print_dated(self.status_if_due(state, now))
+            }
             Notice::Left(..) => state.unannounced = None,
             _ => {}
         }

@@ -1,7 +1,7 @@
 //! The listeners: they print a run's events for people, scripts and the log file.
 //!
-//! Every listener keeps its own [`RunState`]. Only committed objects are shown as done. A run ends with exactly one
-//! [`Ending`], even if it fails before a job starts.
+//! Every listener keeps its own [`RunState`]. Only committed objects are shown as done, and those in a file that a
+//! backup takes seconds to fill. A run ends with exactly one [`Ending`], even if it fails before a job starts.
 
 mod activity;
 mod json;

@@ -124,6 +124,8 @@ pub struct RunState {
     shown_rejects: Vec<String>,
     /// The progress of the current stage of a job, if that counts objects itself.
     stage: Option<Box<RunState>>,
+    /// The committed objects together with those in files that are still being filled, while the job moves objects.
+    gathered: u64,
     began: Duration,
     /// When the current stage began.
     pub(super) stage_began: Duration,
@@ -194,7 +196,7 @@ impl RunState {
             Event::Load(load) => self.load = Some(*load),
             Event::Stopping => self.is_stopping = true,
             Event::Finished { summary, .. } => {
-                self.tally = summary.tally;
+                (self.tally, self.gathered) = (summary.tally, 0);
                 (self.doing, self.stage) = (None, None);
                 self.summary = Some((*summary).clone());
             }
@@ -217,6 +219,12 @@ impl RunState {
                 (self.doing, self.stage) = (None, None);
                 self.restart_speed(now);
             }
+            Notice::Gathered(objects) => {
+                self.gathered = objects;
+                self.speed.record(now, self.done());
+            }
+            // What was not committed is read again.
+            Notice::Left(..) => self.gathered = 0,
             _ => {}
         }
     }
@@ -283,9 +291,9 @@ impl RunState {
         self.stage.as_deref().unwrap_or(self)
     }
 
-    /// The number of finished objects: accepted or rejected.
+    /// The number of finished objects: accepted or rejected. While a backup fills a file, its objects count too.
     pub fn done(&self) -> u64 {
-        self.tally.accepted + self.tally.rejected
+        self.gathered.max(self.tally.accepted + self.tally.rejected)
     }
 
     /// The percentage, rounded down, so that 100 means complete.

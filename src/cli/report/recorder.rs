@@ -246,6 +246,8 @@ impl Recorder {
             Notice::Activity(doing) => attempt.run.stage(now, doing),
             Notice::Counted(done, total) => attempt.count(now, done, total),
             Notice::Moving => attempt.run.stage(now, MOVING),
+            // The history keeps only what a later attempt does not repeat.
+            Notice::Gathered(_) => {}
             Notice::GivesUpIn(left) => {
                 attempt.gives_up = left.map(|it| now.saturating_add(millis(it)))
             }

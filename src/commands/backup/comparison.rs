@@ -1,30 +1,53 @@
 //! `--verify`: checks the finished archive for damage and compares it with the collection.
 //!
 //! The archive already has its final name, and keeps it whatever the result is. If the server does not answer or a
-//! signal arrives, the next run makes the comparison.
+//! signal arrives, the next run continues the comparison.
 
 use crate::archive::Archive;
 use crate::commands::backup::DECRYPTED;
 use crate::commands::backup::facts::BackupFacts;
 use crate::commands::backup::job::{Backup, open_without_key};
 use crate::commands::compare::diff::{
-    Comparison, Difference, Inspected, LATE, another_life, verify_backup,
+    BackupComparison, Comparison, Difference, Inspected, LATE, another_life, verify_backup,
 };
 use crate::commands::compare::verify::stage;
 use crate::commands::compare::verify::stage::Verification;
 use crate::commands::inventory::record;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{IdentityDoubt, IsSameCollection};
+use crate::commands::live::progress::is_short_stage;
 use crate::commands::live::{lookup, obligations};
 use crate::commands::session::run_on_blocking_thread;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Job, Verdict};
+use crate::journal::StageProgress;
 
 /// An undamaged archive, and its comparison with the collection if its objects can be read.
 type ReadBack = (Archive, Option<Result<Comparison>>);
 
+/// The name of the note with the number of the archive's files or frames whose stored bytes were checked.
+const CHECKED_PIECES: &str = "checked pieces";
+
 impl Backup<'_> {
+    /// The progress of the named stage. Before a clear nothing is recorded, because the checks permit a deletion.
+    pub(super) fn open_progress(&self, stage: &str) -> StageProgress {
+        let (seen, tuning) = (&self.seen, &self.session.tuning);
+        // Inactive tenants are not counted, so they may be large.
+        let is_short = self.resumed == 0
+            && seen.to_activate.is_empty()
+            && is_short_stage(tuning, seen.count, seen.chosen.len());
+        if is_short || self.is_before_clear {
+            return StageProgress::unrecorded();
+        }
+        StageProgress::of(&self.folder, self.request.collection.as_str(), stage)
+    }
+
+    /// The progress of `--verify` for this very archive.
+    fn verify_progress(&self, archive: &Archive) -> Result<StageProgress> {
+        self.open_progress("verify").based_on(&archive.hash())
+    }
+
     pub(super) async fn verify(&self, job: &Job, facts: &BackupFacts) -> Result<Verification> {
         // Tenants are compared in their original states, and activated again as for the backup.
         obligations::check_identity_and_undo_changes(
@@ -62,7 +85,8 @@ impl Backup<'_> {
         let made = if let Some(compared) = compared {
             stage::make(self.session, &self.folder, std::future::ready(compared)).await
         } else {
-            let comparison = self.in_one_life(self.compare_with_index(job));
+            let progress = self.verify_progress(&archive)?;
+            let comparison = self.in_one_life(self.compare_with_index(job, &progress));
             self.session.stop.cuts_short(Box::pin(comparison)).await
         };
         if made
@@ -99,10 +123,25 @@ impl Backup<'_> {
             if archive.is_readable() {
                 compared = Some(Box::pin(self.compare_with_source(job, facts, &archive)).await);
             }
+            let (progress, stop) = (self.verify_progress(&archive)?, self.session.stop.clone());
             run_on_blocking_thread(move || {
+                let check_stored = || {
+                    let checked = progress.last_note(CHECKED_PIECES)?.unwrap_or(0);
+                    archive.verify_stored(checked, |checked| {
+                        stop.check()?;
+                        progress.note(CHECKED_PIECES, &checked)
+                    })
+                };
                 match &compared {
+                    None => check_stored()?,
+                    // What earlier attempts have decoded may have been damaged since.
+                    Some(Ok(found))
+                        if found.is_resumed && archive.has_objects(&found.one.tenants) =>
+                    {
+                        check_stored()?
+                    }
                     Some(Ok(found)) => archive.verify_after(&found.one.tenants)?,
-                    _ => drop(archive.verify()?),
+                    Some(Err(_)) => drop(archive.verify()?),
                 }
                 Ok((archive, compared))
             })
@@ -176,8 +215,11 @@ impl Backup<'_> {
             &self.client,
             &since,
             &self.folder,
-            self.is_before_clear,
             source,
+            BackupComparison {
+                must_be_still: self.is_before_clear,
+                progress: self.verify_progress(archive)?,
+            },
         )
         .await?;
         // An empty archive of a collection with skipped tenants protects nothing, which a scheduled backup must say. But a

@@ -1,5 +1,7 @@
 //! Checks that the archive holds every selected object that is older than the backup.
 
+mod census;
+
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
@@ -8,25 +10,30 @@ use crate::archive::Assurance;
 use crate::commands::backup::FILLER;
 use crate::commands::backup::facts::{AtEnd, BackupFacts, Census, Compared};
 use crate::commands::backup::job::Backup;
-use crate::commands::compare::diff::{Change, DELETED_SINCE, SinceBackup};
-use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
+use crate::commands::listing::key_merge::KeyStream as _;
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::StaleReplicaCheck;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{IsSameCollection, identify_existing_collection};
 use crate::commands::live::lookup;
-use crate::commands::live::tenants::activation::{ActivatingSource, TENANTS_WITH_COUNT_MISMATCH};
+use crate::commands::live::progress::Listed;
+use crate::commands::live::tenants::activation::TENANTS_WITH_COUNT_MISMATCH;
+use crate::commands::live::tenants::presence::TenantObstacle;
 use crate::commands::session::notes::job_start_millis;
 use crate::count::counted;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::event::Event;
 use crate::job::Job;
+use crate::journal::StageProgress;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::definitions_match;
 
 /// An insertion behind the cursor and a deletion ahead of it look like an unlisted object, but not this often in a row.
 const LISTINGS: usize = 3;
+
+/// The name of the note with the counts of the active tenants before their ids are listed.
+const COUNTS_BEFORE: &str = "counts before";
 
 /// The count of each tenant that lists fewer objects, and the number of these.
 type Shortfalls = BTreeMap<Tenant, (u64, u64)>;
@@ -165,28 +172,22 @@ impl Backup<'_> {
         let doing = &format!("compare ids of `{name}`, {why}");
         self.session.reporter.event(&Event::Stage { doing });
         let (all, presence) = (&self.seen.chosen, &self.seen.presence);
+        let progress = self.open_progress("compare ids").based_on(&is_open)?;
         if !is_open {
-            let (before, listing) = (
-                self.counts_to_compare(all).await?,
-                self.listing(all.clone()),
-            );
-            let census = Box::pin(self.census(job, facts, &listing)).await?;
-            self.ask_for_another_reading(census.lost)?;
-            let unlisted =
-                Box::pin(self.unlisted(self.shortfalls(before, &listing).await?)).await?;
-            return Ok(Compared { census, unlisted });
+            return Box::pin(self.compare_ids_and_counts(job, facts, &progress)).await;
         }
         let waiting = self.session.context().policy.apart();
         let mut check =
             StaleReplicaCheck::new(self.session, &waiting, &self.client, name, all.clone())
-                .with_tenant_presence(presence);
+                .with_tenant_presence(presence)
+                .recorded_in(progress.clone());
         if facts.created()?.counted != at_end.counted || !self.client.counts_majority() {
             check.wait_for_replica_repair_round().await?;
         }
         loop {
             self.look_at_tenants().await?;
             check.take_time_and_counts_before_read().await?;
-            let census = Box::pin(self.census(job, facts, &self.listing(all.clone()))).await?;
+            let census = Box::pin(self.census(job, facts, &progress)).await?.census;
             if let ControlFlow::Break(assurance) = check.accept_read_or_ask_for_another().await? {
                 self.ask_for_another_reading(census.lost)?;
                 // A rewritten object looks new, so an added one may be an old one that the replica lacked.
@@ -200,6 +201,7 @@ impl Backup<'_> {
                     unlisted: 0,
                 });
             }
+            progress.start_over()?;
         }
     }
 
@@ -211,32 +213,6 @@ impl Backup<'_> {
         }
         let unselected = self.unselected.load(Ordering::Relaxed);
         Ok(job.tally.accepted + job.tally.rejected - self.activated_objects(job) + unselected)
-    }
-
-    /// Compares the ids of the archive with those of a listing.
-    async fn census(
-        &self,
-        job: &Job,
-        facts: &BackupFacts,
-        listing: &ActivatingSource,
-    ) -> Result<Census> {
-        let (policy, since) = (&self.seen.live.policy, self.since()?);
-        let (live, mut archive) = (Keys::of(policy, listing), None);
-        let mut census = if self.lineage.is_version_2() {
-            merge(self.index(job)?, live, &since).await?
-        } else {
-            // An earlier run may have left this out, before the collection had replicas.
-            if self.resumed > 0 && self.is_counted_whole(job, facts)? {
-                self.seal(job, facts, None)?;
-            }
-            let archive = archive.insert(self.unfinished_archive(facts)?.sealed()?);
-            let (source, lanes) = (archive.source(), reconcile::lanes_in_order(archive));
-            merge(Keys::within(policy, &source, lanes), live, &since).await?
-        };
-        if census.lost > 0 && self.are_late(&since, job, archive.as_ref()).await? {
-            census.added += std::mem::take(&mut census.lost);
-        }
-        Ok(census)
     }
 
     /// The counts of the active tenants; `None` if only some objects are selected. Replicas have their own check.
@@ -253,16 +229,51 @@ impl Backup<'_> {
         )))
     }
 
-    /// Judges a finished listing by the counts that are the same as `before` it.
+    /// Lists all chosen tenants, compares the ids with the archive, and their numbers with the server's counts.
+    async fn compare_ids_and_counts(
+        &self,
+        job: &Job,
+        facts: &BackupFacts,
+        progress: &StageProgress,
+    ) -> Result<Compared> {
+        let before = match progress.last_note(COUNTS_BEFORE)? {
+            Some(before) => before,
+            None => {
+                let before = self.counts_to_compare(&self.seen.chosen).await?;
+                progress.note(COUNTS_BEFORE, &before).map(|()| before)?
+            }
+        };
+        let found = self.census(job, facts, progress).await?;
+        self.ask_for_another_reading(found.census.lost)?;
+        // An attempt that ends within a window has not counted the tenants of that window.
+        let is_uncounted = |it: &&Tenant| {
+            let obstacle = self.seen.presence.obstacle_to_reading_tenant(it);
+            obstacle == Some(TenantObstacle::Inactive) && !found.counted.contains_key(*it)
+        };
+        let mut uncounted = Vec::from_iter(self.seen.chosen.iter().filter(is_uncounted).cloned());
+        uncounted.retain(|_| found.is_resumed && before.is_some());
+        let mut short = self
+            .shortfalls(before, &found.listed, found.counted)
+            .await?;
+        short.extend(self.list_and_count(uncounted).await?);
+        Ok(Compared {
+            census: found.census,
+            unlisted: self.unlisted(short).await?,
+        })
+    }
+
+    /// Judges a finished listing by the counts that are the same as `before` it, and by those of the tenants that it has
+    /// `activated`.
     async fn shortfalls(
         &self,
         before: Option<BTreeMap<Tenant, u64>>,
-        listing: &ActivatingSource,
+        listed: &Listed,
+        activated: BTreeMap<Tenant, u64>,
     ) -> Result<Shortfalls> {
         let Some(mut before) = before else {
             return Ok(Shortfalls::new());
         };
-        before.retain(|tenant, count| *count > listing.objects_read_in_tenant(tenant));
+        before.retain(|tenant, count| *count > listed.objects_in(tenant));
         let short = Vec::from_iter(before.keys().cloned());
         let mut counts = self
             .seen
@@ -270,28 +281,32 @@ impl Backup<'_> {
             .object_counts_of_active_tenants(&short)
             .await?;
         counts.retain(|(tenant, count)| before.get(tenant) == Some(count));
-        counts.extend(listing.server_counts_of_activated_tenants());
+        counts.extend(activated);
         let shortfall = |(tenant, count)| {
-            let listed = listing.objects_read_in_tenant(&tenant);
+            let listed = listed.objects_in(&tenant);
             (listed < count).then_some((tenant, (count, listed)))
         };
         Ok(counts.into_iter().filter_map(shortfall).collect())
     }
 
+    /// Lists these tenants once more, and returns those that list fewer objects than they count.
+    async fn list_and_count(&self, tenants: Vec<Tenant>) -> Result<Shortfalls> {
+        if tenants.is_empty() {
+            return Ok(Shortfalls::new());
+        }
+        let before = self.counts_to_compare(&tenants).await?;
+        let listing = self.listing(tenants);
+        let mut keys = Keys::of(&self.seen.live.policy, &listing);
+        while keys.next().await?.is_some() {}
+        let listed = Listed::of(keys.take_listed(), &self.client, &self.request.collection);
+        self.shortfalls(before, &listed, listing.take_server_counts())
+            .await
+    }
+
     /// The number of objects that the server counts but does not list, in those of these tenants that do not change.
     async fn unlisted(&self, mut short: Shortfalls) -> Result<u64> {
         for _ in 1..LISTINGS {
-            if short.is_empty() {
-                break;
-            }
-            let tenants = Vec::from_iter(short.keys().cloned());
-            let (before, listing) = (
-                self.counts_to_compare(&tenants).await?,
-                self.listing(tenants),
-            );
-            let mut keys = Keys::of(&self.seen.live.policy, &listing);
-            while keys.next().await?.is_some() {}
-            let again = self.shortfalls(before, &listing).await?;
+            let again = self.list_and_count(short.keys().cloned().collect()).await?;
             short.retain(|tenant, (count, _)| again.get(tenant).is_some_and(|it| it.0 == *count));
         }
         Ok(short.values().map(|(count, listed)| count - listed).sum())
@@ -324,30 +339,6 @@ impl Backup<'_> {
         ids.extend(unreadable.iter().map(|key| key.id));
         Ok(Some(ids.len() as u64))
     }
-}
-
-async fn merge(
-    archived: impl KeyStream<Error = Error>,
-    live: Keys<'_, ActivatingSource>,
-    since: &SinceBackup,
-) -> Result<Census> {
-    let (mut keys, mut census) = (KeyMerge::new(archived, live), Census::default());
-    while let Some((key, pair)) = keys.next().await? {
-        match pair {
-            Pair::First(_) => {
-                let why = since.explanation(Change::Missing, &key, [None; 2]);
-                census.removed += u64::from(why == Some(DELETED_SINCE));
-            }
-            Pair::Second(times) if !since.rejected.contains(&key) => {
-                match since.explanation(Change::Extra, &key, [None, Some(times)]) {
-                    Some(_) => census.added += 1,
-                    None => census.lost += 1,
-                }
-            }
-            Pair::Second(_) | Pair::Both(..) => {}
-        }
-    }
-    Ok(census)
 }
 
 /// Objects that the server counts and does not list, so that the archive may be incomplete.

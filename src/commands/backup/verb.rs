@@ -90,12 +90,14 @@ impl Verb for Backup<'_> {
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         // Another run may have created the archive.
         self.block_writes().await?;
+        let is_often_interrupted = self.resumed > 1;
         if let Some(survey) = self.differences()? {
             self.note_checks(false)?;
             let unfinished = self.unfinished_archive(facts)?;
             let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
             let source = self.watching_block(self.wanted_objects()?);
             let ends = Ends::new(source, sink).expecting(Some(survey.wanted));
+            let ends = ends.committing_early(is_often_interrupted);
             return Ok(ends.with_lanes(self.lanes_of_shares().await?));
         }
         self.begin_reading(job.receipts.is_empty())?;
@@ -120,6 +122,7 @@ impl Verb for Backup<'_> {
             None => Ends::new(source, sink),
         };
         let ends = ends.expecting(Some(facts.created()?.counted));
+        let ends = ends.committing_early(is_often_interrupted);
         Ok(ends.with_lanes(self.lanes_of_shares().await?))
     }
 

@@ -2,63 +2,154 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::archive::Indexed;
 use crate::commands::backup::job::Backup;
-use crate::commands::compare::diff::{Change, LATE};
+use crate::commands::backup::versions::LiveVersion;
+use crate::commands::compare::diff::{Change, LATE, LackingPart, SinceBackup};
 use crate::commands::compare::verify::stage::Verification;
-use crate::commands::listing::key_merge::{KeyMerge, Pair};
+use crate::commands::listing::key_merge::{Following, KeyMerge, Pair};
+use crate::commands::live::progress::Listed;
 use crate::count::{counted, grouped};
 use crate::error::Result;
+use crate::event::Notice;
 use crate::format::{Digest, Shape};
 use crate::job::{Job, Verdict};
-use crate::model::Times;
+use crate::journal::StageProgress;
+use crate::model::{Key, Times};
 
 /// The maximum number of differences that are named.
 const NAMED: u64 = 10;
 
 const UNDECRYPTED: &str = "decryption was not tried: every stored byte was checked, and the collection was compared with the hashes that were made while writing";
 
-impl Backup<'_> {
-    pub(super) async fn compare_with_index(&self, job: &Job) -> Result<Verification> {
-        let (index, since, mut lacking) = (self.index(job)?, self.since()?, 0);
-        let shape = Shape::of(&self.definition_at_start()?)?;
-        let mut pairs = KeyMerge::new(index, self.live_versions(Some(shape))?);
-        let (mut findings, mut explained) = (Vec::new(), BTreeMap::<&str, u64>::new());
-        let (mut digests, mut objects, mut differences) = ([Digest::default(); 2], 0_u64, 0);
-        while let Some((key, pair)) = pairs.next().await? {
-            let (archived, live, change) = match pair {
-                Pair::First(old) => (Some(old), None, Change::Missing),
-                Pair::Second(now) => (None, Some(now), Change::Extra),
-                Pair::Both(old, now) => (Some(old), Some(now), Change::Different),
-            };
-            let hashes = [
-                archived.as_ref().map(|it| it.hash),
-                live.and_then(|it| it.hash),
-            ];
-            for (sum, hash) in digests.iter_mut().zip(hashes) {
-                *sum = sum.plus(Digest(hash.unwrap_or_default()));
-            }
-            objects += u64::from(live.is_some());
-            if archived.is_some() && hashes[0] == hashes[1] {
-                continue;
-            }
-            let then = archived.map(|it| Times {
-                created: 0,
-                updated: it.updated,
-            });
-            match since.explanation(change, &key, [then, live.map(|it| it.times)]) {
-                Some(why) => *explained.entry(why).or_default() += 1,
-                None => {
-                    differences += 1;
-                    lacking += u64::from(change == Change::Extra);
-                    let named = format!("archive and collection differ in object {key}");
-                    findings.extend((differences <= NAMED).then_some(named));
-                }
+/// What the comparison has found, in one step or in all of them.
+#[derive(Default, Serialize, Deserialize)]
+struct ComparedHashes {
+    /// The sums of the hashes in the archive and in the collection.
+    digests: [[u8; 32]; 2],
+    /// The number of objects in the collection.
+    objects: u64,
+    differences: u64,
+    /// The number of differences that are objects which the archive lacks.
+    lacking: u64,
+    named: Vec<Key>,
+    explained: BTreeMap<String, u64>,
+    listed: Listed,
+}
+
+impl ComparedHashes {
+    fn add_hashes(&mut self, hashes: [[u8; 32]; 2]) {
+        for (sum, hash) in self.digests.iter_mut().zip(hashes) {
+            *sum = Digest(*sum).plus(Digest(hash)).0;
+        }
+    }
+
+    fn add(&mut self, later: ComparedHashes) {
+        self.add_hashes(later.digests);
+        self.objects += later.objects;
+        self.differences += later.differences;
+        self.lacking += later.lacking;
+        self.named.extend(later.named);
+        self.named.truncate(NAMED as usize);
+        for (why, count) in later.explained {
+            *self.explained.entry(why).or_default() += count;
+        }
+        self.listed.add(later.listed);
+    }
+
+    fn judge(&mut self, key: &Key, pair: &Pair<Indexed, LiveVersion>, since: &SinceBackup) {
+        let (archived, live, change) = match pair {
+            Pair::First(old) => (Some(old), None, Change::Missing),
+            Pair::Second(now) => (None, Some(now), Change::Extra),
+            Pair::Both(old, now) => (Some(old), Some(now), Change::Different),
+        };
+        let hashes = [archived.map(|it| it.hash), live.and_then(|it| it.hash)];
+        self.add_hashes(hashes.map(Option::unwrap_or_default));
+        self.objects += u64::from(live.is_some());
+        if archived.is_some() && hashes[0] == hashes[1] {
+            return;
+        }
+        let then = archived.map(|it| Times {
+            created: 0,
+            updated: it.updated,
+        });
+        match since.explanation(change, key, [then, live.map(|it| it.times)]) {
+            Some(why) => *self.explained.entry(why.to_owned()).or_default() += 1,
+            None => {
+                self.differences += 1;
+                self.lacking += u64::from(change == Change::Extra);
+                self.named
+                    .extend((self.differences <= NAMED).then(|| key.clone()));
             }
         }
+    }
+}
+
+impl Backup<'_> {
+    /// Compares the hashes of all objects, from where an earlier attempt has stopped.
+    async fn merge_hashes(
+        &self,
+        job: &Job,
+        since: &SinceBackup,
+        progress: &StageProgress,
+    ) -> Result<ComparedHashes> {
+        let mut found = ComparedHashes::default();
+        let mut walk = progress.resume(|(step, lacking): (ComparedHashes, LackingPart)| {
+            found.add(step);
+            since.lacking.add_part(lacking);
+        })?;
+        if walk.rest().is_none() {
+            return Ok(found);
+        }
+        let shape = Shape::of(&self.definition_at_start()?)?;
+        let live = self.live_versions(Some(shape), &walk, &found.listed)?;
+        let mut pairs = KeyMerge::new(Following::key(walk.cursor(), self.index(job)?), live);
+        let mut step = ComparedHashes::default();
+        loop {
+            let next = pairs.next().await?;
+            if let Some((key, pair)) = &next {
+                step.judge(key, pair, since);
+                walk.count_key(key);
+                if !(pair.has_second() && walk.is_step_due()) {
+                    continue;
+                }
+            }
+            step.listed = pairs.streams_mut().1.take_listed();
+            let lacking = since.lacking.part_in(step.listed.counts.keys());
+            walk.record_until(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
+            found.add(std::mem::take(&mut step));
+            self.session
+                .reporter
+                .notice(Notice::Counted(found.objects, None));
+            if next.is_none() {
+                return Ok(found);
+            }
+        }
+    }
+
+    pub(super) async fn compare_with_index(
+        &self,
+        job: &Job,
+        progress: &StageProgress,
+    ) -> Result<Verification> {
+        let since = self.since()?;
+        let ComparedHashes {
+            digests,
+            objects,
+            mut differences,
+            lacking,
+            named,
+            mut explained,
+            ..
+        } = self.merge_hashes(job, &since, progress).await?;
+        let digests = digests.map(Digest);
+        let sentence = |key| format!("archive and collection differ in object {key}");
+        let mut findings = Vec::from_iter(named.iter().map(sentence));
         if lacking > 0 && lacking == differences && self.are_late(&since, job, None).await? {
-            *explained.entry(LATE).or_default() += std::mem::take(&mut differences);
+            *explained.entry(LATE.to_owned()).or_default() += std::mem::take(&mut differences);
             findings.clear();
         }
         if differences > NAMED {

@@ -1,20 +1,21 @@
 //! The versions of the objects in the collection, read in the order of keys to be compared with an index.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::archive::{Entries, Hashing, Indexed};
 use crate::commands::backup::blocked_writes::watch::Watched;
 use crate::commands::backup::job::Backup;
 use crate::commands::listing::key_merge::{KeyStream, Next};
+use crate::commands::listing::keys::PageItems;
 use crate::commands::listing::pages::Pages;
-use crate::commands::live::handle::Fields;
+use crate::commands::live::handle::{CollectionHandle, Fields};
+use crate::commands::live::progress::Listed;
 use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable};
 use crate::commands::session::has_archive_got_its_final_name;
 use crate::error::{Error, Result};
 use crate::format::{Digester, Shape};
-use crate::job::Bounds;
-use crate::model::{Key, Tenant, Times};
+use crate::journal::KeyWalk;
+use crate::model::{Key, Times};
 use crate::pipe::{Budget, Page};
 
 const PAGE: Budget = Budget::of(2_000, 4 << 20);
@@ -42,35 +43,38 @@ pub(super) struct LiveVersions<'a> {
     pages: Pages<Box<Watched<ActivatingSource>>>,
     /// Set if contents are read.
     shape: Option<Arc<Shape>>,
-
-    activated: &'a BTreeSet<Tenant>,
-    page: std::vec::IntoIter<(Key, LiveVersion)>,
-    /// The number of objects so far in tenants that were active before, selected or not.
-    pub read: u64,
+    page: PageItems<LiveVersion>,
+    live: &'a CollectionHandle,
 }
 
 impl Backup<'_> {
-    /// Reads the contents, too, if there is a `shape` to hash them by.
-    pub(super) fn live_versions(&self, shape: Option<Arc<Shape>>) -> Result<LiveVersions<'_>> {
+    /// Reads the rest of a `walk`, before which earlier attempts have `listed` some objects. Reads the contents, too, if
+    /// there is a `shape` to hash them by.
+    pub(super) fn live_versions(
+        &self,
+        shape: Option<Arc<Shape>>,
+        walk: &KeyWalk,
+        listed: &Listed,
+    ) -> Result<LiveVersions<'_>> {
+        listed.continue_read(&self.client, &self.request.collection);
         let fields = shape.as_ref().map_or(Fields::Keys, |_| self.seen.fields);
         let keys = self.collection_source(Vec::new(), fields).keys_at_once();
         let most = Budget::of(keys.unwrap_or(PAGE.objects), PAGE.bytes);
         let mut source = self.source(self.seen.chosen.clone(), fields, &self.seen.counts);
+        source = source.with_read_counts(&listed.counts);
         if has_archive_got_its_final_name(&self.folder.state()?) {
             source = source.with_unreadable_tenant_handling(IfUnreadable::Ignore);
         }
-        let (source, all) = (self.watching_block(source), vec![Bounds::ALL_KEYS]);
-
+        let source = self.watching_block(source);
+        let rest = Vec::from_iter(walk.rest().cloned());
         Ok(LiveVersions {
             pages: self
                 .seen
                 .live
-                .page_reader_for_ranges(Box::new(source), all, most),
+                .page_reader_for_ranges(Box::new(source), rest, most),
             shape,
-
-            activated: &self.seen.to_activate,
-            page: Vec::new().into_iter(),
-            read: 0,
+            page: PageItems::default(),
+            live: &self.seen.live,
         })
     }
 }
@@ -84,6 +88,11 @@ pub(super) fn hashed(page: &Page, shape: &Arc<Shape>) -> Result<Vec<Indexed>> {
 }
 
 impl LiveVersions<'_> {
+    /// What was listed since the last call, up to the object that was handed out last.
+    pub fn take_listed(&mut self) -> Listed {
+        Listed::of(self.page.take_listed(), &self.live.client, &self.live.name)
+    }
+
     fn versions_in(&self, page: Page) -> Result<Vec<(Key, LiveVersion)>> {
         let hashes = self.shape.as_ref().map(|shape| hashed(&page, shape));
         let mut hashes = hashes.transpose()?.into_iter().flatten();
@@ -107,19 +116,15 @@ impl KeyStream for LiveVersions<'_> {
 
     async fn next(&mut self) -> Next<LiveVersion, Error> {
         loop {
-            if let Some(next) = Iterator::next(&mut self.page) {
+            if let Some(next) = self.page.pop() {
                 return Ok(Some(next));
             }
-            let Some(page) = self.pages.next().await? else {
+            let Some(mut page) = self.pages.next().await? else {
                 return Ok(None);
             };
-            let unreadable = page.unreadable.iter().map(|it| &it.key);
-            let keys = page.keys.iter().chain(&page.unselected).chain(unreadable);
-            self.read += keys
-                .filter(|it| !self.activated.contains(&it.tenant))
-                .count() as u64;
-
-            self.page = self.versions_in(page)?.into_iter();
+            let unselected = std::mem::take(&mut page.unselected);
+            let versions = self.versions_in(page)?;
+            self.page.refill(versions, unselected);
         }
     }
 }

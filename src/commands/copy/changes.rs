@@ -18,6 +18,8 @@ use crate::commands::receiver::{ContentHasher, Contents};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::{Conversion, Shape};
+use crate::job::Bounds;
+use crate::journal::KeyWalk;
 use crate::model::{Definition, Key, Renames, Tenant, Times};
 use crate::pipe::{Page, Selection, TenantMove};
 use crate::retry::Policy;
@@ -311,15 +313,23 @@ impl Comparison {
 
     /// All differences, found while both ends are read.
     pub fn differences(&self) -> Differences<'_> {
+        self.differences_after(None)
+    }
+
+    /// The differences after a key of the target; all of them without a key.
+    pub fn differences_after(&self, after: Option<Key>) -> Differences<'_> {
         // A server that was just written to sorts its memory for each page, so large pages are faster. Only the source has
         // shown how large the objects are.
         let keys = self.source.keys.keys_at_once();
-        let source = Keys::of(&self.policy, &self.source.keys).at_once(keys);
-        let target = Keys::of(&self.policy, &self.target.keys).at_once(keys);
+        let [source, target] = [&self.source.keys, &self.target.keys].map(|end| {
+            let stored = |key: &Key| key.in_tenant(end.stored_tenant(&key.tenant));
+            let (after, until) = (after.as_ref().map(stored), None);
+            Keys::within(&self.policy, end, vec![Bounds::Keys { after, until }]).at_once(keys)
+        });
         Differences {
             of: self,
             keys: KeyMerge::new(source, target),
-            copied: self.copied.as_ref().map(|it| it.between(None, None)),
+            copied: self.copied.as_ref().map(|it| it.between(after, None)),
         }
     }
 
@@ -411,6 +421,8 @@ pub(super) struct ComparedGroup {
     /// Objects whose contents were compared and are equal, with their update times in the source. The time is the
     /// largest possible one if the source no longer has the object.
     pub equal: Vec<(Key, i64)>,
+    /// The last key of the group, if a step of the walk is due there.
+    pub ends_step: Option<Key>,
 }
 
 /// The differences between source and target, in groups.
@@ -436,16 +448,38 @@ impl Differences<'_> {
         }
     }
 
+    /// The numbers of objects that the source has listed in each of its tenants since the last call.
+    pub fn take_listed(&mut self) -> Vec<(Tenant, u64)> {
+        let source = &self.of.source.keys;
+        let listed = self.keys.streams_mut().0.take_listed().into_iter();
+        let stored = listed.map(|(tenant, count)| (source.stored_tenant(&tenant).clone(), count));
+        stored.collect()
+    }
+
     /// The next group; `None` at the end. A group may have no differences.
     pub async fn next(&mut self) -> Result<Option<ComparedGroup>> {
+        self.next_in_walk(None).await
+    }
+
+    /// Like [`Differences::next`]. A group also ends where a step of the `walk` is due.
+    pub async fn next_in_walk(
+        &mut self,
+        mut walk: Option<&mut KeyWalk>,
+    ) -> Result<Option<ComparedGroup>> {
         let (mut found, mut doubtful) = (ComparedGroup::default(), Vec::new());
-        while found.changed.len() + doubtful.len() < self.of.group() {
+        while found.ends_step.is_none() && found.changed.len() + doubtful.len() < self.of.group() {
             let Some((key, pair)) = self.keys.next().await? else {
                 if found.changed.is_empty() && doubtful.is_empty() {
                     return Ok(None);
                 }
                 break;
             };
+            if let Some(walk) = &mut walk {
+                walk.count_key(&key);
+                // At a key that only the target has, the source has listed further objects already.
+                let is_due = !matches!(pair, Pair::Second(_)) && walk.is_step_due();
+                found.ends_step = is_due.then(|| key.clone());
+            }
             match pair {
                 Pair::Second(_) => found.changed.push((key, Change::Removed)),
                 _ if self.of.rejected.contains(&key) => {}

@@ -19,10 +19,12 @@ use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::inactive::group_tenants_to_activate_together;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::{MergeOutcomeCounts, TargetFacts, conflict_error};
+use crate::commands::session::Running;
 use crate::commands::session::notes::CATCH_UP;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::Job;
+use crate::journal::StageProgress;
 use crate::model::{Key, Tenant};
 use crate::pipe::Selection;
 
@@ -65,52 +67,44 @@ impl CollectionCopy<'_> {
             comparison.began = 0;
             Ok(comparison)
         };
-        let (live, mut changed) = (&self.seen.live, 0);
+        let progress = self.open_progress("check conflicts", facts).await?;
+        let (live, mut count) = (&self.seen.live, self.resume_count(&progress, &tenants)?);
         let scope = TenantScope::new(&live.policy, &self.target.folder, &live.client, &live.name);
         let is_inactive = |it: &Tenant| self.seen.to_activate.contains(it);
         for window in group_tenants_to_activate_together(tenants.iter(), is_inactive) {
+            if !self.is_left_to_count(&count, &window) {
+                continue;
+            }
             let inactive = Vec::from_iter(
                 window
                     .iter()
                     .filter(|it| is_inactive(it))
                     .map(Tenant::to_string),
             );
-            let count = Box::pin(self.count_in_windows(&window, &comparison));
-            changed += scope.with_tenants_active(&inactive, count).await?.changed;
+            let counted = Box::pin(self.count_in_windows(&mut count, &window, &comparison));
+            scope.with_tenants_active(&inactive, counted).await?;
         }
-        match changed {
+        match count.changes.changed {
             0 => Ok(()),
             count => {
+                self.target.forget_all_progress()?;
                 let (name, words) = (&self.target.name, self.target.rules.words);
                 Err(conflict_error(name, words, count, None).with_nothing_written())
             }
         }
     }
 
-    /// Divides tenants of the source so that few of each window are borrowed in the target, and adds their names there.
-    fn windows(&self, tenants: &[Tenant]) -> Vec<(Vec<Tenant>, Vec<Tenant>)> {
-        let is_borrowed = |it: &Tenant| self.target.inactive.is_borrowed(it);
-        let windows = group_tenants_to_activate_together(tenants.iter(), is_borrowed).into_iter();
-        windows
-            .map(|it| (it.clone(), Vec::from_iter(self.request.in_target(&it))))
-            .collect()
-    }
-
-    async fn count_in_windows(
-        &self,
-        tenants: &[Tenant],
-        comparison: &(dyn Fn(&[Tenant]) -> Result<Comparison> + Sync),
-    ) -> Result<Changes> {
-        let mut changes = Changes::default();
-        for (window, in_target) in self.windows(tenants) {
-            let comparison = comparison(&window)?;
-            changes.add(
-                self.target
-                    .with_tenants_active(&in_target, comparison.count())
-                    .await?,
-            );
-        }
-        Ok(changes)
+    /// The progress of the named stage. It holds only while no stage that copies changes has run since.
+    fn open_progress<'s>(
+        &'s self,
+        stage: &'s str,
+        facts: &'s MemberFacts,
+    ) -> Running<'s, StageProgress> {
+        Box::pin(async move {
+            let (objects, tenants) = (self.expected().unwrap_or(u64::MAX), self.seen.chosen.len());
+            let progress = self.target.open_progress(stage, objects, tenants).await?;
+            progress.based_on(&(facts.caught_up().is_some(), facts.cut_over_done().is_some()))
+        })
     }
 
     /// Counts what differs between source and target.
@@ -182,7 +176,8 @@ impl CollectionCopy<'_> {
         tenants: &[Tenant],
     ) -> Result<Changes> {
         let versions = Arc::new(self.versions()?);
-        if now.has_other_vectors_than(&self.source_definition)? {
+        let has_other_vectors = now.has_other_vectors_than(&self.source_definition)?;
+        if has_other_vectors {
             versions.clear()?;
         }
         let is_in_use = !self.owns_target(facts)?;
@@ -212,34 +207,43 @@ impl CollectionCopy<'_> {
             &self.request.collection,
             self.session.context().policy.apart(),
         );
+        let stage = self.open_progress("compare", facts).await?;
+        let mut late = self
+            .resume_late_copy(&stage, now, &tenants, &comparison)
+            .await?;
+        let progress = stage.based_on(&has_other_vectors)?;
         let mut check =
-            StaleReplicaCheck::new(self.session, &policy, &self.source, name, tenants.to_vec());
+            StaleReplicaCheck::new(self.session, &policy, &self.source, name, tenants.to_vec())
+                .recorded_in(progress.clone());
         if !self.source.counts_majority() {
             check.wait_for_replica_repair_round().await?;
         }
-        let mut may_copy = true;
-        let mut copied_late = 0;
         loop {
             check.take_time_and_counts_before_read().await?;
-            let changes = self.count_in_windows(&tenants, &comparison).await?;
+            let mut count = self.resume_count(&progress, &tenants)?;
+            self.count_in_windows(&mut count, &tenants, &comparison)
+                .await?;
             let ControlFlow::Break(assurance) = check.accept_read_or_ask_for_another().await?
             else {
+                progress.start_over()?;
                 continue;
             };
+            let changes = count.changes;
             if changes.added + changes.lost == 0
-                || !std::mem::take(&mut may_copy)
+                || late.is_some()
                 || !self.may_copy_missing().await?
             {
                 self.assurance().record_and_warn_if_unproven(assurance)?;
                 return Ok(Changes {
-                    copied_late,
+                    copied_late: late.unwrap_or(0),
                     ..changes
                 });
             }
-            for (window, in_target) in self.windows(&tenants) {
-                let copy = Box::pin(self.copy_missing(now, comparison(&window)?));
-                copied_late += self.target.with_tenants_active(&in_target, copy).await?;
-            }
+            progress.start_over()?;
+            late = Some(
+                self.copy_missing(&stage, now, &tenants, &comparison)
+                    .await?,
+            );
         }
     }
 
@@ -300,6 +304,7 @@ impl CollectionCopy<'_> {
             merged: !self.owns_target(facts)?,
             keeps: self.target.rules.may_keep_existing(),
             began: self.began,
+            progress: self.open_progress("verify", facts).await?,
             presence: Some(presence).filter(|it| has_tenants && it.may_activate),
             cut_over: facts
                 .cut_over_done()

@@ -2,6 +2,7 @@
 
 mod already_done;
 mod cancel;
+mod change_count;
 mod changes;
 mod checks;
 mod collection_copy;

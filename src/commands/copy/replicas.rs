@@ -1,7 +1,8 @@
 //! What a copy does about replicas: it copies what a stale replica of the source did not list, and makes its writes reach
 //! every replica of the target.
 
-use crate::commands::copy::changes::{Change, Comparison};
+use crate::commands::copy::change_count::ComparisonOf;
+use crate::commands::copy::changes::Change;
 use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::migration::batch::Copier;
@@ -11,7 +12,11 @@ use crate::commands::live::handle::Fields;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::Job;
-use crate::model::Key;
+use crate::journal::{KeyWalk, StageProgress};
+use crate::model::{Key, ObjectId, Tenant};
+
+/// The name of the note that is set once a comparison has begun to copy what only the source has.
+const COPIES_LATE: &str = "copies late";
 
 impl CollectionCopy<'_> {
     pub(super) fn assurance(&self) -> AssuranceRecord<'_> {
@@ -53,17 +58,54 @@ impl CollectionCopy<'_> {
         Ok(may_have_hidden && !self.alias_leads_to_target().await?)
     }
 
-    /// Copies the objects that only the source has, and returns their number.
+    /// Finishes [`CollectionCopy::copy_missing`] if an earlier attempt has begun it, because a job does that only once.
+    pub(super) async fn resume_late_copy(
+        &self,
+        stage: &StageProgress,
+        now: &Definitions,
+        tenants: &[Tenant],
+        comparison: ComparisonOf<'_>,
+    ) -> Result<Option<u64>> {
+        if stage.last_note(COPIES_LATE)? != Some(true) || self.alias_leads_to_target().await? {
+            return Ok(None);
+        }
+        let copied = self.copy_missing(stage, now, tenants, comparison);
+        copied.await.map(Some)
+    }
+
+    /// Copies the objects of these tenants that only the source has, and returns their number in all attempts.
     pub(super) async fn copy_missing(
         &self,
+        stage: &StageProgress,
         now: &Definitions,
-        comparison: Comparison,
+        tenants: &[Tenant],
+        comparison: ComparisonOf<'_>,
     ) -> Result<u64> {
         let doing = "copy the objects that were not listed before";
         self.session.reporter.event(&Event::Stage { doing });
-        let copier = Copier::new(self, now, comparison)?;
-        let (mut differences, mut copied) = (copier.comparison.differences(), 0);
-        while let Some(found) = differences.next().await? {
+        stage.note(COPIES_LATE, &true)?;
+        let (progress, mut copied) = (stage.based_on(&COPIES_LATE)?.outlasting_writes(), 0);
+        let mut walk = progress.resume(|step: u64| copied += step)?;
+        for (window, in_target) in self.windows(tenants) {
+            if let Some(last) = in_target.last().filter(|it| walk.reaches(it)) {
+                let copier = Copier::new(self, now, comparison(&window)?)?;
+                let copy = Box::pin(self.copy_missing_in_window(&copier, &mut walk, last));
+                copied += self.target.with_tenants_active(&in_target, copy).await?;
+            }
+        }
+        Ok(copied)
+    }
+
+    /// Copies what only the source has in the rest of a window, whose last tenant in the target is `last`.
+    async fn copy_missing_in_window(
+        &self,
+        copier: &Copier,
+        walk: &mut KeyWalk,
+        last: &Tenant,
+    ) -> Result<u64> {
+        let mut differences = copier.comparison.differences_after(walk.cursor().cloned());
+        let (mut copied, mut recorded) = (0, 0);
+        while let Some(found) = differences.next_in_walk(Some(walk)).await? {
             let missing = found.changed.into_iter();
             let missing =
                 missing.filter(|(_, change)| matches!(change, Change::Added | Change::Lost));
@@ -72,7 +114,13 @@ impl CollectionCopy<'_> {
                 self.session.stop.check()?;
                 copied += copier.copy(self, &missing).await?.written.len() as u64;
             }
+            if let Some(end) = &found.ends_step {
+                walk.record_until(Some(end), &(copied - recorded))?;
+                recorded = copied;
+            }
         }
+        let end = Key::of(ObjectId::MAX).in_tenant(last);
+        walk.record_until(Some(&end), &(copied - recorded))?;
         Ok(copied)
     }
 }

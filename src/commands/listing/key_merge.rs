@@ -28,6 +28,61 @@ pub(crate) enum Pair<A, B> {
     Both(A, B),
 }
 
+impl<A, B> Pair<A, B> {
+    pub fn has_second(&self) -> bool {
+        !matches!(self, Pair::First(_))
+    }
+}
+
+impl<T> Pair<T, T> {
+    /// What the first and the second stream have.
+    pub fn sides(&self) -> [Option<&T>; 2] {
+        match self {
+            Pair::First(first) => [Some(first), None],
+            Pair::Second(second) => [None, Some(second)],
+            Pair::Both(first, second) => [Some(first), Some(second)],
+        }
+    }
+
+    /// The pair without the items for which `keeps` is false; `None` if nothing is left.
+    pub fn filter(self, keeps: impl Fn(&T) -> bool) -> Option<Self> {
+        match self {
+            Pair::Both(first, second) if !keeps(&second) => Pair::First(first).filter(keeps),
+            Pair::Both(first, second) if !keeps(&first) => Some(Pair::Second(second)),
+            Pair::First(only) | Pair::Second(only) if !keeps(&only) => None,
+            whole => Some(whole),
+        }
+    }
+}
+
+/// The items of a stream that follow a key; all of them without a key.
+pub(crate) struct Following<S> {
+    stream: S,
+    key: Option<Key>,
+}
+
+impl<S> Following<S> {
+    pub fn key(key: Option<&Key>, stream: S) -> Self {
+        let key = key.cloned();
+        Following { stream, key }
+    }
+}
+
+impl<S: KeyStream> KeyStream for Following<S> {
+    type Value = S::Value;
+    type Error = S::Error;
+
+    async fn next(&mut self) -> Next<S::Value, S::Error> {
+        while let Some(item) = self.stream.next().await? {
+            if self.key.as_ref().is_none_or(|key| item.0 > *key) {
+                self.key = None;
+                return Ok(Some(item));
+            }
+        }
+        Ok(None)
+    }
+}
+
 /// The keys of two streams, in order.
 pub(crate) struct KeyMerge<A: KeyStream, B: KeyStream> {
     first: Peeked<A>,
@@ -87,6 +142,10 @@ impl<A: KeyStream, B: KeyStream<Error = A::Error>> KeyMerge<A, B> {
 
     pub fn streams(&self) -> (&A, &B) {
         (&self.first.stream, &self.second.stream)
+    }
+
+    pub fn streams_mut(&mut self) -> (&mut A, &mut B) {
+        (&mut self.first.stream, &mut self.second.stream)
     }
 }
 

@@ -7,9 +7,11 @@
 //! unchanged count differs from the listing, or if the replica had missed a write. With neither a proof nor a stale
 //! replica, the read is *unproven*. For a collection with one replica, nothing is sent and nothing is recorded.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
 
 use crate::archive::Assurance;
 use crate::commands::listing::reconcile;
@@ -21,7 +23,7 @@ use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Member, Verdict};
-use crate::journal::{JobFolder, Note};
+use crate::journal::{JobFolder, Note, StageProgress};
 use crate::model::{CollectionName, Tenant};
 use crate::retry::{Policy, Tries};
 use crate::weaviate::{Client, CollectionSource, Consistency, Evidence};
@@ -241,6 +243,21 @@ impl<'a> ReadCompletenessCheck<'a> {
     }
 }
 
+/// What a [`StaleReplicaCheck`] knows before a read. A stage records it, so that the check of a read that later attempts
+/// continue still spans the whole read.
+#[derive(Serialize, Deserialize)]
+struct ReadStart {
+    counts: Option<BTreeMap<Tenant, Option<u64>>>,
+    suspects: Option<BTreeSet<Tenant>>,
+    began: Option<i64>,
+    has_repeated: bool,
+}
+
+impl ReadStart {
+    /// The name of the note in the progress of a stage.
+    const NOTE: &str = "start of the read";
+}
+
 /// Tells a caller to repeat its read of a replicated collection while a replica is stale, and waits between the reads,
 /// for as long as the retry policy allows.
 pub(crate) struct StaleReplicaCheck<'a> {
@@ -253,6 +270,10 @@ pub(crate) struct StaleReplicaCheck<'a> {
     began: Option<i64>,
     /// True once the read was repeated because it had listed objects that were created after the count.
     has_repeated: bool,
+    /// Holds the start of the read, if later attempts may continue it.
+    progress: StageProgress,
+    /// True once this attempt has started or continued a read.
+    has_read: bool,
 }
 
 impl<'a> StaleReplicaCheck<'a> {
@@ -273,7 +294,15 @@ impl<'a> StaleReplicaCheck<'a> {
             has_warned: false,
             began: None,
             has_repeated: false,
+            progress: StageProgress::unrecorded(),
+            has_read: false,
         }
+    }
+
+    /// Makes the first read of this attempt continue the one whose start is in `progress`. The caller must pass on what
+    /// that read has [listed](crate::commands::live::progress::Listed).
+    pub fn recorded_in(self, progress: StageProgress) -> Self {
+        StaleReplicaCheck { progress, ..self }
     }
 
     /// Makes the check count only the tenants that are active at the time of each count, according to `presence`.
@@ -291,12 +320,43 @@ impl<'a> StaleReplicaCheck<'a> {
             name,
             ..
         } = self.counts;
-        if client.checks_replicas(name) && client.counts_majority() && !client.lists_each_node() {
+        if !client.checks_replicas(name) {
+            return self.counts.reset_and_count_before_read().await;
+        }
+        if !std::mem::replace(&mut self.has_read, true)
+            && let Some(start) = self.progress.last_note(ReadStart::NOTE)?
+        {
+            self.continue_from(start);
+            return Ok(());
+        }
+        if client.counts_majority() && !client.lists_each_node() {
             self.began = ServerHandle::new(&policy.apart(), client)
                 .server_time()
                 .await?;
         }
-        self.counts.reset_and_count_before_read().await
+        self.counts.reset_and_count_before_read().await?;
+        let (tenants, before) = (self.counts.tenants.iter(), self.counts.before.clone());
+        let start = ReadStart {
+            counts: before.map(|counts| tenants.cloned().zip(counts).collect()),
+            suspects: self.counts.suspects.clone(),
+            began: self.began,
+            has_repeated: self.has_repeated,
+        };
+        self.progress.note(ReadStart::NOTE, &start)
+    }
+
+    /// Takes over what an earlier attempt knew before its read.
+    fn continue_from(&mut self, start: ReadStart) {
+        let check = &mut self.counts;
+        check.client.clear_evidence(check.name);
+        check.before = start.counts.map(|counts| {
+            let tenants = check.tenants.iter();
+            tenants
+                .map(|it| counts.get(it).copied().flatten())
+                .collect()
+        });
+        check.suspects = start.suspects;
+        (self.began, self.has_repeated) = (start.began, start.has_repeated);
     }
 
     /// Judges the read that has just ended. Returns `Break` with how certain it is that the read saw every object, or

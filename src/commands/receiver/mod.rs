@@ -11,6 +11,7 @@ mod conflicts;
 mod group;
 mod indexes;
 mod plan;
+mod progress;
 mod schema;
 mod stage;
 mod target;

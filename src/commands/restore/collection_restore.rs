@@ -123,7 +123,7 @@ impl CollectionRestore<'_> {
 
     /// Refuses if an existing object differs, before anything is written.
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
-        let comparison = self.compare(facts);
+        let comparison = self.compare(facts, "check conflicts");
         let found = self.session.stop.cuts_short(comparison).await?;
         let differs = |difference: &Difference| match difference {
             Difference::Object {
@@ -137,6 +137,7 @@ impl CollectionRestore<'_> {
         if count == 0 {
             return Ok(());
         }
+        self.target.forget_all_progress()?;
         let error = conflict_error(
             &self.target.name,
             RestoreOrCopyWording::RESTORE,
@@ -191,12 +192,18 @@ impl CollectionRestore<'_> {
     }
 
     pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
-        let comparison = self.compare(facts);
+        let comparison = self.compare(facts, "verify");
         let made = stage::make(self.session, &self.target.folder, comparison).await;
         made.map_err(|error| error.within("the collection was not compared with the archive"))
     }
 
-    async fn compare(&self, facts: &MemberFacts) -> Result<Comparison> {
+    /// Compares the target with the archive, from where an earlier attempt of the named stage has stopped.
+    async fn compare(&self, facts: &MemberFacts, stage: &str) -> Result<Comparison> {
+        let taken = facts.taken()?;
+        let progress = self
+            .target
+            .open_progress(stage, taken.expected, taken.tenants.len());
+        let progress = progress.await?;
         let (target, to_activate) = (
             &self.target,
             Some(
@@ -233,7 +240,8 @@ impl CollectionRestore<'_> {
             merged: self.request.merge,
             keeps: target.rules.may_keep_existing(),
         };
-        let compared = diff::verify_restore_activating(self.session, part, to_activate).await;
+        let compared =
+            diff::verify_restore_activating(self.session, part, to_activate, progress).await;
         compared.map_err(diff::of_target)
     }
 }

@@ -44,6 +44,26 @@ pub(crate) struct Uptime {
     pub(super) entries: Option<u64>,
 }
 
+impl Uptime {
+    /// The same without the length of the log, if the next restart of any node changes its start anyway. The log also
+    /// grows with each change of the schema, such as the activation of tenants.
+    pub fn without_needless_entries(self) -> Self {
+        let is_needed = |entries: &u64| {
+            let mut starts = self.starts.values();
+            self.term.is_none() || starts.any(|start| may_hide_restart(*start, *entries))
+        };
+        Uptime {
+            entries: self.entries.filter(is_needed),
+            ..self
+        }
+    }
+}
+
+/// True if the schema may be unchanged since a node has started, so that it would report the same start again.
+fn may_hide_restart(start: u64, entries: u64) -> bool {
+    start > 0 && entries.saturating_sub(start) < MANY_ENTRIES
+}
+
 /// What a look at the nodes has shown.
 pub(super) struct Sighting {
     /// Of the nodes that are up.
@@ -61,7 +81,7 @@ impl Outages {
         let has_grown = self.count.is_some() && seen.entries > self.entries.saturating_add(own);
         let (mut is_certain, mut is_suspected) = (seen.is_replica_down, false);
         for (node, start) in seen.starts {
-            let is_recent = start > 0 && self.entries.saturating_sub(start) < MANY_ENTRIES;
+            let is_recent = may_hide_restart(start, self.entries);
             is_suspected |= has_grown && is_recent && self.suspicions > 0;
             is_certain |= self
                 .starts
@@ -86,6 +106,22 @@ impl Outages {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_length_of_the_log_matters_only_shortly_after_a_start() {
+        let uptime = |start, entries| {
+            let uptime = Uptime {
+                starts: [("a".into(), 0), ("b".into(), start)].into(),
+                term: Some(2),
+                entries: Some(entries),
+            };
+            uptime.without_needless_entries()
+        };
+        assert_eq!(uptime(0, 5), uptime(0, 6));
+        assert_eq!(uptime(4, 100), uptime(4, 120));
+        assert_ne!(uptime(4, 5), uptime(4, 6));
+        assert_ne!(uptime(4, 100), uptime(100, 101));
+    }
 
     #[test]
     fn a_longer_log_counts_only_if_a_restart_may_be_its_cause() {

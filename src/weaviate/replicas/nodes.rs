@@ -39,6 +39,23 @@ impl Client {
             .unwrap_or_default()
     }
 
+    /// Like [`Client::evidence`], without the counts of the tenants; `None` for a collection with one replica.
+    pub(crate) fn evidence_without_counts(&self, name: &CollectionName) -> Option<Evidence> {
+        let collection = self.replicated.get(name)?;
+        let mut evidence = collection.evidence.lock();
+        let listed = std::mem::take(&mut evidence.listed);
+        let rest = evidence.clone();
+        evidence.listed = listed;
+        Some(rest)
+    }
+
+    /// Makes later pages add to the evidence that another process has gathered.
+    pub(crate) fn replace_evidence(&self, name: &CollectionName, evidence: Evidence) {
+        if let Some(collection) = self.replicated.get(name) {
+            *collection.evidence.lock() = evidence;
+        }
+    }
+
     pub(crate) fn clear_evidence(&self, name: &CollectionName) {
         if let Some(collection) = self.replicated.get(name) {
             let mut evidence = collection.evidence.lock();

@@ -6,6 +6,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use serde::{Deserialize, Serialize};
+
 use crate::error::Result;
 use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
@@ -44,12 +46,14 @@ impl Replication {
 }
 
 /// What the pages of a collection have shown about its replicas.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Evidence {
     /// The number of objects that were read in each tenant, before any selection.
     pub listed: BTreeMap<Tenant, u64>,
     /// The sum of their ids, and that of the read before.
+    #[serde(skip)]
     pub ids: Wrapping<u128>,
+    #[serde(skip)]
     pub earlier_ids: Option<Wrapping<u128>>,
     /// The latest creation time that any read of this run has seen.
     pub newest: i64,

@@ -5,5 +5,6 @@ mod moments;
 mod once;
 mod replica_crashes;
 mod searches;
+mod short_attempts;
 mod signals;
 mod verify;

@@ -4,6 +4,7 @@
 //! changed if its time is another one, whatever any clock says. The result is three lists in the workspace; the objects pass
 //! then reads the wanted objects by their ids. An object of the base that is outdated and not read again is deleted.
 
+mod lists;
 mod preview;
 mod read_by_ids;
 mod sample;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::archive::{Base, IndexWriter, Indexed, List};
+use crate::archive::{Base, Indexed, List};
 use crate::commands::backup::base_and_keys::workspace;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::versions::{LiveVersion, hashed};
@@ -23,9 +24,11 @@ use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::format::Shape;
 use crate::job::Job;
+use crate::journal::StageProgress;
 use crate::model::{Definition, Key};
 use crate::pipe::StrayStamps;
 
+use lists::{Lists, SurveyStep};
 pub(super) use preview::preview;
 use sample::Sample;
 
@@ -77,21 +80,6 @@ impl ChangeSinceBase {
             self,
             ChangeSinceBase::Unchanged(_) | ChangeSinceBase::Doubtful(_)
         )
-    }
-}
-
-struct Lists<'a> {
-    unchanged: IndexWriter<'a>,
-    outdated: IndexWriter<'a>,
-    wanted: IndexWriter<'a>,
-    survey: Survey,
-}
-
-impl Lists<'_> {
-    fn want(&mut self, key: Key) -> Result<()> {
-        let (updated, hash) = (0, [0; 32]);
-        self.survey.wanted += 1;
-        self.wanted.add(Indexed { key, updated, hash })
     }
 }
 
@@ -159,41 +147,57 @@ impl Backup<'_> {
             || !only_grew(index.definition.as_ref(), &definition)?
             // Objects with stamps in such a base are stored again, so that all hashes are those of the collection.
             || !index.omits_stamps && StrayStamps::can_occur(&definition);
-        self.begin_reading(true)?;
-        let live = self.live_versions(by_content.then(|| shape.clone()))?;
-        let mut pairs = KeyMerge::new(index.entries.after(None), live);
         let workspace = workspace(&self.folder);
         let mut lists = Lists {
             unchanged: workspace.writer(List::Unchanged)?,
             outdated: workspace.writer(List::Outdated)?,
             wanted: workspace.writer(List::Wanted)?,
             survey: Survey::default(),
+            step: SurveyStep::default(),
         };
-        let (mut group, mut changes) = (Vec::with_capacity(GROUP), 0);
         let mut sample = Sample::default();
-        while let Some((key, pair)) = pairs.next().await? {
-            let state = ChangeSinceBase::of(key, pair, index.read_after);
-            changes += u64::from(state.is_change());
-            if is_too_much(changes, base) {
-                let objects = grouped(base.objects);
-                return Ok(Err(format!(
-                    "more than a quarter of the {objects} objects in `{}` have changed",
-                    base.name
-                )));
-            }
-            if let ChangeSinceBase::Unchanged(old) = &state
-                && !by_content
-                && self.stays_active(&old.key)
-            {
+        let mut offer = |old: &Indexed| {
+            if !by_content && self.stays_active(&old.key) {
                 sample.offer(old);
             }
-            group.push(state);
-            if group.len() == GROUP {
-                self.add_to_lists(std::mem::take(&mut group), &shape, &mut lists)
-                    .await?;
+        };
+        let progress = self.survey_progress(base, by_content)?;
+        let (mut walk, mut sums) =
+            lists.resume(&progress, index.entries.after(None), &mut offer)?;
+        self.begin_reading(!walk.is_resumed())?;
+        let live = self.live_versions(by_content.then(|| shape.clone()), &walk, &sums.listed)?;
+        let mut pairs = KeyMerge::new(index.entries.after(walk.cursor()), live);
+        let mut group = Vec::with_capacity(GROUP);
+        while walk.rest().is_some() {
+            let mut last = None;
+            if let Some((key, pair)) = pairs.next().await? {
+                walk.count_key(&key);
+                let ends_step = pair.has_second() && walk.is_step_due();
+                let state = ChangeSinceBase::of(key.clone(), pair, index.read_after);
+                lists.step.changes += u64::from(state.is_change());
+                if let Some(why) = too_many_changes(sums.changes + lists.step.changes, base) {
+                    return Ok(Err(why));
+                }
+                if let ChangeSinceBase::Unchanged(old) = &state {
+                    offer(old);
+                }
+                group.push(state);
+                if !ends_step && group.len() < GROUP {
+                    continue;
+                }
+                last = Some((key, ends_step));
             }
+            self.add_to_lists(std::mem::take(&mut group), &shape, &mut lists)
+                .await?;
+            if walk.is_recorded() && matches!(last, Some((_, false))) {
+                continue;
+            }
+            let mut step = std::mem::take(&mut lists.step);
+            step.listed = pairs.streams_mut().1.take_listed();
+            walk.record_until(last.as_ref().map(|it| &it.0), &step)?;
+            sums.changes += step.changes;
+            sums.listed.add(step.listed);
         }
-        self.add_to_lists(group, &shape, &mut lists).await?;
         // On the old base, every later differential would have to find the same changes by chance.
         if self.has_silent_change(sample, &shape).await? {
             return Ok(Err(
@@ -203,10 +207,23 @@ impl Backup<'_> {
         workspace.keep(List::Unchanged, lists.unchanged)?;
         workspace.keep(List::Outdated, lists.outdated)?;
         workspace.keep(List::Wanted, lists.wanted)?;
+        let mut counts = sums.listed.counts;
+        counts.retain(|tenant, _| !self.seen.to_activate.contains(tenant));
         Ok(Ok(Survey {
-            listed: pairs.streams().1.read,
+            listed: counts.values().sum(),
             ..lists.survey
         }))
+    }
+
+    /// The progress of the survey. With blocked writes it starts again in each attempt, because the block may have ended
+    /// in between.
+    fn survey_progress(&self, base: &Base, by_content: bool) -> Result<StageProgress> {
+        if self.request.block_writes.is_some() {
+            return Ok(StageProgress::unrecorded());
+        }
+        let progress = self.open_progress("survey").based_on(&(base, by_content))?;
+        progress.cover_tenants(&self.seen.chosen.iter().cloned().collect())?;
+        Ok(progress)
     }
 
     /// False for a tenant that may be inactive again by now.
@@ -272,13 +289,12 @@ impl Backup<'_> {
         for state in group {
             let (old, is_wanted) = match state {
                 ChangeSinceBase::New(key) => {
-                    lists.want(key)?;
+                    lists.add_wanted(key)?;
                     continue;
                 }
                 ChangeSinceBase::Doubtful(old) if now.get(&old.key) != Some(&old) => (old, true),
                 ChangeSinceBase::Unchanged(old) | ChangeSinceBase::Doubtful(old) => {
-                    lists.survey.unchanged += 1;
-                    lists.unchanged.add(old)?;
+                    lists.add_unchanged(old)?;
                     continue;
                 }
                 ChangeSinceBase::Changed(old) => (old, true),
@@ -288,9 +304,9 @@ impl Backup<'_> {
                 }
             };
             if is_wanted {
-                lists.want(old.key.clone())?;
+                lists.add_wanted(old.key.clone())?;
             }
-            lists.outdated.add(old)?;
+            lists.add_outdated(old)?;
         }
         Ok(())
     }
@@ -299,6 +315,14 @@ impl Backup<'_> {
 /// True if a full backup is the better archive.
 fn is_too_much(changes: u64, base: &Base) -> bool {
     changes > base.objects / 4
+}
+
+/// Why this number of changes makes the archive a full one, if it does.
+fn too_many_changes(changes: u64, base: &Base) -> Option<String> {
+    is_too_much(changes, base).then(|| {
+        let (objects, name) = (grouped(base.objects), &base.name);
+        format!("more than a quarter of the {objects} objects in `{name}` have changed")
+    })
 }
 
 /// True if a definition has at most gained properties. Otherwise objects may differ without a new update time.

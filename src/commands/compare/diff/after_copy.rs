@@ -14,6 +14,7 @@ use crate::commands::live::tenants::presence::TenantStateTracker;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::Conversion;
+use crate::journal::StageProgress;
 use crate::model::{CollectionName, Key, Renames, Times};
 use crate::pipe::TenantMove;
 use crate::weaviate::Client;
@@ -49,6 +50,7 @@ pub(crate) struct CopiedPart<'a> {
     pub presence: Option<&'a Arc<TenantStateTracker>>,
     /// Inactive tenants of the target that are activated to read them.
     pub to_activate_in_target: TenantsToActivate,
+    pub progress: StageProgress,
 }
 
 /// Compares every object of the target with the source, before the tenants of the target get their final states.
@@ -96,6 +98,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
         is_definition_compared: false,
         renames: Some(part.renames.reversed()),
         is_change_told: false,
+        progress: part.progress,
     };
     let found = compare(session, one, two, &wanted, &judge).await?;
     Ok(Comparison {

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use serde::{Deserialize, Serialize};
+
 use crate::model::{Key, Tenant};
 use crate::sync::Mutex;
 
@@ -18,11 +20,12 @@ pub(crate) const LATE: &str =
 pub(crate) struct Lacking {
     /// The fingerprints of all recent objects, if they were listed before the backup has read any.
     listed: Option<HashSet<u64>>,
-    found: Mutex<Found>,
+    found: Mutex<LackingPart>,
 }
 
-#[derive(Default)]
-struct Found {
+/// What is known about the lacking objects of some keys.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct LackingPart {
     has_missed: bool,
     undecided: BTreeSet<Tenant>,
 }
@@ -49,6 +52,23 @@ impl Lacking {
             Some(listed) => found.has_missed |= listed.contains(&Lacking::fingerprint(key)),
             None => drop(found.undecided.insert(key.tenant.clone())),
         }
+    }
+
+    /// What was found so far that concerns these tenants, for the record of a stage's progress.
+    pub fn part_in<'t>(&self, tenants: impl Iterator<Item = &'t Tenant>) -> LackingPart {
+        let found = self.found.lock();
+        let undecided = tenants.filter(|it| found.undecided.contains(*it));
+        LackingPart {
+            has_missed: found.has_missed,
+            undecided: undecided.cloned().collect(),
+        }
+    }
+
+    /// Adds what an earlier attempt has found.
+    pub fn add_part(&self, part: LackingPart) {
+        let mut found = self.found.lock();
+        found.has_missed |= part.has_missed;
+        found.undecided.extend(part.undecided);
     }
 
     /// The tenants with objects that need other evidence; `None` if an object was missed.

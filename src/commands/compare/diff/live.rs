@@ -28,7 +28,7 @@ use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::format::Digest;
 use crate::job::Verdict;
-use crate::journal::JobFolder;
+use crate::journal::{JobFolder, StageProgress};
 use crate::model::{CollectionName, Definition, IdSet, Key, Renames, Times};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Replicas, with_names};
@@ -78,6 +78,7 @@ pub(crate) async fn verify_cluster(
         is_definition_compared: true,
         renames: None,
         is_change_told: true,
+        progress: StageProgress::unrecorded(),
     };
     let is_source = two.definition.name()? == archive.header().collection;
     let found = compare(session, one, two, &wanted, &Everything).await?;
@@ -94,16 +95,22 @@ pub(crate) async fn verify_cluster(
     Ok(found)
 }
 
-/// Compares the archive with the current collection. Applications may have changed definition, aliases and tenants,
-/// unless the collection `must_be_still`.
+/// How a backup compares its archive with the collection.
+pub(crate) struct BackupComparison {
+    /// False if applications may have changed definition, aliases and tenants.
+    pub must_be_still: bool,
+    pub progress: StageProgress,
+}
+
+/// Compares the archive with the current collection.
 pub(crate) async fn verify_backup(
     session: &Session,
     archive: Archive,
     client: &Client,
     since: &SinceBackup,
     folder: &Arc<JobFolder>,
-    must_be_still: bool,
     source: Option<Inspected>,
+    rules: BackupComparison,
 ) -> Result<Comparison> {
     let name = archive.header().collection.clone();
     let one = Seen::of_archive(archive);
@@ -124,9 +131,10 @@ pub(crate) async fn verify_backup(
         selection: Selection::default(),
         is_archive_the_measure: true,
         may_be_empty: true,
-        is_definition_compared: must_be_still,
+        is_definition_compared: rules.must_be_still,
         renames: None,
         is_change_told: false,
+        progress: rules.progress,
     };
     compare(session, one, two, &wanted, since).await
 }
@@ -155,14 +163,15 @@ pub(crate) async fn verify_restore(
     session: &Session,
     part: RestoredPart<'_>,
 ) -> Result<Comparison> {
-    verify_restore_activating(session, part, None).await
+    verify_restore_activating(session, part, None, StageProgress::unrecorded()).await
 }
 
-/// Like [`verify_restore`]. Activates the tenants in `to_activate` to read them.
+/// Like [`verify_restore`]. Activates the tenants in `to_activate` to read them, and continues `progress`.
 pub(crate) async fn verify_restore_activating(
     session: &Session,
     mut part: RestoredPart<'_>,
     to_activate: Option<TenantsToActivate>,
+    progress: StageProgress,
 ) -> Result<Comparison> {
     let judge = Restored {
         rejected: std::mem::take(&mut part.rejected),
@@ -173,7 +182,7 @@ pub(crate) async fn verify_restore_activating(
             is_target_first: false,
         },
     };
-    compare_restored(session, part, &judge, to_activate).await
+    compare_restored(session, part, &judge, to_activate, progress).await
 }
 
 async fn compare_restored(
@@ -181,6 +190,7 @@ async fn compare_restored(
     part: RestoredPart<'_>,
     judge: &dyn Judge,
     to_activate: Option<TenantsToActivate>,
+    progress: StageProgress,
 ) -> Result<Comparison> {
     let mut one = Seen::of_archive(part.archive);
     // The objects in the archive refer to the old names.
@@ -203,13 +213,14 @@ async fn compare_restored(
         is_definition_compared: false,
         renames: Some(part.renames),
         is_change_told: false,
+        progress,
     };
     compare(session, one, two, &wanted, judge).await
 }
 
 /// True if the archive holds every object of the collection, unchanged.
 pub(crate) async fn is_part_of(session: &Session, part: RestoredPart<'_>) -> Result<bool> {
-    let found = compare_restored(session, part, &Part, None).await?;
+    let found = compare_restored(session, part, &Part, None, StageProgress::unrecorded()).await?;
     Ok(found.counts.objects() == 0 && found.counts.unreadable == 0)
 }
 
@@ -231,7 +242,9 @@ pub(crate) async fn find_surplus(
         common: files.map(|it| writer(&it.common)).transpose()?,
         equal: files.map(|it| writer(&it.equal)).transpose()?,
     };
-    let found = compare_restored(session, part, &judge, to_activate).await?;
+    // The result permits deletions.
+    let progress = StageProgress::unrecorded();
+    let found = compare_restored(session, part, &judge, to_activate, progress).await?;
     judge.files().try_for_each(|it| it.lock().finish())?;
     let last_update = if found.counts.unreadable == 0 {
         *judge.last_update.lock()
@@ -384,6 +397,10 @@ impl SinceBackup {
 }
 
 impl Judge for SinceBackup {
+    fn lacking(&self) -> Option<&Lacking> {
+        Some(&self.lacking)
+    }
+
     fn judge_both(&self, change: Change, key: &Key, times: [Option<Times>; 2]) -> Judgement {
         match (self.judge(change, key, times[1]), times) {
             // The backup has read the version before this one, so this one was stored later.

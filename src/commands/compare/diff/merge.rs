@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::reading::{HashedPage, Reading, Stop};
+use super::late_writes::Lacking;
+use super::reading::{EntryKind, HashedPage, Reading, Stop};
+use super::steps::StepRecorder;
 use crate::archive::Selection;
 use crate::commands::compare::diff::report::{Change, Counts, Difference, MAX_LISTED_PARTS};
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Next, Pair};
@@ -46,6 +48,11 @@ pub(super) trait Judge: Sync {
 
     /// The objects are compared from the beginning: earlier judgements are void.
     fn start(&self) {}
+
+    /// What the judge collects besides its judgements, and a resumed comparison must give back to it.
+    fn lacking(&self) -> Option<&Lacking> {
+        None
+    }
 
     /// Vectors that only one end needs to have.
     fn computed(&self) -> Option<&Computed> {
@@ -113,11 +120,14 @@ impl Side {
 
 /// An object at one end.
 pub(super) struct HashedObject {
+    pub kind: EntryKind,
     /// `None` if it cannot be read.
-    hash: Option<[u8; 32]>,
+    pub hash: Option<[u8; 32]>,
     times: Times,
     /// True if the object before it has the same key.
     is_repeated: bool,
+    /// True if the object after it on its page has the same key.
+    is_repeated_next: bool,
     is_last_of_page: bool,
 }
 
@@ -146,9 +156,11 @@ impl KeyStream for Side {
         self.at += 1;
         let before = self.last.replace(entry.key.clone());
         let object = HashedObject {
+            kind: entry.kind,
             hash: entry.hash,
             times: entry.times,
             is_repeated: before.as_ref() == Some(&entry.key),
+            is_repeated_next: entries.get(self.at).is_some_and(|it| it.key == entry.key),
             is_last_of_page: self.at == entries.len(),
         };
         Ok(Some((entry.key.clone(), object)))
@@ -180,6 +192,7 @@ pub(super) struct Merge<'a> {
     /// The maximum number of differences that are listed.
     pub limit: usize,
     pub selection: Selection,
+    /// The differences since the last recorded step.
     pub counts: Counts,
     pub shown: Vec<Difference>,
     /// Objects on the current pages whose differing parts are not yet known, with their index in `shown`.
@@ -203,16 +216,20 @@ impl<'a> Merge<'a> {
         }
     }
 
-    /// Reads both ends completely.
-    pub async fn run(&mut self) -> Result<(), Stop> {
+    /// Reads both ends completely. The `steps` take all differences.
+    pub async fn run(&mut self, mut steps: Option<&mut StepRecorder<'_>>) -> Result<(), Stop> {
         let mut reported = [0; 2];
         while let Some((key, pair)) = self.sides.next().await? {
-            let is_page_over = match &pair {
-                Pair::First(object) | Pair::Second(object) => object.is_last_of_page,
-                Pair::Both(one, two) => one.is_last_of_page || two.is_last_of_page,
-            };
-            self.compare(key, pair);
-            if is_page_over {
+            let any = |is: fn(&HashedObject) -> bool| pair.sides().into_iter().flatten().any(is);
+            let page_end = any(|it| it.is_last_of_page).then(|| key.clone());
+            let is_key_over = !any(|it| it.is_repeated_next);
+            if let Some(steps) = &mut steps {
+                steps.count_pair(&key, &pair);
+            }
+            if let Some(pair) = pair.filter(|it| it.kind == EntryKind::Object) {
+                self.compare(key, pair);
+            }
+            if let Some(key) = page_end {
                 // The page is dropped with the next object.
                 self.decide()?;
                 self.explain()?;
@@ -222,10 +239,23 @@ impl<'a> Merge<'a> {
                     sum.fetch_add(read[end] - reported[end], Ordering::Relaxed);
                 }
                 reported = read;
+                if let Some(steps) = &mut steps
+                    && is_key_over
+                    && steps.walk.is_step_due()
+                {
+                    self.end_step(steps, Some(&key))?;
+                }
                 self.progress.report();
             }
         }
-        Ok(())
+        Ok(steps.map_or(Ok(()), |steps| self.end_step(steps, None))?)
+    }
+
+    /// Hands the differences up to the key `last`, or up to the end of the range, to the recorder.
+    fn end_step(&mut self, steps: &mut StepRecorder<'_>, last: Option<&Key>) -> Result<()> {
+        self.limit -= self.shown.len();
+        let shown = std::mem::take(&mut self.shown);
+        steps.record_step(last, std::mem::take(&mut self.counts), shown)
     }
 
     fn compare(&mut self, key: Key, pair: Pair<HashedObject, HashedObject>) {
@@ -351,7 +381,7 @@ mod tests {
 
     use super::super::Everything;
     use super::super::end::Scope;
-    use super::super::reading::Feed;
+    use super::super::reading::{Feed, Reach};
     use super::*;
     use crate::event::Silent;
     use crate::job::{Bounds, Cursor};
@@ -418,7 +448,12 @@ mod tests {
         };
         let scope = Scope::default();
         let feed = Feed::Scripted(Box::new(next));
-        let reading = Reading::begin(feed, &Bounds::ALL_KEYS, shape.clone(), &scope);
+        let reach = Reach {
+            range: Bounds::ALL_KEYS,
+            is_resumed: false,
+            has_marks: false,
+        };
+        let reading = Reading::begin(feed, reach, shape.clone(), &scope);
         Side::new(reading, shape)
     }
 
@@ -433,7 +468,7 @@ mod tests {
         };
         let mut merge = Merge::new(one, two, &Everything, &progress);
         merge.limit = 5;
-        assert!(merge.run().await.is_ok());
+        assert!(merge.run(None).await.is_ok());
         // Every third object of the first end is also in the second one, up to the end of the first.
         let (all, both) = (PAGES * OBJECTS, PAGES * OBJECTS / 3);
         let counts = (merge.counts.missing, merge.counts.extra);

@@ -1,8 +1,9 @@
 //! `col diff`: compares every object of two ends, each a collection or an archive. Also verifies backups and restores.
 //!
-//! Both ends are read completely in the order of (tenant, id) and merged. Nothing is written, no tenant is activated
-//! and there is no journal: an interrupted comparison starts over. An archive and a collection are compared in up to
-//! four ranges of keys at the same time. Memory holds two pages of each end and range, and the differences that are shown.
+//! Both ends are read completely in the order of (tenant, id) and merged. `col diff` writes nothing, activates no
+//! tenant and starts over after an interruption; the comparison at the end of a job records its `steps`. An archive and a
+//! collection are compared in up to four ranges of keys at the same time. Memory holds two pages of each end and range,
+//! and the differences that are shown.
 
 mod after_copy;
 mod definition;
@@ -11,27 +12,24 @@ mod end;
 mod late_writes;
 mod live;
 mod merge;
+mod objects;
 mod reading;
 mod renamed_references;
 mod report;
 mod sort;
 mod sorted_tenants;
+mod steps;
 mod surplus;
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
-use std::sync::Arc;
 
-use futures_util::future::try_join_all;
-
-use crate::archive::{Archive, Assurance, Selection};
+use crate::archive::{Archive, Selection};
 use crate::commands::inventory::read_marks::ArchivesInUse;
 use crate::commands::session::Running;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
-use crate::format::{Shape, Tallies};
-use crate::job::Bounds;
+use crate::journal::StageProgress;
 use crate::model::{Key, Renames, Times};
 use crate::pipe::Budget;
 use crate::weaviate::Replicas;
@@ -39,19 +37,19 @@ use crate::weaviate::Replicas;
 pub(crate) use after_copy::{CopiedPart, verify_copy};
 pub use end::End;
 pub(crate) use end::Inspected;
-pub(crate) use late_writes::{LATE, Lacking, SLOWEST_WRITE};
+pub(crate) use late_writes::{LATE, Lacking, LackingPart, SLOWEST_WRITE};
 pub(crate) use live::verify_cluster;
 pub use live::verify_live;
 pub(crate) use live::{
-    DELETED_SINCE, RestoredPart, SinceBackup, another_life, find_surplus, is_part_of, of_target,
-    verify_backup, verify_restore, verify_restore_activating,
+    BackupComparison, DELETED_SINCE, RestoredPart, SinceBackup, another_life, find_surplus,
+    is_part_of, of_target, verify_backup, verify_restore, verify_restore_activating,
 };
 pub use report::{Change, Comparison, Counts, Difference, EndTally, MAX_LISTED_PARTS};
 pub(crate) use surplus::Surveyed;
 
 use end::{Scope, Seen};
-use merge::{Judge, Judgement, Merge, Progress, Side};
-use reading::{Feed, Reading, Stop};
+use merge::{Judge, Judgement};
+use objects::Ends;
 
 /// Two pages of each end are in memory.
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
@@ -94,6 +92,7 @@ pub(crate) async fn diff_clusters(
         is_definition_compared: true,
         renames: None,
         is_change_told: true,
+        progress: StageProgress::unrecorded(),
     };
     let archives: Vec<Archive> = [&one, &two]
         .into_iter()
@@ -120,6 +119,8 @@ struct Wanted {
     renames: Option<Renames>,
     /// True to count live ends again afterwards, to report changes during the comparison.
     is_change_told: bool,
+    /// The progress of the job's stage that makes the comparison.
+    progress: StageProgress,
 }
 
 /// Counts every difference.
@@ -190,9 +191,7 @@ async fn plan_and_compare(
         names,
         scope,
     };
-    found = ends
-        .objects_of_all_replicas(session, wanted, judge, &found)
-        .await?;
+    found = ends.compare_objects(session, wanted, judge, &found).await?;
     for end in [&ends.one, &ends.two] {
         found.left_out.extend(end.check_identity(session).await?);
     }
@@ -241,132 +240,6 @@ fn plan(one: &Seen, two: &Seen, scope: &Scope) -> Plan {
     }
     plan.member("not_compared", left_out);
     plan
-}
-
-struct Ends {
-    one: Seen,
-    two: Seen,
-    /// Maps collection names at the first end to those at the second.
-    names: Renames,
-    scope: Scope,
-}
-
-impl Ends {
-    /// Adds the comparison of the objects to `before`. Starts again while a replica of a live end is stale.
-    async fn objects_of_all_replicas(
-        &self,
-        session: &Session,
-        wanted: &Wanted,
-        judge: &dyn Judge,
-        before: &Comparison,
-    ) -> Result<Comparison> {
-        let policy = session.context().policy.apart();
-        let mut checks = Vec::new();
-        for end in [&self.one, &self.two] {
-            checks.extend(
-                end.replica_check(session, &policy, &self.scope)
-                    .map(|check| (end, check)),
-            );
-        }
-        'again: loop {
-            for (_, check) in &mut checks {
-                check.take_time_and_counts_before_read().await?;
-            }
-            let (mut found, mut unproven) = (before.clone(), Vec::new());
-            self.objects(session, wanted.limit, judge, &mut found)
-                .await?;
-            for (end, check) in &mut checks {
-                match check.accept_read_or_ask_for_another().await? {
-                    ControlFlow::Continue(()) => {
-                        judge.repeat();
-                        continue 'again;
-                    }
-                    ControlFlow::Break(None | Some(Assurance::Proven)) => {}
-                    ControlFlow::Break(Some(assurance)) => unproven.push((*end, assurance)),
-                }
-            }
-            for (end, assurance) in unproven {
-                end.note_unproven(session, assurance, wanted.is_change_told, &mut found);
-            }
-            return Ok(found);
-        }
-    }
-
-    /// Compares the objects. If an archive turns out to be unsorted, sorts it and starts again.
-    async fn objects(
-        &self,
-        session: &Session,
-        limit: usize,
-        judge: &dyn Judge,
-        found: &mut Comparison,
-    ) -> Result<()> {
-        if !self.scope.objects {
-            return Ok(());
-        }
-        let outcome = match self.merge(session, limit, judge, found, false).await {
-            Err(Stop::Disorder) => self.merge(session, limit, judge, found, true).await,
-            outcome => outcome,
-        };
-        outcome.map_err(|stop| match stop {
-            Stop::Failed(error) => error,
-            Stop::Disorder => Error::new(Kind::Failed, "sorted objects are in the wrong order"),
-        })
-    }
-
-    async fn merge(
-        &self,
-        session: &Session,
-        limit: usize,
-        judge: &dyn Judge,
-        found: &mut Comparison,
-        unsorted: bool,
-    ) -> Result<(), Stop> {
-        judge.start();
-        let ranges = match unsorted {
-            true => vec![Bounds::ALL_KEYS],
-            false => self.one.ranges_with(&self.two, &session.tuning),
-        };
-        let shape = Shape::stored(&self.one.definition, self.names.clone())?;
-        let ones = self.one.feeds(session, &self.scope, &ranges, unsorted);
-        let ones = self.sides(ones.await?, &ranges, &shape);
-        let shape = Shape::stored(&self.two.definition, Renames::default())?;
-        let twos = self.two.feeds(session, &self.scope, &ranges, unsorted);
-        let twos = self.sides(twos.await?, &ranges, &shape);
-        let progress = Progress {
-            reporter: &*session.reporter,
-            total: self.one.total.max(self.two.total),
-            read: Default::default(),
-        };
-        let limit = limit.saturating_sub(found.shown.len());
-        let mut merges = Vec::new();
-        for (one, two) in ones.into_iter().zip(twos) {
-            let mut merge = Merge::new(one, two, judge, &progress);
-            merge.limit = limit;
-            merge.selection = self.scope.selection.clone();
-            merges.push(merge);
-        }
-        try_join_all(merges.iter_mut().map(Merge::run)).await?;
-        let (mut ones, mut twos, mut shown) = (Tallies::default(), Tallies::default(), Vec::new());
-        for merge in merges {
-            let (one, two) = merge.sides.streams();
-            ones.merge(one.tallies.list());
-            twos.merge(two.tallies.list());
-            found.counts.add_objects(merge.counts);
-            shown.extend(merge.shown);
-        }
-        found.one = EndTally::of(self.one.title.clone(), &ones);
-        found.two = EndTally::of(self.two.title.clone(), &twos);
-        found.shown.extend(shown.into_iter().take(limit));
-        Ok(())
-    }
-
-    fn sides(&self, feeds: Vec<Feed>, ranges: &[Bounds], shape: &Arc<Shape>) -> Vec<Side> {
-        let side = |(feed, range)| {
-            let reading = Reading::begin(feed, range, shape.clone(), &self.scope);
-            Side::new(reading, shape.clone())
-        };
-        feeds.into_iter().zip(ranges).map(side).collect()
-    }
 }
 
 /// An independent check: ends whose objects are all equal must have the same digest.

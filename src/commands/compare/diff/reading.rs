@@ -16,7 +16,7 @@ use crate::commands::listing::pages::{Pages, ParallelPages};
 use crate::commands::live::tenants::activation::ActivatingSource;
 use crate::error::{Error, Kind, Result};
 use crate::format::{Digester, Shape, Tallies};
-use crate::job::Bounds;
+use crate::job::{Bounds, Cursor};
 use crate::model::{Key, Times};
 use crate::pipe::{Page, Vector, Visit, Walk};
 use crate::weaviate::CollectionSource;
@@ -78,12 +78,44 @@ impl From<Error> for Stop {
     }
 }
 
-/// An object with the hash that is compared first.
+/// The keys that one reading covers.
+#[derive(Clone)]
+pub(super) struct Reach {
+    pub range: Bounds,
+    /// True if the range starts where an earlier attempt has stopped. The feed may then begin with keys before it.
+    pub is_resumed: bool,
+    /// True to get entries that only mark how far the feed has come.
+    pub has_marks: bool,
+}
+
+/// What an entry stands for. Only an object is compared.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum EntryKind {
+    Object,
+    /// An object that the server has listed, and that is not selected.
+    Unselected,
+    /// The cursor after a page without objects, as at the end of some empty tenants.
+    EndOfEmptyPage,
+}
+
+/// An object with the hash that is compared first, or a mark.
 pub(super) struct Entry {
     pub key: Key,
+    pub kind: EntryKind,
     /// The hash of its canonical form; `None` if it cannot be read.
     pub hash: Option<[u8; 32]>,
     pub times: Times,
+}
+
+impl Entry {
+    fn without_contents(key: Key, kind: EntryKind) -> Self {
+        Entry {
+            key,
+            kind,
+            hash: None,
+            times: Times::default(),
+        }
+    }
 }
 
 /// A page with the hashes of its objects.
@@ -100,13 +132,21 @@ pub(super) struct Reading {
 }
 
 impl Reading {
-    /// All keys of `feed` must lie in `range`.
-    pub fn begin(feed: Feed, range: &Bounds, shape: Arc<Shape>, scope: &Scope) -> Self {
+    /// All keys of `feed` must lie within `reach`.
+    pub fn begin(feed: Feed, reach: Reach, shape: Arc<Shape>, scope: &Scope) -> Self {
         let (sender, pages) = mpsc::channel(1);
+        let mut hashing = Hashing::new(shape, scope.clone());
+        if let (true, Bounds::Keys { after, .. }) = (reach.is_resumed, &reach.range) {
+            hashing.done = after.clone().map(|until| DoneKeys {
+                until,
+                last: None,
+                may_repeat: feed.may_repeat(),
+            });
+        }
         let reader = Reader {
             feed,
-            range: range.clone(),
-            hashing: Hashing::new(shape, scope.clone()),
+            reach,
+            hashing,
             last: None,
         };
         Reading {
@@ -129,7 +169,7 @@ impl Reading {
 
 struct Reader {
     feed: Feed,
-    range: Bounds,
+    reach: Reach,
     hashing: Hashing,
     last: Option<Key>,
 }
@@ -150,17 +190,20 @@ impl Reader {
         let Some(page) = self.feed.next().await? else {
             return Ok(None);
         };
+        let done_until = self.hashing.done.as_ref().map(|it| it.until.clone());
         page.objects.walk(&mut self.hashing)?;
         let mut entries = std::mem::take(&mut self.hashing.entries);
-        let unreadable = page.unreadable.into_iter().map(|reject| Entry {
-            key: reject.key,
-            hash: None,
-            times: Times::default(),
-        });
+        let unreadable = page.unreadable.iter().map(|reject| reject.key.clone());
+        let unreadable = unreadable
+            .filter(|key| done_until.as_ref().is_none_or(|done| key > done))
+            .map(|key| Entry::without_contents(key, EntryKind::Object));
         let read = entries.len();
         entries.extend(unreadable);
         if entries.len() > read {
             entries.sort_by(|one, two| one.key.cmp(&two.key));
+        }
+        if self.reach.has_marks {
+            self.add_marks(&page, &mut entries);
         }
         self.check_order(&entries)?;
         Ok(Some(HashedPage {
@@ -170,6 +213,25 @@ impl Reader {
         }))
     }
 
+    /// Adds the unselected objects of a page to its sorted entries, or its cursor if it has no objects at all.
+    fn add_marks(&self, page: &Page, entries: &mut Vec<Entry>) {
+        let is_ahead = |key: &&Key| self.reach.range.has(key) && self.last.as_ref() < Some(*key);
+        let objects = entries.len();
+        let unselected = page.unselected.iter().filter(is_ahead).cloned();
+        entries.extend(unselected.map(|key| Entry::without_contents(key, EntryKind::Unselected)));
+        if entries.len() > objects {
+            entries.sort_by(|one, two| one.key.cmp(&two.key));
+            entries.dedup_by(|later, earlier| later.key == earlier.key);
+        } else if let (0, false, Cursor::After(end)) = (objects, page.is_last, &page.end)
+            && is_ahead(&end)
+        {
+            entries.push(Entry::without_contents(
+                end.clone(),
+                EntryKind::EndOfEmptyPage,
+            ));
+        }
+    }
+
     fn check_order(&mut self, entries: &[Entry]) -> Result<(), Stop> {
         let may_repeat = self.feed.may_repeat();
         for entry in entries {
@@ -177,7 +239,7 @@ impl Reader {
                 Some(last) => entry.key > *last || (may_repeat && entry.key == *last),
                 None => true,
             };
-            if !is_ordered || !self.range.has(&entry.key) {
+            if !is_ordered || !self.reach.range.has(&entry.key) {
                 return Err(self.feed.out_of_order(&entry.key));
             }
             self.last = Some(entry.key.clone());
@@ -186,10 +248,27 @@ impl Reader {
     }
 }
 
+/// The keys at the start of a feed that an earlier attempt has compared.
+struct DoneKeys {
+    until: Key,
+    last: Option<Key>,
+    may_repeat: bool,
+}
+
+impl DoneKeys {
+    /// True if the next key of the feed is one of them. A key in the wrong order is not, so that the reader notices it.
+    fn skip_key(&mut self, key: &Key) -> bool {
+        let last = self.last.replace(key.clone());
+        *key <= self.until && last.is_none_or(|it| it < *key || self.may_repeat && it == *key)
+    }
+}
+
 /// Hashes the objects in the scope.
 struct Hashing {
     digester: Digester,
     scope: Scope,
+    /// `None` once the feed is past the keys of earlier attempts.
+    done: Option<DoneKeys>,
     at: Option<(Key, Times)>,
     entries: Vec<Entry>,
 }
@@ -199,6 +278,7 @@ impl Hashing {
         Hashing {
             digester: Digester::new(shape),
             scope,
+            done: None,
             at: None,
             entries: Vec::new(),
         }
@@ -207,7 +287,9 @@ impl Hashing {
 
 impl Visit for Hashing {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.at = self.scope.has(&key.tenant).then(|| (key.clone(), times));
+        self.done.take_if(|done| !done.skip_key(key));
+        let is_wanted = self.done.is_none() && self.scope.has(&key.tenant);
+        self.at = is_wanted.then(|| (key.clone(), times));
         match self.at {
             Some(_) => self.digester.object(key, times),
             None => Ok(()),
@@ -235,8 +317,12 @@ impl Visit for Hashing {
             return Ok(());
         };
         self.digester.end()?;
-        let hash = Some(self.digester.last());
-        self.entries.push(Entry { key, hash, times });
+        self.entries.push(Entry {
+            key,
+            kind: EntryKind::Object,
+            hash: Some(self.digester.last()),
+            times,
+        });
         Ok(())
     }
 }

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use crate::format::{Digest, Part, Tallies};
 use crate::job::{TenantTally, Verdict};
 use crate::model::Key;
 
 /// How one thing at the first end relates to the second end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Change {
     /// The second end lacks it.
     Missing,
@@ -35,7 +37,7 @@ impl Change {
 }
 
 /// One difference.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Difference {
     /// A setting of the definition.
     Setting {
@@ -168,6 +170,8 @@ impl EndTally {
 pub struct Comparison {
     /// What the two ends are, for the sentences of a job.
     pub(crate) ends: [&'static str; 2],
+    /// True if earlier attempts of a job have compared some of the objects.
+    pub(crate) is_resumed: bool,
     /// What was read at the first end.
     pub one: EndTally,
     /// What was read at the second end.
@@ -187,6 +191,7 @@ impl Default for Comparison {
     fn default() -> Self {
         Comparison {
             ends: ["the archive", "the collection"],
+            is_resumed: false,
             one: EndTally::default(),
             two: EndTally::default(),
             counts: Counts::default(),

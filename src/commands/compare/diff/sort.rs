@@ -257,12 +257,17 @@ pub(super) struct Sorted(Merge);
 
 impl Sorted {
     pub fn next(&mut self) -> Result<Option<Page>> {
-        let mut lines = Lines::default();
-        while lines.len() < PAGE.objects as usize && lines.bytes() < PAGE.bytes {
-            let Some((_, line)) = self.0.next()? else {
-                break;
-            };
+        let (mut lines, mut previous) = (Lines::default(), None);
+        while let Some((key, line)) = self.0.next()? {
             lines.push(&line)?;
+            // A comparison that continues after this page must have seen that its last key is repeated.
+            let next = self.0.heads.peek().map(|Reverse((next, _))| next);
+            let is_repeat_unseen = next == Some(&key) && previous.as_ref() != Some(&key);
+            previous = Some(key);
+            let is_full = lines.len() >= PAGE.objects as usize || lines.bytes() >= PAGE.bytes;
+            if is_full && !is_repeat_unseen {
+                break;
+            }
         }
         if lines.is_empty() {
             return Ok(None);

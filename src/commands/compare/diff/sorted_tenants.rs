@@ -12,6 +12,7 @@ use crate::archive::Archive;
 use crate::commands::listing::pages::Pages;
 use crate::commands::session::Session;
 use crate::error::Result;
+use crate::job::Bounds;
 use crate::model::Tenant;
 use crate::pipe::{Page, Selection, Source};
 
@@ -28,12 +29,13 @@ pub(super) struct SortedTenants {
 }
 
 impl SortedTenants {
-    pub fn of(session: &Session, archive: &Archive, selection: Selection) -> Self {
+    /// Leaves out the tenants that have no key in `range`.
+    pub fn of(session: &Session, archive: &Archive, selection: Selection, range: &Bounds) -> Self {
         let entries = archive
             .trailer()
             .into_iter()
             .flat_map(|it| &it.integrity.tenants);
-        let selected = entries.filter(|it| selection.has(&it.tenant));
+        let selected = entries.filter(|it| selection.has(&it.tenant) && range.touches(&it.tenant));
         SortedTenants {
             waiting: in_groups(selected.map(|it| (&it.tenant, it.count))),
             session: session.clone(),

@@ -215,15 +215,23 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         self
     }
 
+    /// Starts the numbers of objects read from the `counts` of earlier attempts.
+    pub fn with_read_counts(self, counts: &BTreeMap<Tenant, u64>) -> Self {
+        for (tenant, count) in counts {
+            self.add_to_read_count_of_tenant(tenant, *count);
+        }
+        self
+    }
+
     /// The number of objects that were read in a tenant, whether or not the job's filter has selected them.
     pub fn objects_read_in_tenant(&self, tenant: &Tenant) -> u64 {
         self.numbers.lock().read.get(tenant).copied().unwrap_or(0)
     }
 
     /// The server's count of the objects in each tenant that this source has activated, taken after the tenant was
-    /// read.
-    pub fn server_counts_of_activated_tenants(&self) -> BTreeMap<Tenant, u64> {
-        self.numbers.lock().counted.clone()
+    /// read. Each count is returned once.
+    pub fn take_server_counts(&self) -> BTreeMap<Tenant, u64> {
+        std::mem::take(&mut self.numbers.lock().counted)
     }
 
     /// Adds `count` to the number of objects that were read in a tenant, and to the total.

@@ -26,6 +26,9 @@ pub(in crate::commands) const COPY_SWITCH_ALIAS: Note<String> = Note::named("ali
 /// other aliases still lead to the source.
 const NEW_ALIAS_WARNING: Note<String> = Note::named("new alias");
 
+/// How the name of a restore's setting begins that holds the alias of a target. The target's name follows.
+const ALIAS_SETTING: &str = "alias of ";
+
 /// What a job has recorded about the alias that `--switch-alias` is to point at one of its targets.
 pub(in crate::commands) struct AliasSwitch {
     pub alias: CollectionName,
@@ -44,6 +47,16 @@ fn state_key_for_previous_alias_target(state: &State, member: Member) -> Note<St
 }
 
 impl AliasSwitch {
+    /// True if the job is to point an alias at any of its targets.
+    pub(in crate::commands::receiver) fn is_any_planned(state: &State) -> bool {
+        let job = &state.spec.identity;
+        let mut members = (0..).zip(job.targets());
+        job.settings
+            .iter()
+            .any(|it| it.0.starts_with(ALIAS_SETTING))
+            || members.any(|(member, _)| COPY_SWITCH_ALIAS.of_member(member).is_in(state))
+    }
+
     /// Reads from the job's state which alias is to be pointed at the target `member`; `None` if the job switches no
     /// alias for it.
     pub(in crate::commands::receiver) fn from_job_state(
@@ -52,7 +65,10 @@ impl AliasSwitch {
     ) -> Result<Option<Self>> {
         let job = &state.spec.identity;
         let at = member as usize;
-        let setting = format!("alias of {}", job.targets().nth(at).unwrap_or_default());
+        let setting = format!(
+            "{ALIAS_SETTING}{}",
+            job.targets().nth(at).unwrap_or_default()
+        );
         let noted = COPY_SWITCH_ALIAS.of_member(member).of(state)?;
         let Some(alias) = noted.as_deref().or(job.setting(&setting)) else {
             return Ok(None);

@@ -14,6 +14,7 @@ use crate::commands::receiver::Target;
 use crate::commands::restore::drill::neighbours::{Distance, NEIGHBOURS, Search};
 use crate::commands::session::Session;
 use crate::error::Result;
+use crate::journal::StageProgress;
 use crate::model::{Definition, Key, ObjectId};
 use crate::pipe::{Budget, Source};
 use crate::weaviate::{self, Embedding, Indexes, Points, Query};
@@ -93,11 +94,13 @@ impl Index {
 }
 
 /// The recall of each vector index of the collection with this definition, which holds the objects of `source`.
+/// The searches that earlier attempts have recorded in `progress` are not sent again.
 pub(super) async fn measure(
     session: &Session,
     target: &Target<'_>,
     definition: &Definition,
     source: &impl Source,
+    progress: &StageProgress,
 ) -> Result<Vec<Recall>> {
     let (collection, policy) = (definition.name()?, session.context().policy);
     let mut indexes = BTreeMap::new();
@@ -120,6 +123,8 @@ pub(super) async fn measure(
     let sample = |index: &mut Index, key: &Key, it: &mut Embedding| index.consider(key, it);
     scan(session, source, &mut indexes, sample).await?;
     indexes.retain(|_, index| !index.sample.is_empty());
+    let mut earlier = BTreeMap::<(String, Key), Vec<ObjectId>>::new();
+    progress.replay(|_, (search, found)| drop(earlier.insert(search, found)))?;
     for (vector, index) in &mut indexes {
         for (key, mut query) in std::mem::take(&mut index.sample).into_values() {
             session.stop.check()?;
@@ -133,11 +138,17 @@ pub(super) async fn measure(
                 with_distances: false,
                 limit: NEIGHBOURS as u32 + 1,
             };
-            let search = policy.run("search", || target.client.hits(request));
-            let found = target
-                .with_tenants_active(std::slice::from_ref(&key.tenant), search)
-                .await?;
-            let found: Vec<ObjectId> = found.iter().map(|hit| hit.id).collect();
+            let found = match earlier.remove(&(vector.clone(), key.clone())) {
+                Some(found) => found,
+                None => {
+                    let search = policy.run("search", || target.client.hits(request));
+                    let tenant = std::slice::from_ref(&key.tenant);
+                    let hits = target.with_tenants_active(tenant, search).await?;
+                    let found = Vec::from_iter(hits.iter().map(|hit| hit.id));
+                    progress.record_tenants(tenant, &((vector, &key), &found))?;
+                    found
+                }
+            };
             let search = Search::new(key, query, index.distance, &found);
             index.searches.push(search);
         }

@@ -95,7 +95,10 @@ impl Drill<'_> {
             self.session.reporter.event(&Event::Stage { doing });
             let source = member.source(facts).await?;
             let definition = &facts.creation_result()?.definition;
-            all.push(recall::measure(self.session, &member.target, definition, &source).await?);
+            let (target, taken) = (&member.target, facts.taken()?);
+            let progress = target.open_progress("recall", taken.expected, taken.tenants.len());
+            let progress = progress.await?;
+            all.push(recall::measure(self.session, target, definition, &source, &progress).await?);
         }
         Ok(all)
     }

@@ -3,6 +3,7 @@
 mod change;
 mod inspection;
 mod ranges;
+mod resumption;
 pub(super) mod scope;
 mod selection;
 
@@ -12,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 
 pub(crate) use inspection::Inspected;
 use inspection::{look_archived, look_live};
-use ranges::{Span, even_ranges, ranges_of, spans_in_order};
+use ranges::{Span, even_ranges, limit_to_range, ranges_of, spans_in_order};
 
 use crate::archive::{Archive, Assurance};
 use crate::commands::compare::diff::reading::Feed;
@@ -26,6 +27,7 @@ use crate::commands::live::identity::{
     IdentityDoubt, IdentityMarks, IsSameCollection, identify_collection,
 };
 use crate::commands::live::lookup;
+use crate::commands::live::progress::Listed;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::activation::{
     ActivatingSource, IfUnreadable, TenantsToActivate,
@@ -302,13 +304,14 @@ impl Seen {
     }
 
     /// The objects of each range in the order of their keys. An archive known to be `unsorted` is sorted first, and has a
-    /// single range.
+    /// single range. `listed` is what earlier attempts have read of a live end.
     pub async fn feeds(
         &self,
         session: &Session,
         scope: &Scope,
         ranges: &[Bounds],
         unsorted: bool,
+        listed: &Listed,
     ) -> Result<Vec<Feed>> {
         let policy = session.context().policy;
         let selection = self.selection_within(&scope.selection);
@@ -319,14 +322,16 @@ impl Seen {
                     properties: selection.properties.clone().filter(|_| !live.is_converted),
                     ..selection
                 };
-                let feeds = live.feeds(scope, selection, ranges, &policy).await;
+                let ranges = Vec::from_iter(ranges.iter().map(|it| live.stored_range(it)));
+                let feeds = live.feeds(scope, selection, &ranges, listed, &policy).await;
                 lookup::warn_of_slow_counts(session, &live.client);
                 feeds
             }
             Holds::Archived(archive)
                 if !archive.holder_names().is_empty() && spans_in_order(archive).is_none() =>
             {
-                let sorted = SortedTenants::of(session, archive, selection);
+                let range = ranges.first().unwrap_or(&Bounds::ALL_KEYS);
+                let sorted = SortedTenants::of(session, archive, selection, range);
                 Ok(vec![Feed::SortedTenants(Box::new(sorted))])
             }
             Holds::Archived(archive) => {
@@ -380,21 +385,34 @@ impl Live {
             })
     }
 
+    /// A range of the comparison with the keys that the server knows.
+    fn stored_range(&self, range: &Bounds) -> Bounds {
+        match &self.moved {
+            Some(moved) => range.in_tenant(&moved.from),
+            None => range.clone(),
+        }
+    }
+
     async fn feeds(
         &self,
         scope: &Scope,
         selection: Selection,
         ranges: &[Bounds],
+        listed: &Listed,
         policy: &Policy,
     ) -> Result<Vec<Feed>> {
         let inactive: BTreeSet<Tenant> = match &self.to_activate {
             Some(to_activate) => self.in_scope(&to_activate.tenants, scope).collect(),
             None => BTreeSet::new(),
         };
-        let active: Vec<Tenant> = self.in_scope(&self.tenants, scope).collect();
+        let mut active: Vec<Tenant> = self.in_scope(&self.tenants, scope).collect();
+        active.retain(|tenant| ranges.iter().any(|it| it.reaches(tenant)));
         let all: Vec<Tenant> = active.iter().chain(&inactive).cloned().collect();
         let counts = self.count(policy, &active).await?;
-        let of_tenants = ranges_of(&counts);
+        let mut of_tenants = ranges_of(&counts);
+        if let [range] = ranges {
+            limit_to_range(&mut of_tenants, range);
+        }
         let fields = Fields::whole_objects(!scope.selection.without_vectors);
         let source = self
             .handle
@@ -407,7 +425,8 @@ impl Live {
         let Some(TenantsToActivate { folder, .. }) = &self.to_activate else {
             return Ok(self.feeds_of(source, ranges, of_tenants, Feed::Live));
         };
-        let mut source = ActivatingSource::new(source, &self.handle, folder, &all, &inactive);
+        let mut source = ActivatingSource::new(source, &self.handle, folder, &all, &inactive)
+            .with_read_counts(&listed.counts);
         if let Some(presence) = &self.presence {
             source = source
                 .tracking_tenant_changes(presence)

@@ -33,6 +33,19 @@ pub(super) fn ranges_of(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
     ranges
 }
 
+/// Limits consecutive lanes to `range`, which must touch the tenants of each.
+pub(super) fn limit_to_range(lanes: &mut [Bounds], range: &Bounds) {
+    let Bounds::Keys { after, until } = range else {
+        return;
+    };
+    if let Some(Bounds::Keys { after: start, .. }) = lanes.first_mut() {
+        start.clone_from(after);
+    }
+    if let Some(Bounds::Keys { until: end, .. }) = lanes.last_mut() {
+        end.clone_from(until);
+    }
+}
+
 /// The most ranges that are compared at the same time, like the lanes of a job.
 const MOST_RANGES: u32 = 4;
 /// The last page of a range reaches into the next one, so smaller ranges do not pay.

@@ -1,6 +1,6 @@
 //! What is compared: the tenants, vectors and objects that both ends can have.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::archive::{Archive, Contents, Selection};
 use crate::commands::compare::diff::end::Seen;
@@ -59,6 +59,14 @@ impl Scope {
 
     pub fn has(&self, tenant: &Tenant) -> bool {
         self.selection.has(tenant) && !self.without.contains(tenant.as_str())
+    }
+
+    /// The tenants that are compared, among those of the first end that lists its tenants.
+    pub fn tenants_of(&self, ends: [&Seen; 2]) -> BTreeSet<Tenant> {
+        let listed = ends.into_iter().find_map(|it| it.tenants.as_ref());
+        let names = listed.into_iter().flat_map(BTreeMap::keys);
+        let tenants = names.map(|name| Tenant::named(name));
+        tenants.filter(|it| self.has(it)).collect()
     }
 
     /// Leaves out what an archive was not meant to hold. If both archives leave out the same, that is not reported.

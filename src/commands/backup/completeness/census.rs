@@ -1,0 +1,142 @@
+//! Compares the ids of an archive with a listing of its collection, from where an earlier attempt has stopped.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::archive::Archive;
+use crate::commands::backup::facts::{BackupFacts, Census};
+use crate::commands::backup::job::Backup;
+use crate::commands::compare::diff::{Change, DELETED_SINCE, LackingPart, SinceBackup};
+use crate::commands::listing::key_merge::{Following, KeyMerge, KeyStream, Pair};
+use crate::commands::listing::keys::Keys;
+use crate::commands::listing::reconcile;
+use crate::commands::live::progress::Listed;
+use crate::error::{Error, Result};
+use crate::job::{Bounds, Job};
+use crate::journal::{KeyWalk, StageProgress};
+use crate::model::{Key, Tenant, Times};
+
+/// What a comparison of the ids has found, in one step or in all of them.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct ComparedIds {
+    pub census: Census,
+    pub listed: Listed,
+    /// The server's counts of the tenants that were activated for the listing.
+    pub counted: BTreeMap<Tenant, u64>,
+    /// True if an earlier listing was interrupted and has done a part.
+    #[serde(skip)]
+    pub is_resumed: bool,
+}
+
+impl ComparedIds {
+    fn add(&mut self, later: ComparedIds) {
+        self.census.lost += later.census.lost;
+        self.census.added += later.census.added;
+        self.census.removed += later.census.removed;
+        self.listed.add(later.listed);
+        self.counted.extend(later.counted);
+    }
+
+    fn judge<A>(&mut self, key: &Key, pair: &Pair<A, Times>, since: &SinceBackup) {
+        match pair {
+            Pair::First(_) => {
+                let why = since.explanation(Change::Missing, key, [None; 2]);
+                self.census.removed += u64::from(why == Some(DELETED_SINCE));
+            }
+            Pair::Second(times) if !since.rejected.contains(key) => {
+                match since.explanation(Change::Extra, key, [None, Some(*times)]) {
+                    Some(_) => self.census.added += 1,
+                    None => self.census.lost += 1,
+                }
+            }
+            Pair::Second(_) | Pair::Both(..) => {}
+        }
+    }
+}
+
+impl Backup<'_> {
+    /// Compares the ids of the archive with those of all chosen tenants.
+    pub(super) async fn census(
+        &self,
+        job: &Job,
+        facts: &BackupFacts,
+        progress: &StageProgress,
+    ) -> Result<ComparedIds> {
+        let (since, mut found, mut archive) = (self.since()?, ComparedIds::default(), None);
+        let mut walk = progress.resume(|(step, lacking): (ComparedIds, LackingPart)| {
+            found.add(step);
+            since.lacking.add_part(lacking);
+        })?;
+        found.is_resumed = walk.is_resumed();
+        let name = &self.request.collection;
+        found.listed.continue_read(&self.client, name);
+        if self.lineage.is_version_2() {
+            self.merge_ids(self.index(job)?, &mut walk, &since, &mut found)
+                .await?;
+        } else {
+            // An earlier run may have left this out, before the collection had replicas.
+            if self.resumed > 0 && self.is_counted_whole(job, facts)? {
+                self.seal(job, facts, None)?;
+            }
+            let archive = archive.insert(self.unfinished_archive(facts)?.sealed()?);
+            let (source, lanes) = (archive.source(), lanes_after(archive, walk.cursor()));
+            let archived = Keys::within(&self.seen.live.policy, &source, lanes);
+            self.merge_ids(archived, &mut walk, &since, &mut found)
+                .await?;
+        }
+        let census = &mut found.census;
+        if census.lost > 0 && self.are_late(&since, job, archive.as_ref()).await? {
+            census.added += std::mem::take(&mut census.lost);
+        }
+        Ok(found)
+    }
+
+    /// Lists the rest of the `walk`, compares it with the `archived` keys, and adds the result to `found`.
+    async fn merge_ids(
+        &self,
+        archived: impl KeyStream<Error = Error>,
+        walk: &mut KeyWalk,
+        since: &SinceBackup,
+        found: &mut ComparedIds,
+    ) -> Result<()> {
+        let Some(rest) = walk.rest().cloned() else {
+            return Ok(());
+        };
+        let listing = self.listing(self.seen.chosen.clone());
+        let listing = listing.with_read_counts(&found.listed.counts);
+        let live = Keys::within(&self.seen.live.policy, &listing, vec![rest]);
+        let archived = Following::key(walk.cursor(), archived);
+        let (mut keys, mut step) = (KeyMerge::new(archived, live), ComparedIds::default());
+        loop {
+            let next = keys.next().await?;
+            if let Some((key, pair)) = &next {
+                step.judge(key, pair, since);
+                walk.count_key(key);
+                if !(pair.has_second() && walk.is_step_due()) {
+                    continue;
+                }
+            }
+            let counts = keys.streams_mut().1.take_listed();
+            step.listed = Listed::of(counts, &self.client, &self.request.collection);
+            step.counted = listing.take_server_counts();
+            let lacking = since.lacking.part_in(step.listed.counts.keys());
+            walk.record_until(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
+            found.add(std::mem::take(&mut step));
+            if next.is_none() {
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// The frames of an archive in the order of their keys, without those that end before `cursor`.
+fn lanes_after(archive: &Archive, cursor: Option<&Key>) -> Vec<Bounds> {
+    let is_passed = |frame: u64| {
+        let frames = &archive.trailer()?.integrity.frames;
+        Some(frames.get(frame as usize)?.last.as_ref()?.0 <= *cursor?)
+    };
+    let mut lanes = reconcile::lanes_in_order(archive);
+    lanes.retain(|it| !matches!(it, Bounds::Frames { from, .. } if is_passed(*from) == Some(true)));
+    lanes
+}

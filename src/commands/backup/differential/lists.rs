@@ -1,0 +1,101 @@
+//! The three lists that the survey of a differential fills, and the steps from which a later attempt fills them again.
+//!
+//! A step holds only the keys that differ from the base. All other entries of the base before the cursor are unchanged.
+
+use std::iter::Peekable;
+
+use serde::{Deserialize, Serialize};
+
+use super::Survey;
+use crate::archive::{Entries, IndexWriter, Indexed};
+use crate::commands::live::progress::Listed;
+use crate::error::Result;
+use crate::journal::{KeyWalk, StageProgress};
+use crate::model::Key;
+
+/// What the survey has found in the keys of one step.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct SurveyStep {
+    wanted: Vec<Key>,
+    outdated: Vec<Key>,
+    /// The number of objects that are known to be new, changed or deleted without being read.
+    pub changes: u64,
+    pub listed: Listed,
+}
+
+pub(super) struct Lists<'a> {
+    pub unchanged: IndexWriter<'a>,
+    pub outdated: IndexWriter<'a>,
+    pub wanted: IndexWriter<'a>,
+    pub survey: Survey,
+    /// What was added since the last step.
+    pub step: SurveyStep,
+}
+
+impl Lists<'_> {
+    pub fn add_unchanged(&mut self, old: Indexed) -> Result<()> {
+        self.survey.unchanged += 1;
+        self.unchanged.add(old)
+    }
+
+    pub fn add_outdated(&mut self, old: Indexed) -> Result<()> {
+        self.step.outdated.push(old.key.clone());
+        self.outdated.add(old)
+    }
+
+    pub fn add_wanted(&mut self, key: Key) -> Result<()> {
+        let (updated, hash) = (0, [0; 32]);
+        self.survey.wanted += 1;
+        self.step.wanted.push(key.clone());
+        self.wanted.add(Indexed { key, updated, hash })
+    }
+
+    /// Fills the lists as far as earlier attempts have come, from their steps and the entries of the `base`.
+    /// `on_unchanged` sees each unchanged object. Returns the walk to continue, and the sums of the steps.
+    pub fn resume(
+        &mut self,
+        progress: &StageProgress,
+        base: Entries,
+        mut on_unchanged: impl FnMut(&Indexed),
+    ) -> Result<(KeyWalk, SurveyStep)> {
+        let (mut base, mut sums, mut outcome) = (base.peekable(), SurveyStep::default(), Ok(()));
+        let walk = progress.resume(|step: SurveyStep| {
+            sums.changes += step.changes;
+            sums.listed.add(step.listed);
+            let mut wanted = step.wanted.into_iter();
+            let add = || {
+                wanted.try_for_each(|key| self.add_wanted(key))?;
+                for key in &step.outdated {
+                    self.add_base_while(&mut base, |it| it < key, &mut on_unchanged)?;
+                    base.next().map_or(Ok(()), |old| self.add_outdated(old?))?;
+                }
+                self.step = SurveyStep::default();
+                Ok(())
+            };
+            if outcome.is_ok() {
+                outcome = { add }();
+            }
+        })?;
+        outcome?;
+        if walk.is_resumed() {
+            let is_done = |key: &Key| walk.rest().is_none_or(|rest| !rest.has(key));
+            self.add_base_while(&mut base, is_done, &mut on_unchanged)?;
+        }
+        Ok((walk, sums))
+    }
+
+    /// Adds the next entries of the base as unchanged, for as long as `holds` is true for their keys.
+    fn add_base_while(
+        &mut self,
+        base: &mut Peekable<Entries>,
+        holds: impl Fn(&Key) -> bool,
+        on_unchanged: &mut impl FnMut(&Indexed),
+    ) -> Result<()> {
+        while let Some(old) = base.next_if(|it| it.as_ref().map_or(true, |it| holds(&it.key))) {
+            let old = old?;
+            on_unchanged(&old);
+            self.add_unchanged(old)?;
+        }
+        Ok(())
+    }
+}

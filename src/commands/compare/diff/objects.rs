@@ -1,0 +1,238 @@
+//! Compares the objects of two inspected ends, from where an earlier attempt of the job has stopped.
+
+use std::ops::ControlFlow;
+
+use futures_util::future::try_join_all;
+
+use super::Wanted;
+use super::end::{Scope, Seen};
+use super::merge::{Judge, Merge, Progress, Side};
+use super::reading::{Reach, Reading, Stop};
+use super::report::{Comparison, EndTally};
+use super::steps::{RangeFindings, StepRecorder, resume_ranges};
+use crate::archive::{Assurance, Selection};
+use crate::commands::live::progress::Listed;
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::format::{Shape, Tallies};
+use crate::job::Bounds;
+use crate::journal::StageProgress;
+use crate::model::Renames;
+
+/// The two ends of a comparison, and what is compared of them.
+pub(super) struct Ends {
+    pub one: Seen,
+    pub two: Seen,
+    /// Maps collection names at the first end to those at the second.
+    pub names: Renames,
+    pub scope: Scope,
+}
+
+/// One reading of both ends.
+struct Round<'a> {
+    session: &'a Session,
+    judge: &'a dyn Judge,
+    /// The maximum number of listed differences between objects.
+    limit: usize,
+    /// True if the archive is known to be unsorted.
+    is_unsorted: bool,
+    progress: StageProgress,
+}
+
+impl Ends {
+    /// Adds the comparison of the objects to `before`. Starts again while a replica of a live end is stale.
+    pub async fn compare_objects(
+        &self,
+        session: &Session,
+        wanted: &Wanted,
+        judge: &dyn Judge,
+        before: &Comparison,
+    ) -> Result<Comparison> {
+        let policy = session.context().policy.apart();
+        let progress = self.own_progress(&wanted.progress)?;
+        let round = |is_unsorted| {
+            Ok::<_, Error>(Round {
+                session,
+                judge,
+                limit: wanted.limit.saturating_sub(before.shown.len()),
+                is_unsorted,
+                progress: progress.based_on(&is_unsorted)?,
+            })
+        };
+        let rounds = [round(false)?, round(true)?];
+        let mut checks = Vec::new();
+        for (end, place) in [(&self.one, "first end"), (&self.two, "second end")] {
+            let check = end.replica_check(session, &policy, &self.scope);
+            let progress = progress.based_on(&place)?;
+            checks.extend(check.map(|check| (end, check.recorded_in(progress))));
+        }
+        'again: loop {
+            for (_, check) in &mut checks {
+                check.take_time_and_counts_before_read().await?;
+            }
+            let (mut found, mut unproven) = (before.clone(), Vec::new());
+            self.merge_in_any_order(&rounds, &mut found).await?;
+            for (end, check) in &mut checks {
+                match check.accept_read_or_ask_for_another().await? {
+                    ControlFlow::Continue(()) => {
+                        judge.repeat();
+                        rounds.iter().try_for_each(|it| it.progress.start_over())?;
+                        continue 'again;
+                    }
+                    ControlFlow::Break(None | Some(Assurance::Proven)) => {}
+                    ControlFlow::Break(Some(assurance)) => unproven.push((*end, assurance)),
+                }
+            }
+            for (end, assurance) in unproven {
+                end.note_unproven(session, assurance, wanted.is_change_told, &mut found);
+            }
+            return Ok(found);
+        }
+    }
+
+    /// The part of a stage's progress that has compared the same properties and vectors of the same two ends.
+    fn own_progress(&self, of_stage: &StageProgress) -> Result<StageProgress> {
+        let parts = Selection {
+            tenants: None,
+            ..self.scope.selection.clone()
+        };
+        of_stage.based_on(&(self.one.fingerprint(), self.two.fingerprint(), parts))
+    }
+
+    /// Compares the objects. If an archive turns out to be unsorted, sorts it and starts again.
+    async fn merge_in_any_order(
+        &self,
+        [sorted, unsorted]: &[Round<'_>; 2],
+        found: &mut Comparison,
+    ) -> Result<()> {
+        if !self.scope.objects {
+            return Ok(());
+        }
+        let outcome = match self.merge(sorted, found).await {
+            Err(Stop::Disorder) => self.merge(unsorted, found).await,
+            outcome => outcome,
+        };
+        outcome.map_err(|stop| match stop {
+            Stop::Failed(error) => error,
+            Stop::Disorder => Error::new(Kind::Failed, "sorted objects are in the wrong order"),
+        })
+    }
+
+    async fn merge(&self, round: &Round<'_>, found: &mut Comparison) -> Result<(), Stop> {
+        round.judge.start();
+        let ends = [&self.one, &self.two];
+        let ranges = match round.is_unsorted {
+            true => vec![Bounds::ALL_KEYS],
+            false => self.one.ranges_with(&self.two, &round.session.tuning),
+        };
+        if round.progress.is_recorded() {
+            round.progress.cover_tenants(&self.scope.tenants_of(ends))?;
+        }
+        let (mut recorders, listed) =
+            resume_ranges(&round.progress, &ranges, ends, round.judge.lacking())?;
+        found.is_resumed = recorders.iter().any(|it| it.walk.is_resumed());
+        let mut tallies = <[Tallies; 2]>::default();
+        for recorder in &mut recorders {
+            let earlier = std::mem::take(&mut recorder.found.earlier);
+            for (all, earlier) in tallies.iter_mut().zip(earlier) {
+                all.merge(earlier.list());
+            }
+        }
+        self.merge_rest(round, &mut recorders, &listed, &mut tallies)
+            .await?;
+        let mut shown = Vec::new();
+        for recorder in recorders {
+            let RangeFindings { counts, .. } = recorder.found;
+            found.counts.add_objects(counts);
+            shown.extend(recorder.found.shown);
+        }
+        found.one = EndTally::of(self.one.title.clone(), &tallies[0]);
+        found.two = EndTally::of(self.two.title.clone(), &tallies[1]);
+        found.shown.extend(shown.into_iter().take(round.limit));
+        Ok(())
+    }
+
+    /// Compares what is left of each range, and adds the objects to the `tallies` of both ends. `listed` is what earlier
+    /// attempts have read there.
+    async fn merge_rest(
+        &self,
+        round: &Round<'_>,
+        recorders: &mut [StepRecorder<'_>],
+        listed: &[Listed; 2],
+        tallies: &mut [Tallies; 2],
+    ) -> Result<(), Stop> {
+        let reach = |it: &StepRecorder<'_>| {
+            Some(Reach {
+                range: it.walk.rest()?.clone(),
+                is_resumed: it.walk.is_resumed(),
+                has_marks: round.progress.is_recorded(),
+            })
+        };
+        let reaches = Vec::from_iter(recorders.iter().filter_map(reach));
+        let ones = self.sides(round, &self.one, &self.names, &reaches, &listed[0]);
+        let ones = ones.await?;
+        let same_names = Renames::default();
+        let twos = self.sides(round, &self.two, &same_names, &reaches, &listed[1]);
+        let twos = twos.await?;
+        let progress = Progress {
+            reporter: &*round.session.reporter,
+            total: self.one.total.max(self.two.total),
+            read: tallies.each_ref().map(|it| it.count().into()),
+        };
+        let open = recorders.iter_mut().filter(|it| it.walk.rest().is_some());
+        let merges = ones.into_iter().zip(twos).zip(open);
+        let merges = merges.map(|((one, two), recorder)| {
+            let mut merge = Merge::new(one, two, round.judge, &progress);
+            merge.limit = round.limit.saturating_sub(recorder.found.shown.len());
+            merge.selection = self.scope.selection.clone();
+            (merge, recorder)
+        });
+        let mut merges = Vec::from_iter(merges);
+        let mut running = Vec::new();
+        for (merge, recorder) in &mut merges {
+            running.push(merge.run(Some(&mut **recorder)));
+        }
+        try_join_all(running).await?;
+        for (merge, _) in &merges {
+            let (one, two) = merge.sides.streams();
+            tallies[0].merge(one.tallies.list());
+            tallies[1].merge(two.tallies.list());
+        }
+        Ok(())
+    }
+
+    /// Starts to read an end, with one side for each of the `reaches`.
+    async fn sides(
+        &self,
+        round: &Round<'_>,
+        end: &Seen,
+        names: &Renames,
+        reaches: &[Reach],
+        listed: &Listed,
+    ) -> Result<Vec<Side>> {
+        end.continue_read(listed);
+        if reaches.is_empty() {
+            return Ok(Vec::new());
+        }
+        let shape = Shape::stored(&end.definition, names.clone())?;
+        let ranges = Vec::from_iter(reaches.iter().map(|it| it.range.clone()));
+        let feeds = end.feeds(
+            round.session,
+            &self.scope,
+            &ranges,
+            round.is_unsorted,
+            listed,
+        );
+        let side = |(feed, reach): (_, &Reach)| {
+            let reach = Reach {
+                has_marks: reach.has_marks && end.can_mark_positions(),
+                ..reach.clone()
+            };
+            Side::new(
+                Reading::begin(feed, reach, shape.clone(), &self.scope),
+                shape.clone(),
+            )
+        };
+        Ok(feeds.await?.into_iter().zip(reaches).map(side).collect())
+    }
+}

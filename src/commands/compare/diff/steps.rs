@@ -1,0 +1,232 @@
+//! Records the progress of a comparison at the end of a job, with everything that it has found so far.
+//!
+//! Each range of keys is recorded on its own. A step holds all that the result needs of its keys: the differences, the
+//! counts and digests of both ends, and what the checks of a live end need. So a resumed comparison has the same result
+//! as one that was never interrupted, except that it does not count the vectors of earlier attempts by their lengths.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::end::Seen;
+use super::late_writes::{Lacking, LackingPart};
+use super::merge::HashedObject;
+use super::reading::EntryKind;
+use super::report::{Counts, Difference};
+use crate::commands::listing::key_merge::Pair;
+use crate::commands::live::progress::Listed;
+use crate::error::Result;
+use crate::format::{Digest, Tallies};
+use crate::job::Bounds;
+use crate::journal::{KeyWalk, StageProgress};
+use crate::model::{Key, Tenant};
+use crate::sync::Mutex;
+
+/// What a comparison has found in the keys of one step.
+#[derive(Serialize, Deserialize)]
+struct Step {
+    counts: ObjectCounts,
+    shown: Vec<Difference>,
+    one: Vec<StepTally>,
+    /// `None` if they equal those of the first end.
+    two: Option<Vec<StepTally>>,
+    listed: [Listed; 2],
+    lacking: LackingPart,
+}
+
+/// The objects of one tenant in a step, and their digest.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+struct StepTally {
+    tenant: Tenant,
+    count: u64,
+    #[serde(with = "hexadecimal")]
+    digest: Digest,
+}
+
+/// The members of [`Counts`] that are about objects.
+#[derive(Serialize, Deserialize)]
+struct ObjectCounts {
+    missing: u64,
+    extra: u64,
+    different: u64,
+    repeated: u64,
+    unreadable: u64,
+    explained: BTreeMap<String, u64>,
+}
+
+/// What the finished steps of one range have found.
+#[derive(Default)]
+pub(super) struct RangeFindings {
+    pub counts: Counts,
+    pub shown: Vec<Difference>,
+    /// The objects that earlier attempts have read at each end.
+    pub earlier: [Tallies; 2],
+}
+
+/// Records the steps of one range while its ends are merged.
+pub(super) struct StepRecorder<'a> {
+    pub walk: KeyWalk,
+    pub found: RangeFindings,
+    ends: [&'a Seen; 2],
+    lacking: Option<&'a Lacking>,
+    /// The objects of each end since the last step.
+    tallies: [Tallies; 2],
+    listed: [Listed; 2],
+}
+
+/// Continues the comparison of these ranges. Returns a recorder for each, and what earlier attempts have listed at each
+/// end. `lacking` gets the objects that they have added to it.
+pub(super) fn resume_ranges<'a>(
+    progress: &StageProgress,
+    ranges: &[Bounds],
+    ends: [&'a Seen; 2],
+    lacking: Option<&'a Lacking>,
+) -> Result<(Vec<StepRecorder<'a>>, [Listed; 2])> {
+    let mut found = Vec::from_iter(ranges.iter().map(|_| RangeFindings::default()));
+    let mut listed = <[Listed; 2]>::default();
+    let walks = progress.resume_ranges(ranges, |at, step: Step| {
+        let found = &mut found[at];
+        found.counts.add_objects(step.counts.into());
+        found.shown.extend(step.shown);
+        let tallies = [&step.one, step.two.as_ref().unwrap_or(&step.one)];
+        for (earlier, tallies) in found.earlier.iter_mut().zip(tallies) {
+            for it in tallies {
+                earlier.add(&it.tenant, it.count, it.digest, None);
+            }
+        }
+        for (all, part) in listed.iter_mut().zip(step.listed) {
+            all.add(part);
+        }
+        if let Some(lacking) = lacking {
+            lacking.add_part(step.lacking);
+        }
+    })?;
+    let recorder = |(walk, found)| StepRecorder {
+        walk,
+        found,
+        ends,
+        lacking,
+        tallies: Default::default(),
+        listed: Default::default(),
+    };
+    Ok((walks.into_iter().zip(found).map(recorder).collect(), listed))
+}
+
+impl StepRecorder<'_> {
+    /// Counts what the ends have at one key for the next step.
+    pub fn count_pair(&mut self, key: &Key, pair: &Pair<HashedObject, HashedObject>) {
+        if !self.walk.is_recorded() {
+            return;
+        }
+        self.walk.count_key(key);
+        for (end, object) in pair.sides().into_iter().enumerate() {
+            let Some(object) = object else { continue };
+            if object.kind == EntryKind::EndOfEmptyPage {
+                self.walk.count_empty_page();
+                continue;
+            }
+            if let Some(hash) = object.hash {
+                self.tallies[end].add(&key.tenant, 1, Digest(hash), None);
+            }
+            self.ends[end].count_listed(&mut self.listed[end], &key.tenant);
+        }
+    }
+
+    /// Records a step with these differences. It ends with the key `last`, or else with the range.
+    pub fn record_step(
+        &mut self,
+        last: Option<&Key>,
+        counts: Counts,
+        shown: Vec<Difference>,
+    ) -> Result<()> {
+        let [one, two] = std::mem::take(&mut self.tallies).map(|it| step_tallies(&it));
+        let mut listed = std::mem::take(&mut self.listed);
+        for (end, listed) in self.ends.iter().zip(&mut listed) {
+            end.add_evidence_to(listed);
+        }
+        let tenants = listed[1].counts.keys();
+        let step = Step {
+            counts: ObjectCounts::from(&counts),
+            shown,
+            two: (two != one).then_some(two),
+            one,
+            lacking: self
+                .lacking
+                .map(|it| it.part_in(tenants))
+                .unwrap_or_default(),
+            listed,
+        };
+        self.walk.record_until(last, &step)?;
+        self.found.counts.add_objects(counts);
+        self.found.shown.extend(step.shown);
+        Ok(())
+    }
+}
+
+fn step_tallies(tallies: &Tallies) -> Vec<StepTally> {
+    let all = tallies.list().iter().map(|it| StepTally {
+        tenant: it.tenant.clone(),
+        count: it.count,
+        digest: Digest(it.digest),
+    });
+    all.collect()
+}
+
+impl From<&Counts> for ObjectCounts {
+    fn from(counts: &Counts) -> Self {
+        let explained = counts.explained.iter();
+        ObjectCounts {
+            missing: counts.missing,
+            extra: counts.extra,
+            different: counts.different,
+            repeated: counts.repeated,
+            unreadable: counts.unreadable,
+            explained: explained.map(|(why, it)| (why.to_string(), *it)).collect(),
+        }
+    }
+}
+
+impl From<ObjectCounts> for Counts {
+    fn from(counts: ObjectCounts) -> Self {
+        let explained = counts.explained.into_iter();
+        Counts {
+            missing: counts.missing,
+            extra: counts.extra,
+            different: counts.different,
+            repeated: counts.repeated,
+            unreadable: counts.unreadable,
+            explained: explained
+                .map(|(why, it)| (lasting_reason(why), it))
+                .collect(),
+            ..Counts::default()
+        }
+    }
+}
+
+/// A recorded reason as the static text that [`Counts`] needs. The program has about a dozen, and each is kept once.
+fn lasting_reason(why: String) -> &'static str {
+    static REASONS: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+    let mut reasons = REASONS.lock();
+    if let Some(known) = reasons.get(why.as_str()) {
+        return known;
+    }
+    let why: &'static str = why.leak();
+    reasons.insert(why);
+    why
+}
+
+/// Writes a digest as text, which is half as long as a list of its bytes.
+mod hexadecimal {
+    use serde::de::Error as _;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    use crate::format::Digest;
+
+    pub fn serialize<S: Serializer>(digest: &Digest, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_str(digest)
+    }
+
+    pub fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<Digest, D::Error> {
+        Digest::parse(&String::deserialize(from)?).map_err(D::Error::custom)
+    }
+}

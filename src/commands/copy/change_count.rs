@@ -1,0 +1,109 @@
+//! Counts the differences between both ends of a copy, a window of tenants at a time, from where an earlier attempt has
+//! stopped.
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::copy::changes::{Changes, Comparison};
+use crate::commands::copy::collection_copy::CollectionCopy;
+use crate::commands::live::progress::Listed;
+use crate::commands::live::tenants::inactive::group_tenants_to_activate_together;
+use crate::error::Result;
+use crate::journal::{KeyWalk, StageProgress};
+use crate::model::{Key, ObjectId, Tenant};
+
+/// Makes the comparison of some tenants of the source.
+pub(super) type ComparisonOf<'a> = &'a (dyn Fn(&[Tenant]) -> Result<Comparison> + Sync);
+
+/// What a count has found in the keys of one step.
+#[derive(Serialize, Deserialize)]
+struct CountedStep {
+    changes: Changes,
+    listed: Listed,
+}
+
+/// A running count of the differences. Its keys are those of the target.
+pub(super) struct ChangeCount {
+    pub changes: Changes,
+    walk: KeyWalk,
+}
+
+impl ChangeCount {
+    /// Compares the rest of a window, and records its steps. `last` is the last tenant of the window in the target.
+    async fn count_window(&mut self, comparison: &Comparison, last: &Tenant) -> Result<()> {
+        let mut differences = comparison.differences_after(self.walk.cursor().cloned());
+        let (source, mut changes) = (&comparison.source.live, Changes::default());
+        loop {
+            let group = differences.next_in_walk(Some(&mut self.walk)).await?;
+            for (_, change) in group.iter().flat_map(|it| &it.changed) {
+                changes.count(*change);
+            }
+            let end = match &group {
+                Some(group) => group.ends_step.clone(),
+                None => Some(Key::of(ObjectId::MAX).in_tenant(last)),
+            };
+            if let Some(end) = end {
+                let step = CountedStep {
+                    changes: std::mem::take(&mut changes),
+                    listed: Listed::of(differences.take_listed(), &source.client, &source.name),
+                };
+                self.walk.record_until(Some(&end), &step)?;
+                self.changes.add(step.changes);
+            }
+            if group.is_none() {
+                return Ok(());
+            }
+        }
+    }
+}
+
+impl CollectionCopy<'_> {
+    /// Starts a count in these tenants of the source with what earlier attempts have recorded in `progress`.
+    pub(super) fn resume_count(
+        &self,
+        progress: &StageProgress,
+        tenants: &[Tenant],
+    ) -> Result<ChangeCount> {
+        progress.cover_tenants(&self.request.in_target(tenants))?;
+        let (mut changes, mut listed) = (Changes::default(), Listed::default());
+        let walk = progress.resume(|step: CountedStep| {
+            changes.add(step.changes);
+            listed.add(step.listed);
+        })?;
+        listed.continue_read(&self.source, &self.request.collection);
+        Ok(ChangeCount { changes, walk })
+    }
+
+    /// True if a count has not finished all of these tenants of the source.
+    pub(super) fn is_left_to_count(&self, count: &ChangeCount, tenants: &[Tenant]) -> bool {
+        let is_left = |it| count.walk.reaches(&self.request.tenant_in_target(it));
+        tenants.iter().any(is_left)
+    }
+
+    /// Divides tenants of the source so that few of each window are borrowed in the target, and adds their names there.
+    pub(super) fn windows(&self, tenants: &[Tenant]) -> Vec<(Vec<Tenant>, Vec<Tenant>)> {
+        let is_borrowed = |it: &Tenant| self.target.inactive.is_borrowed(it);
+        let windows = group_tenants_to_activate_together(tenants.iter(), is_borrowed).into_iter();
+        windows
+            .map(|it| (it.clone(), Vec::from_iter(self.request.in_target(&it))))
+            .collect()
+    }
+
+    /// Continues a count in these tenants of the source, which follow those that it was given before.
+    pub(super) async fn count_in_windows(
+        &self,
+        count: &mut ChangeCount,
+        tenants: &[Tenant],
+        comparison: ComparisonOf<'_>,
+    ) -> Result<()> {
+        for (window, in_target) in self.windows(tenants) {
+            if let Some(last) = in_target.last()
+                && self.is_left_to_count(count, &window)
+            {
+                let comparison = comparison(&window)?;
+                let counted = Box::pin(count.count_window(&comparison, last));
+                self.target.with_tenants_active(&in_target, counted).await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,47 @@
+//! Decides whether the stages of a restore or a copy may continue where an earlier attempt has stopped.
+//!
+//! What a stage has found in a target holds only until the server restarts, or until the job writes there again. A job
+//! that switches an alias checks everything in each attempt, because applications may have written meanwhile.
+
+use crate::commands::live::progress::is_short_stage;
+use crate::commands::receiver::Target;
+use crate::commands::receiver::aliases::switch::AliasSwitch;
+use crate::error::Result;
+use crate::journal::StageProgress;
+use crate::model::Tenant;
+use crate::weaviate::Uptime;
+
+impl Target<'_> {
+    /// The progress of the named stage in this target, which has about this many objects and tenants. Nothing is
+    /// recorded if the stage is short, if the job switches an alias, or if a restart of the server could go unnoticed.
+    pub async fn open_progress(
+        &self,
+        stage: &str,
+        objects: u64,
+        tenants: usize,
+    ) -> Result<StageProgress> {
+        let is_short = !self.is_resumed && is_short_stage(&self.session.tuning, objects, tenants);
+        // The checks of all targets together permit the switch of any alias.
+        if is_short || AliasSwitch::is_any_planned(&self.folder.state()?) {
+            return Ok(StageProgress::unrecorded());
+        }
+        let uptime = self.session.server_handle(&self.client).uptime().await?;
+        match uptime.map(Uptime::without_needless_entries) {
+            Some(uptime) => {
+                StageProgress::of(&self.folder, self.name.as_str(), stage).based_on(&uptime)
+            }
+            None => Ok(StageProgress::unrecorded()),
+        }
+    }
+
+    /// Makes every stage start again. Call this before a refusal that the user may answer by changing the target.
+    pub fn forget_all_progress(&self) -> Result<()> {
+        StageProgress::forget_collection(&self.folder, self.name.as_str())
+    }
+
+    /// Makes every stage work on these tenants again. Call this before the job writes to them after its passes.
+    #[allow(dead_code)]
+    pub fn forget_progress<'t>(&self, tenants: impl IntoIterator<Item = &'t Tenant>) -> Result<()> {
+        StageProgress::forget_tenants(&self.folder, self.name.as_str(), tenants)
+    }
+}

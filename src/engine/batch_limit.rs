@@ -1,0 +1,92 @@
+//! Decides when a batch ends although it is not full, so that the count moves and an interruption loses little.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// The longest time for which a batch is gathered.
+const BATCH_TIME: Duration = Duration::from_secs(2);
+/// The same where each batch is a file, because many small files are slow to store and to read.
+const FILE_TIME: Duration = Duration::from_secs(10);
+/// A lane that commits early ends a batch at this fraction of the pages before it.
+const EARLY_FRACTION: u64 = 8;
+
+/// The limit of the current batch of one lane.
+pub(super) struct BatchLimit {
+    longest: Duration,
+    deadline: Instant,
+    commits_early: bool,
+    pages: u64,
+    /// The pages of the lane's earlier batches in this attempt.
+    earlier_pages: u64,
+}
+
+impl BatchLimit {
+    /// With `commits_early`, the first batches have a single page and later ones grow. An attempt of any length then
+    /// keeps most of its work.
+    pub fn new(is_file: bool, commits_early: bool) -> Self {
+        let longest = if is_file { FILE_TIME } else { BATCH_TIME };
+        BatchLimit {
+            longest,
+            deadline: Instant::now() + longest,
+            commits_early,
+            pages: 0,
+            earlier_pages: 0,
+        }
+    }
+
+    pub fn count_page(&mut self) {
+        self.pages += 1;
+    }
+
+    /// Call it when a batch was written.
+    pub fn start_batch(&mut self) {
+        self.earlier_pages += std::mem::take(&mut self.pages);
+        self.deadline = Instant::now() + self.longest;
+    }
+
+    pub fn is_reached(&self) -> bool {
+        self.commits_early && self.pages > self.earlier_pages / EARLY_FRACTION
+            || self.deadline <= Instant::now()
+    }
+
+    /// Returns once the batch should end, unless it gets another page before.
+    pub async fn reached(&self) {
+        if !self.is_reached() {
+            tokio::time::sleep_until(self.deadline).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_batch_ends_after_two_seconds_and_a_file_after_ten() {
+        for (is_file, seconds) in [(false, 2), (true, 10)] {
+            let mut limit = BatchLimit::new(is_file, false);
+            (0..1_000).for_each(|_| limit.count_page());
+            limit.deadline = Instant::now();
+            assert!(limit.is_reached());
+            let before = Instant::now();
+            limit.start_batch();
+            let began = limit.deadline - Duration::from_secs(seconds);
+            assert!(before <= began && began <= Instant::now());
+        }
+    }
+
+    #[test]
+    fn early_batches_lose_at_most_an_eighth_and_are_few() {
+        let (mut limit, mut batches) = (BatchLimit::new(true, true), 0);
+        for read in 1..=10_000 {
+            limit.count_page();
+            if limit.is_reached() {
+                limit.start_batch();
+                batches += 1;
+            }
+            assert!(limit.pages * 8 <= read, "{read}");
+        }
+        assert!(batches < 80, "{batches}");
+    }
+}

@@ -1,0 +1,133 @@
+//! The files that hold the progress of the stages for one collection: lines with checksums, which are only appended.
+//!
+//! The lines are spread over small numbered files in `facts/`, so that a checkpoint uploads only the last one again. An
+//! appended line survives the end of the process at once, and a power failure after the next flush.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::error::{IoContext as _, Result};
+use crate::journal::{JobFolder, durable};
+
+/// A file of this length gets no more lines.
+const FULL_FILE_BYTES: u64 = 32 << 10;
+/// The length of the checksum before each line.
+const CHECKSUM_DIGITS: usize = 16;
+
+/// The lines about one collection of a job.
+pub(super) struct ProgressLog {
+    folder: Arc<JobFolder>,
+    /// The names of the files without their numbers.
+    stem: String,
+    /// The number of the last file, as far as this value has seen.
+    last: AtomicU64,
+}
+
+/// A short hash, in hexadecimal digits.
+pub(super) fn checksum(bytes: &[u8]) -> String {
+    blake3::hash(bytes).to_hex()[..CHECKSUM_DIGITS].to_owned()
+}
+
+impl ProgressLog {
+    pub fn of(folder: &Arc<JobFolder>, collection: &str) -> Self {
+        ProgressLog {
+            folder: folder.clone(),
+            stem: format!("facts/progress-{}", checksum(collection.as_bytes())),
+            last: AtomicU64::new(0),
+        }
+    }
+
+    fn file_name(&self, number: u64) -> String {
+        format!("{}-{number}", self.stem)
+    }
+
+    fn has_file(&self, number: u64) -> Result<bool> {
+        let path = self.folder.path().join(self.file_name(number));
+        let found = path.try_exists();
+        found.doing(|| format!("cannot read `{}`", path.display()))
+    }
+
+    pub fn is_empty(&self) -> Result<bool> {
+        Ok(!self.has_file(0)?)
+    }
+
+    /// Calls `each` for every line in order, with `None` for a damaged one. An unfinished last line is left out.
+    pub fn read(&self, mut each: impl FnMut(Option<&[u8]>)) -> Result<()> {
+        for number in 0.. {
+            let Some(bytes) = self.folder.bytes(&self.file_name(number))? else {
+                break;
+            };
+            let whole = whole_lines(&bytes);
+            for line in whole.split_inclusive(|byte| *byte == b'\n') {
+                let parts = line.split_at_checked(CHECKSUM_DIGITS);
+                let intact = parts.filter(|(sum, text)| *sum == checksum(text).as_bytes());
+                each(intact.map(|(_, text)| text));
+            }
+            if (whole.is_empty() || whole.len() < bytes.len()) && self.has_file(number + 1)? {
+                each(None);
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends a line. With `flushes`, it and all earlier lines are durable on return, also at a checkpoint.
+    pub fn append(&self, text: &str, flushes: bool) -> Result<()> {
+        let text = format!(" {text}\n");
+        let line = checksum(text.as_bytes()) + &text;
+        let _alone = self.folder.lock_records();
+        let mut number = self.last.load(Ordering::Relaxed);
+        while self.has_file(number + 1)? {
+            number += 1;
+        }
+        if number == 0 {
+            durable::create_folder(&self.folder.path().join("facts"))?;
+        }
+        let (mut file, mut length) = self.open_file(number)?;
+        if length >= FULL_FILE_BYTES {
+            // No later line may become durable before these.
+            self.flush(number)?;
+            number += 1;
+            (file, length) = self.open_file(number)?;
+        }
+        self.last.store(number, Ordering::Relaxed);
+        let written = file.write_all_at(line.as_bytes(), length);
+        written.doing(|| format!("cannot write `{}`", self.file_name(number)))?;
+        if flushes {
+            self.flush(number)?;
+        }
+        Ok(())
+    }
+
+    /// Opens or creates a file, removes an unfinished last line, and returns the file with its length.
+    fn open_file(&self, number: u64) -> Result<(File, u64)> {
+        let path = self.folder.path().join(self.file_name(number));
+        let open = || {
+            let file = crate::disk::open_private(&path)?;
+            let (mut length, mut last) = (file.metadata()?.len(), [b'\n']);
+            if length > 0 {
+                file.read_exact_at(&mut last, length - 1)?;
+            }
+            if last != [b'\n'] {
+                length = whole_lines(&std::fs::read(&path)?).len() as u64;
+                file.set_len(length)?;
+            }
+            std::io::Result::Ok((file, length))
+        };
+        open().doing(|| format!("cannot write `{}`", path.display()))
+    }
+
+    /// Replaces a file by its own content, which makes it durable and tells a checkpoint.
+    fn flush(&self, number: u64) -> Result<()> {
+        let name = self.file_name(number);
+        let bytes = self.folder.bytes(&name)?.unwrap_or_default();
+        self.folder.save(&name, &bytes)
+    }
+}
+
+/// The bytes up to and including the last line break.
+fn whole_lines(bytes: &[u8]) -> &[u8] {
+    let end = bytes.iter().rposition(|byte| *byte == b'\n');
+    &bytes[..end.map_or(0, |at| at + 1)]
+}

@@ -1,0 +1,300 @@
+//! Records how far a stage of a job has come, so that the next attempt continues there.
+//!
+//! A stage records *steps*: a range of keys that it has finished, with what it has found there. A later attempt replays
+//! the steps, and works on the rest. This module alone decides which steps are still valid:
+//!
+//! - A step belongs to one stage and to its *basis*, such as the seal of an archive or the uptime of a server. An attempt
+//!   with another basis does not see it.
+//! - A job that writes to some tenants again first makes the steps that touch them void.
+//! - A damaged line makes all lines before it void, because it may have been such a mark.
+//!
+//! A lost step costs only time. A check that must start again in each attempt uses [`StageProgress::unrecorded`].
+
+mod log;
+#[cfg(test)]
+mod tests;
+mod walk;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use super::JobFolder;
+use crate::error::{Error, Kind, Result};
+use crate::job::Bounds;
+use crate::model::{Key, ObjectId, Tenant};
+use crate::sync::Mutex;
+use log::{ProgressLog, checksum};
+pub(crate) use walk::KeyWalk;
+
+/// The most work that a power failure or a lost machine takes away from a stage.
+const FLUSH_EVERY: Duration = Duration::from_secs(2);
+
+/// The name of the note with the tenants that a stage covers.
+const COVERED_TENANTS: &str = "tenants";
+
+/// The argument of [`append_void_mark`] that names no particular tenants.
+const ALL_TENANTS: Option<std::iter::Empty<Tenant>> = None;
+
+/// One line of the log. `stage` is a hash of the name and the basis of a stage.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Line {
+    Step {
+        stage: String,
+        keys: Bounds,
+        found: Box<RawValue>,
+    },
+    /// A value that is about no range of keys. It stays valid until another one of its name follows.
+    Note {
+        stage: String,
+        name: String,
+        value: Box<RawValue>,
+    },
+    /// Makes earlier steps void: those of one stage or of all, which touch some tenants or any.
+    Void {
+        stage: Option<String>,
+        tenants: Option<BTreeSet<Tenant>>,
+    },
+}
+
+/// The progress of one stage for one collection. It is cheap to clone.
+#[derive(Clone)]
+pub(crate) struct StageProgress(Option<Recorded>);
+
+#[derive(Clone)]
+struct Recorded {
+    log: Arc<ProgressLog>,
+    stage: String,
+    outlasts_writes: bool,
+    flushed: Arc<Mutex<Instant>>,
+}
+
+/// The numbers of the lines before which steps are void.
+#[derive(Default)]
+struct VoidMarks {
+    all: u64,
+    of_tenants: BTreeMap<Tenant, u64>,
+}
+
+impl VoidMarks {
+    fn cover(&self, line: u64, keys: &Bounds) -> bool {
+        let (first, last) = match keys {
+            Bounds::Keys { after, until } if !keys.is_empty() => (after.as_ref(), until.as_ref()),
+            _ => (None, None),
+        };
+        let first = first.map_or(Bound::Unbounded, |key| match key.id {
+            ObjectId::MAX => Bound::Excluded(&key.tenant),
+            _ => Bound::Included(&key.tenant),
+        });
+        let last = last.map_or(Bound::Unbounded, |key| Bound::Included(&key.tenant));
+        let mut touched = self.of_tenants.range::<Tenant, _>((first, last));
+        line < self.all || touched.any(|(_, mark)| line < *mark)
+    }
+}
+
+impl StageProgress {
+    /// The progress of the named stage for a collection of the job. Reads and writes nothing yet.
+    pub fn of(folder: &Arc<JobFolder>, collection: &str, stage: &str) -> Self {
+        StageProgress(Some(Recorded {
+            log: Arc::new(ProgressLog::of(folder, collection)),
+            stage: checksum(stage.as_bytes()),
+            outlasts_writes: false,
+            flushed: Arc::new(Mutex::new(Instant::now())),
+        }))
+    }
+
+    /// The progress of work that starts again in each attempt. It records nothing and replays nothing.
+    pub fn unrecorded() -> Self {
+        StageProgress(None)
+    }
+
+    pub fn is_recorded(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// A progress of its own within this one, which only attempts with an equal `basis` share.
+    pub fn based_on(&self, basis: &impl Serialize) -> Result<Self> {
+        let Some(recorded) = &self.0 else {
+            return Ok(self.clone());
+        };
+        let stage = checksum(encode(&(&recorded.stage, basis))?.get().as_bytes());
+        let recorded = recorded.clone();
+        Ok(StageProgress(Some(Recorded { stage, ..recorded })))
+    }
+
+    /// The same progress for a stage that writes itself, so that [`StageProgress::forget_tenants`] leaves its steps valid.
+    pub fn outlasting_writes(mut self) -> Self {
+        if let Some(recorded) = &mut self.0 {
+            recorded.outlasts_writes = true;
+        }
+        self
+    }
+
+    /// Makes the steps of all stages void that touch these tenants of a collection. Call this before the job writes to
+    /// them again. It is durable on return.
+    pub fn forget_tenants<'t>(
+        folder: &Arc<JobFolder>,
+        collection: &str,
+        tenants: impl IntoIterator<Item = &'t Tenant>,
+    ) -> Result<()> {
+        let tenants = tenants.into_iter().cloned();
+        append_void_mark(&ProgressLog::of(folder, collection), None, Some(tenants))
+    }
+
+    /// Like [`StageProgress::forget_tenants`], for the whole collection.
+    pub fn forget_collection(folder: &Arc<JobFolder>, collection: &str) -> Result<()> {
+        append_void_mark(&ProgressLog::of(folder, collection), None, ALL_TENANTS)
+    }
+
+    /// Makes all steps of this stage void.
+    pub fn start_over(&self) -> Result<()> {
+        self.0.as_ref().map_or(Ok(()), |it| {
+            append_void_mark(&it.log, Some(&it.stage), ALL_TENANTS)
+        })
+    }
+
+    /// Declares the tenants that this attempt works on. Steps that have passed over one of them, because their attempt
+    /// left it out, become void.
+    pub fn cover_tenants(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        let Some(recorded) = &self.0 else {
+            return Ok(());
+        };
+        let earlier: Option<BTreeSet<Tenant>> = self.last_note(COVERED_TENANTS)?;
+        match &earlier {
+            Some(earlier) if earlier == tenants => return Ok(()),
+            Some(earlier) => {
+                let new = tenants.difference(earlier).cloned();
+                append_void_mark(&recorded.log, Some(&recorded.stage), Some(new))?;
+            }
+            None => {}
+        }
+        self.note(COVERED_TENANTS, tenants)
+    }
+
+    /// Records that the stage has finished these keys, and what it has found there.
+    pub fn record(&self, keys: &Bounds, found: &impl Serialize) -> Result<()> {
+        self.append(|stage| {
+            let (keys, found) = (keys.clone(), encode(found)?);
+            Ok(Line::Step { stage, keys, found })
+        })
+    }
+
+    /// Like [`StageProgress::record`], for the whole of these sorted tenants.
+    pub fn record_tenants(&self, tenants: &[Tenant], found: &impl Serialize) -> Result<()> {
+        let key = |tenant, id| Key::of(id).in_tenant(tenant);
+        let keys = Bounds::Keys {
+            after: tenants.first().map(|it| key(it, ObjectId::from_u128(0))),
+            until: tenants.last().map(|it| key(it, ObjectId::MAX)),
+        };
+        self.record(&keys, found)
+    }
+
+    /// Records a value that is about the whole stage.
+    pub fn note(&self, name: &str, value: &impl Serialize) -> Result<()> {
+        self.append(|stage| {
+            let (name, value) = (name.to_owned(), encode(value)?);
+            Ok(Line::Note { stage, name, value })
+        })
+    }
+
+    fn append(&self, line: impl FnOnce(String) -> Result<Line>) -> Result<()> {
+        let Some(recorded) = &self.0 else {
+            return Ok(());
+        };
+        let line = encode(&line(recorded.stage.clone())?)?;
+        let flushes = recorded.flushed.lock().elapsed() >= FLUSH_EVERY;
+        recorded.log.append(line.get(), flushes)?;
+        if flushes {
+            *recorded.flushed.lock() = Instant::now();
+        }
+        Ok(())
+    }
+
+    /// The value that was last recorded under this name.
+    pub fn last_note<T: DeserializeOwned>(&self, wanted: &str) -> Result<Option<T>> {
+        let mut last = None;
+        self.read_lines(|_, own, line| match line {
+            Some(Line::Note { stage, name, value }) if stage == own.stage && name == wanted => {
+                last = Some(value);
+            }
+            Some(_) => {}
+            None => last = None,
+        })?;
+        Ok(last.and_then(|it| serde_json::from_str(it.get()).ok()))
+    }
+
+    /// Calls `each` for every valid step, in the order in which they were recorded.
+    pub fn replay<T: DeserializeOwned>(&self, mut each: impl FnMut(Bounds, T)) -> Result<()> {
+        let marks = self.void_marks()?;
+        self.read_lines(|number, own, line| {
+            if let Some(Line::Step { stage, keys, found }) = line
+                && stage == own.stage
+                && !marks.cover(number, &keys)
+                // The findings of another release may have another form. Their keys are then worked on again.
+                && let Ok(found) = serde_json::from_str(found.get())
+            {
+                each(keys, found);
+            }
+        })
+    }
+
+    fn void_marks(&self) -> Result<VoidMarks> {
+        let mut marks = VoidMarks::default();
+        self.read_lines(|number, own, line| match line {
+            Some(Line::Void { stage, tenants }) => {
+                let applies = stage.map_or(!own.outlasts_writes, |it| it == own.stage);
+                match tenants {
+                    _ if !applies => {}
+                    Some(all) => marks
+                        .of_tenants
+                        .extend(all.into_iter().map(|it| (it, number))),
+                    None => marks.all = number,
+                }
+            }
+            Some(_) => {}
+            None => marks.all = number,
+        })?;
+        Ok(marks)
+    }
+
+    /// Calls `each` with the number of every line of the log, and with the line unless it is damaged.
+    fn read_lines(&self, mut each: impl FnMut(u64, &Recorded, Option<Line>)) -> Result<()> {
+        let Some(recorded) = &self.0 else {
+            return Ok(());
+        };
+        let mut number = 0;
+        recorded.log.read(|text| {
+            number += 1;
+            let line = text.and_then(|it| serde_json::from_slice(it).ok());
+            each(number, recorded, line);
+        })
+    }
+}
+
+/// Makes the steps of a `stage` void that touch these `tenants`. `None` stands for all of either.
+fn append_void_mark(
+    log: &ProgressLog,
+    stage: Option<&String>,
+    tenants: Option<impl Iterator<Item = Tenant>>,
+) -> Result<()> {
+    if log.is_empty()? {
+        return Ok(());
+    }
+    let (stage, tenants) = (stage.cloned(), tenants.map(BTreeSet::from_iter));
+    if tenants.as_ref().is_some_and(BTreeSet::is_empty) {
+        return Ok(());
+    }
+    log.append(encode(&Line::Void { stage, tenants })?.get(), true)
+}
+
+fn encode(value: &impl Serialize) -> Result<Box<RawValue>> {
+    serde_json::value::to_raw_value(value).map_err(|cause| {
+        Error::new(Kind::Failed, "cannot record the progress of the job").with_cause(cause)
+    })
+}

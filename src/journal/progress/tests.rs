@@ -1,0 +1,114 @@
+//! Which steps a later attempt sees.
+
+use super::*;
+use crate::job::{Identity, JobKind, Spec, Tuning};
+use crate::journal::{StateDir, StoreKind};
+
+fn job() -> (tempfile::TempDir, Arc<JobFolder>) {
+    let state = tempfile::tempdir().unwrap();
+    let spec = Spec {
+        identity: Identity::of(JobKind::Restore, "/a", "A"),
+        tuning: Tuning::default(),
+    };
+    let jobs = StateDir::open(state.path()).unwrap();
+    let folder = jobs.create(&spec, StoreKind::File).unwrap();
+    (state, Arc::new(folder))
+}
+
+fn key(tenant: &str, id: u128) -> Key {
+    Key::of(ObjectId::from_u128(id)).in_tenant(&Tenant::named(tenant))
+}
+
+/// The findings that an attempt replays, and the walk that it continues.
+fn resumed(progress: &StageProgress) -> (Vec<String>, KeyWalk) {
+    let mut found = Vec::new();
+    let walk = progress.resume(|it| found.push(it)).unwrap();
+    (found, walk)
+}
+
+/// Records one step for each of these tenants, with its name as the finding.
+fn walk_through(progress: &StageProgress, tenants: &[&str]) {
+    let (_, mut walk) = resumed(progress);
+    for tenant in tenants {
+        walk.record_until(Some(&key(tenant, u128::MAX)), tenant)
+            .unwrap();
+    }
+}
+
+#[test]
+fn an_attempt_continues_after_the_steps_of_its_stage_and_basis() {
+    let (_state, folder) = job();
+    let of = |collection, stage, basis: u32| {
+        let progress = StageProgress::of(&folder, collection, stage);
+        progress.based_on(&basis).unwrap()
+    };
+    let many = Vec::from_iter((0..500).map(|it| format!("t{it:03}")));
+    let names = Vec::from_iter(many.iter().map(String::as_str));
+    walk_through(&of("A", "verify", 1), &names);
+    let (found, mut walk) = resumed(&of("A", "verify", 1));
+    assert_eq!(found, many);
+    assert_eq!(walk.cursor(), Some(&key("t499", u128::MAX)));
+    for other in [
+        of("B", "verify", 1),
+        of("A", "count", 1),
+        of("A", "verify", 2),
+    ] {
+        assert!(!resumed(&other).1.is_resumed());
+    }
+    walk.record_until(None, &"end").unwrap();
+    assert_eq!(resumed(&of("A", "verify", 1)).1.rest(), None);
+}
+
+#[test]
+fn a_write_makes_the_steps_void_from_its_tenant_on() {
+    let (_state, folder) = job();
+    let check = StageProgress::of(&folder, "A", "verify");
+    let writer = StageProgress::of(&folder, "A", "spread").outlasting_writes();
+    for progress in [&check, &writer] {
+        walk_through(progress, &["a", "b", "c"]);
+    }
+    StageProgress::forget_tenants(&folder, "A", [&Tenant::named("b")]).unwrap();
+    assert_eq!(resumed(&check).0, ["a"]);
+    assert_eq!(resumed(&writer).0, ["a", "b", "c"]);
+    walk_through(&check, &["b", "d"]);
+    assert_eq!(resumed(&check).0, ["a", "b", "d"]);
+    check.start_over().unwrap();
+    assert!(resumed(&check).0.is_empty());
+    assert_eq!(resumed(&writer).0.len(), 3);
+}
+
+#[test]
+fn a_tenant_that_was_left_out_is_not_done() {
+    let (_state, folder) = job();
+    let progress = StageProgress::of(&folder, "A", "verify");
+    let cover = |names: &[&str]| {
+        let tenants = names.iter().map(|it| Tenant::named(it)).collect();
+        progress.cover_tenants(&tenants).unwrap();
+    };
+    cover(&["a", "c", "d"]);
+    walk_through(&progress, &["a", "c", "d"]);
+    cover(&["a", "c"]);
+    assert_eq!(resumed(&progress).0, ["a", "c", "d"]);
+    cover(&["a", "b", "c"]);
+    assert_eq!(resumed(&progress).0, ["a"]);
+}
+
+#[test]
+fn a_torn_line_loses_one_step_and_damage_loses_all_before_it() {
+    let (_state, folder) = job();
+    let progress = StageProgress::of(&folder, "A", "verify");
+    walk_through(&progress, &["a", "b"]);
+    let mut files = std::fs::read_dir(folder.path().join("facts")).unwrap();
+    let path = files.next().unwrap().unwrap().path();
+    let change = |edit: fn(&mut Vec<u8>)| {
+        let mut bytes = std::fs::read(&path).unwrap();
+        edit(&mut bytes);
+        std::fs::write(&path, bytes).unwrap();
+    };
+    change(|bytes| bytes.truncate(bytes.len() - 5));
+    walk_through(&progress, &["c"]);
+    assert_eq!(resumed(&progress).0, ["a", "c"]);
+    StageProgress::forget_tenants(&folder, "A", [&Tenant::named("c")]).unwrap();
+    change(|bytes| *bytes.iter_mut().rfind(|it| **it == b'c').unwrap() = b'x');
+    assert!(resumed(&progress).0.is_empty());
+}

@@ -1,0 +1,159 @@
+//! The progress of a stage that goes through a range of keys in order: where it continues, and when a step is due.
+
+use std::time::Instant;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{FLUSH_EVERY, StageProgress};
+use crate::error::Result;
+use crate::job::Bounds;
+use crate::model::{Key, Tenant};
+
+/// The least work between two steps, in objects: one page.
+const STEP_WORK: u64 = 1_000;
+/// The work of a tenant beside that of its objects. It makes a step of each window of inactive tenants.
+const TENANT_WORK: u64 = 125;
+/// A step is at least this fraction of the attempt's work so far, unless it takes seconds. That keeps the log short.
+const STEPS_PER_DOUBLING: u64 = 20;
+
+/// One range of keys that a stage goes through in order.
+pub(crate) struct KeyWalk {
+    progress: StageProgress,
+    /// The keys that no step covers; `None` if the range is finished.
+    rest: Option<Bounds>,
+    is_resumed: bool,
+    tenant: Option<Tenant>,
+    work: u64,
+    /// The work and the time at the last step.
+    recorded: (u64, Instant),
+}
+
+impl StageProgress {
+    /// Continues the walks through these ranges. `add` gets the index of the range and the findings for each earlier
+    /// step. Only steps count that follow the start of their range without a gap.
+    pub fn resume_ranges<T: DeserializeOwned>(
+        &self,
+        ranges: &[Bounds],
+        mut add: impl FnMut(usize, T),
+    ) -> Result<Vec<KeyWalk>> {
+        let mut walks = Vec::from_iter(ranges.iter().map(|it| KeyWalk::new(self, it.clone())));
+        self.replay(|keys, found| {
+            if let Some(at) = walks.iter_mut().position(|it| it.skip_step(&keys)) {
+                walks[at].is_resumed = true;
+                add(at, found);
+            }
+        })?;
+        Ok(walks)
+    }
+
+    /// Like [`StageProgress::resume_ranges`], for one walk through all keys.
+    pub fn resume<T: DeserializeOwned>(&self, mut add: impl FnMut(T)) -> Result<KeyWalk> {
+        let walks = self.resume_ranges(&[Bounds::ALL_KEYS], |_, found| add(found))?;
+        let fresh = || KeyWalk::new(self, Bounds::ALL_KEYS);
+        Ok(walks.into_iter().next().unwrap_or_else(fresh))
+    }
+}
+
+impl KeyWalk {
+    fn new(progress: &StageProgress, range: Bounds) -> Self {
+        KeyWalk {
+            progress: progress.clone(),
+            rest: Some(range),
+            is_resumed: false,
+            tenant: None,
+            work: 0,
+            recorded: (0, Instant::now()),
+        }
+    }
+
+    /// The keys that are left; `None` if the range is finished.
+    pub fn rest(&self) -> Option<&Bounds> {
+        self.rest.as_ref()
+    }
+
+    /// The last key that is done; `None` at the start of all keys, and if the range is finished.
+    pub fn cursor(&self) -> Option<&Key> {
+        match &self.rest {
+            Some(Bounds::Keys { after, .. }) => after.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// True if keys of this tenant may be left.
+    pub fn reaches(&self, tenant: &Tenant) -> bool {
+        self.rest().is_some_and(|it| it.reaches(tenant))
+    }
+
+    /// True if an earlier attempt has done a part of the range.
+    pub fn is_resumed(&self) -> bool {
+        self.is_resumed
+    }
+
+    /// False if the walk starts again in each attempt, so that its steps need no findings.
+    pub fn is_recorded(&self) -> bool {
+        self.progress.is_recorded()
+    }
+
+    /// Takes these keys from the start of the rest. False if the rest does not start with them.
+    fn skip_step(&mut self, keys: &Bounds) -> bool {
+        let (
+            Some(Bounds::Keys { after, until }),
+            Bounds::Keys {
+                after: from,
+                until: to,
+            },
+        ) = (&mut self.rest, keys)
+        else {
+            return false;
+        };
+        let is_inside = |key: &Key| until.as_ref().is_none_or(|until| key < until);
+        if after != from || until != to && !to.as_ref().is_some_and(is_inside) {
+            return false;
+        }
+        if until == to {
+            self.rest = None;
+        } else {
+            after.clone_from(to);
+        }
+        true
+    }
+
+    /// Counts the work on one object.
+    pub fn count_key(&mut self, key: &Key) {
+        self.work += 1;
+        if self.tenant.as_ref() != Some(&key.tenant) {
+            self.tenant = Some(key.tenant.clone());
+            self.work += TENANT_WORK;
+        }
+    }
+
+    /// Counts a request that has returned no object.
+    pub fn count_empty_page(&mut self) {
+        self.work += STEP_WORK;
+    }
+
+    /// True if enough was done since the last step to record another one.
+    pub fn is_step_due(&self) -> bool {
+        let (work, time) = self.recorded;
+        self.is_recorded()
+            && (self.work - work >= STEP_WORK.max(work / STEPS_PER_DOUBLING)
+                || time.elapsed() >= FLUSH_EVERY)
+    }
+
+    /// Records that all keys up to `last` are done, or else the whole range, with what was `found` since the previous
+    /// step. The key must lie within the range.
+    pub fn record_until(&mut self, last: Option<&Key>, found: &impl Serialize) -> Result<()> {
+        let Some(mut keys) = self.rest.clone() else {
+            return Ok(());
+        };
+        if let (Bounds::Keys { until, .. }, Some(last)) = (&mut keys, last) {
+            *until = Some(last.clone());
+        }
+        self.recorded = (self.work, Instant::now());
+        if self.skip_step(&keys) {
+            self.progress.record(&keys, found)?;
+        }
+        Ok(())
+    }
+}

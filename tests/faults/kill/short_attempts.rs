@@ -1,0 +1,245 @@
+//! Jobs that are killed again and again. Each attempt may make a tenth of the requests of an undisturbed run, and the
+//! job must end with at most twice as many in all.
+
+use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
+use serde_json::{Value, json};
+use support::program::{Ended, Moment, World};
+
+const ANY_REQUEST: (&str, &str) = ("", "");
+const BACKUP: &str = "col backup Article -o out --activate-tenants --verify";
+const RESTORE: &str = "col restore --from out --latest Article --name Copy --verify";
+const COPY: &str = "col copy Article Copy --activate-tenants --verify";
+const DRILL: &str = "backups drill --from out --same-cluster";
+const RECIPIENT: &str = "age1r6drar03zxfz2rrar9tm05lyx2c770tfxcuhfkfarzenuvpd04";
+
+/// So many that the start of an attempt and one window are cheap beside a tenth of a job.
+const TENANTS: usize = 1_000;
+/// With pages of [`SHORT_PAGE`] objects, these need as many requests as the tenants.
+const OBJECTS: usize = 30_000;
+const SHORT_PAGE: usize = 25;
+
+/// The collection `Article` on a server.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Data {
+    InactiveTenants,
+    /// Inactive and active tenants in turn, on three nodes.
+    ReplicatedTenants,
+    NoTenants,
+}
+
+impl Data {
+    /// A server with these data, on which `prepare` has run.
+    fn world(self, prepare: &[&str]) -> World {
+        let (mut store, mut definition) = (Store::new(), sample_definition("Article"));
+        definition["multiTenancyConfig"] = json!({"enabled": self != Data::NoTenants});
+        if self == Data::ReplicatedTenants {
+            store = Store::cluster(3);
+            definition["replicationConfig"] = json!({"factor": 3});
+        }
+        store.create(&definition).unwrap();
+        if self == Data::NoTenants {
+            store.fill("Article", OBJECTS, 2, 1);
+        } else {
+            for number in 0..TENANTS {
+                let is_active = self == Data::ReplicatedTenants && number % 2 == 0;
+                let activity = [Activity::Cold, Activity::Hot][usize::from(is_active)];
+                store.add_tenant("Article", &format!("t{number:04}"), activity);
+            }
+            store.fill("Article", 2 * TENANTS, 2, 1);
+        }
+        store.advance_clock(std::time::Duration::from_hours(1));
+        let world = World::over(Settings::default(), store);
+        for words in prepare {
+            world.run(words).with(0);
+        }
+        world
+    }
+
+    fn shorten_pages(self, world: &World) {
+        if self == Data::NoTenants {
+            let fault = Fault::ShortPage(SHORT_PAGE);
+            world.sandbox.faults().add(Rule::any(When::Always, fault));
+        }
+    }
+}
+
+/// The last attempt of a job, and what it took to get there.
+struct Attempts {
+    world: World,
+    last: Ended,
+    /// What all attempts have printed to standard error.
+    said: String,
+}
+
+/// Runs `words` in attempts that are each killed after a tenth of the requests of an undisturbed run. `between` gets the
+/// number of each killed attempt. Fails once all attempts together exceed `most` times these requests.
+fn run_in_tenths(
+    data: Data,
+    prepare: &[&str],
+    words: &str,
+    most: usize,
+    mut between: impl FnMut(&World, usize),
+) -> Attempts {
+    let requests = |world: &World| world.sandbox.requests().len();
+    let world = data.world(prepare);
+    let before = requests(&world);
+    data.shorten_pages(&world);
+    world.run(words).with(0);
+    let undisturbed = requests(&world) - before;
+    let (world, words) = (data.world(prepare), format!("{words} --resume"));
+    let (before, mut said) = (requests(&world), String::new());
+    for number in 1.. {
+        data.shorten_pages(&world);
+        let tenth = undisturbed as u64 / 10;
+        let last = world.run_killed(&words, tenth + 1, ANY_REQUEST, Moment::Before);
+        said += &last.stderr;
+        let made = requests(&world) - before;
+        assert!(
+            made <= most * undisturbed,
+            "{data:?}, `{words}`: {made} requests in {number} attempts, {undisturbed} undisturbed\n{said}"
+        );
+        if last.signal.is_none() {
+            println!("{data:?}, `{words}`: {made} of {undisturbed} requests, {number} attempts");
+            return Attempts { world, last, said };
+        }
+        between(&world, number);
+    }
+    unreachable!()
+}
+
+/// Requires that the job succeeds in tenths, and leaves the tenants of the source as they were.
+fn succeeds_in_tenths(data: Data, prepare: &[&str], words: &str) -> World {
+    let Attempts { world, last, .. } = run_in_tenths(data, prepare, words, 2, |_, _| {});
+    last.with(0);
+    let untouched = data.world(&[]).store().tenants("Article");
+    assert_eq!(world.store().tenants("Article"), untouched);
+    world
+}
+
+/// What the report of the last job says about `--verify`.
+fn verification(world: &World) -> Value {
+    let job = world.jobs().pop().unwrap().job;
+    let report = world.state_dir().join(format!("jobs/{job}/report.json"));
+    let mut report: Value = serde_json::from_slice(&std::fs::read(report).unwrap()).unwrap();
+    report["verification"].take()
+}
+
+/// Changes the first object of a collection and leaves its times. False if the collection has none yet.
+fn spoil_first_object(world: &World, name: &str) -> bool {
+    let store = world.store();
+    let first = &store.dump("Article")[0];
+    let Some(object) = store.object(name, &first.tenant, first.id) else {
+        return false;
+    };
+    let mut object = (*object).clone();
+    let mut properties: Value = serde_json::from_str(&object.properties).unwrap();
+    properties["title"] = "spoilt".into();
+    object.properties = properties.to_string().into();
+    store.put(name, &first.tenant, first.id, Some(object));
+    true
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_verified_backup_ends_with_the_result_of_an_undisturbed_one() {
+    for data in [Data::InactiveTenants, Data::NoTenants] {
+        let world = succeeds_in_tenths(data, &[], BACKUP);
+        assert_eq!(verification(&world), verification(&data.world(&[BACKUP])));
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_verified_backup_of_replicas_ends() {
+    succeeds_in_tenths(Data::ReplicatedTenants, &[], BACKUP);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_encrypted_backup_ends() {
+    let words = format!("{BACKUP} --encrypt-to {RECIPIENT}");
+    let world = succeeds_in_tenths(Data::InactiveTenants, &[], &words);
+    assert_eq!(verification(&world)["objects"], 2 * TENANTS);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_differential_backup_ends_and_keeps_what_it_has_found() {
+    let words = format!("{BACKUP} --differential");
+    let delete = "col clear Article --tenant t0000 --activate-tenants --method by-id --force";
+    let ended = run_in_tenths(
+        Data::InactiveTenants,
+        &[&words, delete],
+        &words,
+        2,
+        |_, _| {},
+    );
+    let sentence = "0 objects stored, 2 deleted, 1,998 unchanged";
+    assert!(
+        ended.last.with(0).stderr.contains(sentence),
+        "{}",
+        ended.said
+    );
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_verified_restore_ends() {
+    for data in [Data::InactiveTenants, Data::NoTenants] {
+        succeeds_in_tenths(data, &[BACKUP], RESTORE).assert_equal("Article", "Copy");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_verified_copy_ends() {
+    for data in [Data::InactiveTenants, Data::NoTenants] {
+        succeeds_in_tenths(data, &[], COPY).assert_equal("Article", "Copy");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_drill_ends() {
+    let world = succeeds_in_tenths(Data::InactiveTenants, &[BACKUP], DRILL);
+    assert_eq!(world.store().collections(), ["Article"]);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_clear_ends() {
+    let words = "col clear Article --activate-tenants --method by-id --force";
+    let world = succeeds_in_tenths(Data::InactiveTenants, &[], words);
+    assert_eq!(world.store().dump("Article"), []);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_difference_in_the_target_outlasts_the_attempt_that_has_found_it() {
+    for (prepare, words) in [(&[BACKUP][..], RESTORE), (&[], COPY)] {
+        let mut is_spoilt = false;
+        let spoil = |world: &World, number| {
+            // By the third attempt, the batch of the first object is committed and is not written again.
+            is_spoilt = is_spoilt || number >= 3 && spoil_first_object(world, "Copy");
+        };
+        let ended = run_in_tenths(Data::InactiveTenants, prepare, words, 2, spoil);
+        assert!(
+            ended.last.with(13).stderr.contains("spoilt"),
+            "{}",
+            ended.said
+        );
+        assert_eq!(verification(&ended.world)["different"], 1);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_difference_in_the_archive_outlasts_the_attempt_that_has_found_it() {
+    let spoil =
+        |world: &World, number| assert!(number != 4 || spoil_first_object(world, "Article"));
+    // The job that finds the difference is followed by one that reads everything again.
+    let ended = run_in_tenths(Data::InactiveTenants, &[], BACKUP, 6, spoil);
+    ended.last.with(0);
+    let sentence = "the archive differs from the collection";
+    assert!(ended.said.contains(sentence), "{}", ended.said);
+}
