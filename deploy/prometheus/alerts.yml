@@ -10,7 +10,7 @@ groups:
           severity: critical
         annotations:
           summary: "No complete backup of {{ $labels.collection }} for {{ $value | humanizeDuration }}"
-          description: "Run `elysiactl jobs ls` on the machine of the backups, and read the output of the last attempt."
+          description: "Run `elysiactl jobs ls` with the --state-dir or --checkpoint of the backups (with systemd: --state-dir /var/lib/elysiactl/state), and read the output of the last attempt."
 
       - alert: WeaviateBackupNeverSucceeded
         expr: |
@@ -21,7 +21,7 @@ groups:
           severity: critical
         annotations:
           summary: "No backup of {{ $labels.collection }} has ever been complete"
-          description: "Run `elysiactl jobs ls` on the machine of the backups, and read the output of the last attempt."
+          description: "Run `elysiactl jobs ls` with the --state-dir or --checkpoint of the backups (with systemd: --state-dir /var/lib/elysiactl/state), and read the output of the last attempt."
 
       # With several servers, repeat this rule for each metrics file: {kind="backup", file="production"}.
       - alert: WeaviateBackupNotMonitored
@@ -62,7 +62,7 @@ groups:
           severity: warning
         annotations:
           summary: "The standby {{ $labels.collection }} is {{ $value | humanizeDuration }} behind its source"
-          description: "Run `elysiactl jobs ls` on the machine of the syncs, and read the output of the last attempt."
+          description: "Run `elysiactl jobs ls` with the --state-dir of the syncs, and read the output of the last attempt."
 
       - alert: WeaviateObjectsRejected
         expr: elysiactl_rejects_total > 0

@@ -1,25 +1,58 @@
 #!/usr/bin/env python3
-"""Has a real Kubernetes API server check every folder of deploy/kubernetes, and the examples of the manual.
+"""Runs the steps of docs/howto/kubernetes.md as printed, with a real API server, Job controller, Weaviate and MinIO.
 
-Starts `etcd` and `kube-apiserver` on loopback; conda-forge has them in `etcd` and `kubernetes-server`, and `kubectl` in
-`kubernetes-client`. Unknown fields and warnings are errors, and pods must meet the "restricted" security standard. No pod runs.
+Each namespace has a quota and warns of pods below the "restricted" security standard; a warning is an error. `kubelet.py`
+runs the pods, so no image is built. conda-forge has the programs in `etcd`, `kubernetes-server`, `kubernetes-client`,
+`bubblewrap`, `jq` and `minio-server`.
 """
 
 import argparse
 import contextlib
+import http.client
+import json
 import os
 import re
 import secrets
+import shlex
 import shutil
+import ssl
 import subprocess
 import tempfile
 import textwrap
 from pathlib import Path
 
-from cluster import started, wait_until
+from cluster import Cluster, must, started, wait_until
+from kubelet import Kubelet
+from manual import ROOT, blocks, replaced
+from server import Server
 
-ROOT = Path(__file__).parents[2]
-TOKEN = secrets.token_hex(16)
+PAGE, TOKEN, KEY, OBJECTS = "kubernetes.md", secrets.token_hex(16), secrets.token_hex(16), 300
+WITH_KEY = {
+    "AUTHENTICATION_ANONYMOUS_ACCESS_ENABLED": "false",
+    "AUTHENTICATION_APIKEY_ENABLED": "true",
+    "AUTHENTICATION_APIKEY_ALLOWED_KEYS": KEY,
+    "AUTHENTICATION_APIKEY_USERS": "root",
+}
+CONTROLLERS = "job,cronjob,serviceaccount,garbagecollector,resourcequota,namespace,pvc-protection,root-ca-cert-publisher"
+# `kubectl logs` needs a real kubelet, so the shell waits for the end of the Job instead. A new namespace gets its rules at once.
+SHELL = """
+set -euo pipefail
+kubectl() {
+  if [[ ${3:-} == logs ]]; then
+    local place="$1 $2" job=${5#job/}
+    command kubectl $place wait "job/$job" '--for=jsonpath={.status.conditions[0].type}' --timeout=2m
+    command kubectl $place get "job/$job" -o 'jsonpath=result: {.status.conditions[0].type}{"\\n"}'
+    cat "$PODS/$job"-*.log && rm "$PODS/$job"-*.log
+    return
+  fi
+  command kubectl --warnings-as-errors "$@"
+  if [[ $* == 'create namespace '* ]]; then
+    kubectl label namespace "$3" pod-security.kubernetes.io/warn=restricted
+    kubectl -n "$3" create quota all --hard=requests.cpu=8,requests.memory=8Gi,limits.memory=8Gi
+    kubectl -n "$3" wait quota/all '--for=jsonpath={.status.hard}'
+  fi
+}
+"""
 
 
 class ApiServer:
@@ -27,13 +60,14 @@ class ApiServer:
 
     def __init__(self, programs, folder, port):
         self.programs, self.folder, self.port = Path(programs), Path(folder), port
+        self.certificate, self.kubeconfig = self.folder / "apiserver.crt", self.folder / "kubeconfig"
 
     def start(self, stack):
         clients, peers = (f"http://127.0.0.1:{self.port + offset}" for offset in (1, 2))
-        etcd = [f"--data-dir={self.folder}/etcd", f"--listen-client-urls={clients}", f"--advertise-client-urls={clients}"]
-        etcd += [f"--listen-peer-urls={peers}", f"--initial-advertise-peer-urls={peers}", f"--initial-cluster=default={peers}"]
-        stack.enter_context(started([self.programs / "etcd", *etcd], self.folder / "etcd.log"))
-        key, tokens = self.folder / "accounts.key", self.folder / "tokens.csv"
+        etcd = {"data-dir": self.folder / "etcd", "listen-client-urls": clients, "advertise-client-urls": clients}
+        etcd |= {"listen-peer-urls": peers, "initial-advertise-peer-urls": peers, "initial-cluster": f"default={peers}"}
+        self.launch(stack, "etcd", etcd)
+        key, tokens, url = self.folder / "accounts.key", self.folder / "tokens.csv", f"https://127.0.0.1:{self.port}"
         subprocess.run(["openssl", "genrsa", "-out", key, "2048"], check=True, capture_output=True)
         tokens.write_text(f"{TOKEN},admin,admin,system:masters\n")
         settings = {
@@ -45,55 +79,197 @@ class ApiServer:
             "cert-dir": self.folder,
             "token-auth-file": tokens,
             "authorization-mode": "RBAC",
-            "service-account-issuer": f"https://127.0.0.1:{self.port}",
+            "service-account-issuer": url,
             "service-account-key-file": key,
             "service-account-signing-key-file": key,
         }
-        flags = [f"--{name}={value}" for name, value in settings.items()]
-        stack.enter_context(started([self.programs / "kube-apiserver", *flags], self.folder / "apiserver.log"))
-        wait_until("the API server does not start", lambda: self.kubectl("get", "--raw=/readyz") == "ok")
+        self.launch(stack, "kube-apiserver", settings)
+        wait_until("the API server does not start", lambda: self.call("GET", "namespaces/default"))
+        config = {
+            "clusters": [{"name": "test", "cluster": {"server": url, "certificate-authority": str(self.certificate)}}],
+            "users": [{"name": "test", "user": {"token": TOKEN}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+            "current-context": "test",
+        }
+        self.kubeconfig.write_text(json.dumps(config))
+        settings = {"kubeconfig": self.kubeconfig, "leader-elect": "false", "secure-port": 0, "root-ca-file": self.certificate}
+        self.launch(stack, "kube-controller-manager", settings | {"controllers": CONTROLLERS})
 
-    def kubectl(self, *words):
-        """Returns the output of a command that must succeed without a warning."""
-        connection = [f"--server=https://127.0.0.1:{self.port}", f"--certificate-authority={self.folder}/apiserver.crt", f"--token={TOKEN}"]
-        command = [self.programs / "kubectl", *connection, "--warnings-as-errors", *words]
-        settings = {"HOME": str(self.folder), "PATH": os.environ["PATH"]}
-        ended = subprocess.run(command, env=settings, capture_output=True, text=True, check=False)
-        if ended.returncode != 0:
-            raise RuntimeError(f"kubectl {words}: {ended.stderr}")
+    def launch(self, stack, name, settings):
+        flags = [f"--{flag}={value}" for flag, value in settings.items()]
+        stack.enter_context(started([self.programs / name, *flags], self.folder / f"{name}.log"))
+
+    def call(self, method, path, body=None):
+        """Returns the parsed reply of the core API, or None if the thing does not exist."""
+        context = ssl.create_default_context(cafile=self.certificate)
+        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", self.port, context=context)) as line:
+            line.request(method, f"/api/v1/{path}", body and json.dumps(body), {"Authorization": f"Bearer {TOKEN}", "Content-Type": kind})
+            reply = line.getresponse()
+            status, text = reply.status, reply.read()
+        if status >= 300 and status != 404:
+            raise RuntimeError(f"{method} {path}: {status} {text}")
+        return json.loads(text) if status < 300 else None
+
+
+def addresses(weaviate):
+    """The addresses of a server, by those that the page has in their place."""
+    return {
+        "http://weaviate.production.svc:80": weaviate.url(1),
+        "http://weaviate-grpc.production.svc:50051": weaviate.grpc_url(1),
+    }
+
+
+class Reader:
+    """Follows the page in a folder, a namespace and a folder of the bucket of its own."""
+
+    def __init__(self, name, kubelet, weaviate):
+        self.name, self.kubelet, self.api, self.weaviate = name, kubelet, kubelet.api, weaviate
+        self.folder = self.api.folder / name
+        shutil.copytree(ROOT / "deploy/kubernetes", self.folder / "elysiactl/deploy/kubernetes")
+        (self.folder / "KEYFILE").write_text(KEY)
+        self.words = {
+            "namespace backups": f"namespace {name}",
+            "namespace: backups": f"namespace: {name}",
+            "-n backups": f"-n {name}",
+            "s3://my-bucket/weaviate": f"s3://my-bucket/{name}",
+            **addresses(weaviate),
+            "=KEY_ID": "=root",
+            "=SECRET": f"={KEY}",
+        }
+
+    def run(self, lines):
+        """Returns the output of lines that must succeed."""
+        variables = {"PATH": f"{self.api.programs}:{os.environ['PATH']}", "HOME": self.api.folder}
+        variables |= {"KUBECONFIG": self.api.kubeconfig, "PODS": self.kubelet.folder}
+        command = ["bash", "-c", SHELL + replaced(lines, self.words)]
+        ended = subprocess.run(command, cwd=self.folder, env=variables, capture_output=True, text=True, check=False)
+        assert ended.returncode == 0, f"{lines}\n{ended.stdout}{ended.stderr}"
         return ended.stdout
 
-    def check(self, folder):
-        """Creates the objects of a kustomization in a namespace of their own."""
-        self.kubectl("create", "namespace", folder.name)
-        self.kubectl("label", "namespace", folder.name, "pod-security.kubernetes.io/warn=restricted")
-        created = self.kubectl("apply", "--kustomize", folder, "--namespace", folder.name, "--validate=strict", "--output=name")
-        print(f"{folder.name}: {', '.join(created.split())}")
+    def write_kustomization(self, text):
+        if not self.weaviate.key:
+            text += blocks(PAGE, "A server without a key")[0]
+        (self.folder / "kustomization.yaml").write_text(replaced(text, self.words))
+
+    def set_up(self, has_bucket):
+        """Makes the first backup."""
+        prepare, kustomization, first = blocks(PAGE, "Set up the CronJob")
+        if not self.weaviate.key:
+            prepare = re.sub(".* create secret .*\n", "", prepare)
+        if has_bucket:
+            variables, secret = blocks(PAGE, "Archives in a bucket")
+            self.words["kubernetes/base"] = "kubernetes/s3"
+            prepare += secret
+            kustomization += textwrap.indent(variables, re.match(" *", kustomization.splitlines()[-1])[0])
+        self.run(prepare)
+        profile = self.folder / "config.toml"
+        profile.write_text(replaced(profile.read_text(), self.words))
+        self.write_kustomization(kustomization)
+        said = self.run(first)
+        assert "result: SuccessCriteriaMet" in said and "1 kept" in said and "warning" not in said, said
+
+    def run_job(self, words):
+        """Returns the output of another command of the program, which must succeed."""
+        said = self.run(blocks(PAGE, "Run other commands")[0].replace('["status"]', json.dumps(shlex.split(words))))
+        assert "result: SuccessCriteriaMet" in said, said
+        return said
+
+    def wait_for(self, job):
+        said = self.run(f"kubectl -n backups logs -f job/{job}")
+        assert "result: SuccessCriteriaMet" in said, said
+        return said
 
 
-def examples(folder):
-    """Writes each kustomization of the page into a folder that has the manifests below `elysiactl`."""
-    page = "".join((ROOT / "docs/howto" / name).read_text() for name in ("nightly.md", "machines.md"))
-    blocks = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
-    assert blocks, "the page has no example"
-    for number, block in enumerate(blocks, 1):
-        example = folder / f"example-{number}"
-        shutil.copytree(ROOT / "deploy/kubernetes", example / "elysiactl/deploy/kubernetes")
-        (example / "kustomization.yaml").write_text(textwrap.dedent(block).replace("namespace: backups", f"namespace: {example.name}"))
-        yield example
+def recover_as_status_says(reader):
+    command = re.search(r"after a disaster, run `elysiactl (.*)`", reader.run_job("status"))[1]
+    must(reader.weaviate.port(1), "DELETE", "schema/Article", key=reader.weaviate.key)
+    assert f"{OBJECTS} objects" in reader.run_job(command)
+    reader.run_job("col verify latest:Article --live")
+
+
+def see_an_unfinished_job(reader):
+    """A backup loses its pod and its Job. The Job for other commands shows the backup as unfinished."""
+    start = blocks(PAGE, "Run other commands")[0].split("\nkubectl -n backups logs")[0]
+    reader.run(start.replace("job status", "job slow").replace('["status"]', '["col", "backup", "--rate", "2/s", "-v"]'))
+    wait_until("the backup does not start", lambda: any("%" in log.read_text() for log in reader.kubelet.folder.glob("slow-*.log")))
+    reader.run('kubectl -n backups delete job slow --cascade=foreground; rm "$PODS"/slow-*.log')
+    assert re.search(r"backup +Article", reader.run_job("jobs ls --unfinished"))
+    said = reader.run(blocks(PAGE, "Run other commands")[0])
+    assert "none is unfinished" not in said and "can restore Article" in said, said
+
+
+def back_up_in_shares(reader):
+    reader.write_kustomization(blocks(PAGE, "One collection in several pods")[0])
+    reader.run("kubectl apply -k .")
+    reader.wait_for("weaviate-finish")
+    reader.run('kubectl delete -k .; rm "$PODS"/weaviate-shares-*.log')
+    assert len(re.findall(rf"Article .* {OBJECTS} .* verified", reader.run_job("backups ls"))) == 2
+
+
+def drill_on(reader, second):
+    prepare, kustomization, first = blocks(PAGE, "Set up the CronJob")
+    reader.words |= {"kubernetes/base": "kubernetes/drill", "weaviate-backup": "weaviate-drill"} | addresses(second)
+    reader.weaviate = second
+    if second.key:
+        reader.run(re.search(".* create secret .*", prepare)[0])
+    indent = re.match(" *", kustomization.splitlines()[-1])[0]
+    kustomization = re.sub(r"configMapGenerator:\n(  .*\n)*", "", kustomization)
+    reader.write_kustomization(f'{kustomization}{indent}- {{name: ARCHIVES, value: "s3://my-bucket/weaviate"}}\n')
+    said = reader.run(first.replace("first", "drill"))
+    assert "result: SuccessCriteriaMet" in said and "passed" in said, said
+
+
+def start_weaviate(stack, binary, folder, port, key):
+    folder.mkdir()
+    server = Cluster(binary, folder, port, background_repair=True)
+    server.nodes, server.settings, server.key = (1,), WITH_KEY if key else {}, key
+    stack.enter_context(server)
+    objects = [{"class": "Article", "properties": {"title": f"number {n}"}, "vector": [1, n % 17, n]} for n in range(OBJECTS)]
+    must(server.port(1), "POST", "batch/objects", {"objects": objects}, key)
+    return server
+
+
+def start_bucket(stack, api, port):
+    """Returns the address of MinIO."""
+    (api.folder / "store/my-bucket").mkdir(parents=True)
+    settings = {"MINIO_ROOT_USER": "root", "MINIO_ROOT_PASSWORD": KEY, "MINIO_BROWSER": "off", "MINIO_UPDATE": "off"}
+    words = [api.programs / "minio", "server", api.folder / "store", "--address", f"127.0.0.1:{port}", "--certs-dir", api.folder / "certs"]
+    stack.enter_context(started(words, api.folder / "minio.log", settings | {"HOME": api.folder, "PATH": os.environ["PATH"]}))
+    url = f"http://127.0.0.1:{port}"
+    wait_until("MinIO does not start", lambda: Server(url).send("GET", "/minio/health/cluster")[0] == 200)
+    return url
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("programs", help="the folder with etcd, kube-apiserver and kubectl")
-    parser.add_argument("--first-port", type=int, default=18000, help="the first of 3 free ports")
+    parser.add_argument("program", help="such as target/release/elysiactl")
+    parser.add_argument("--weaviate", required=True, help="a binary of the server")
+    parser.add_argument("--programs", required=True, help="the folder with the programs from conda-forge")
+    parser.add_argument("--only", choices=["key", "no-key"], help="the server that is backed up")
+    parser.add_argument("--first-port", type=int, default=18000, help="the first of 50 free ports")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
-        server = ApiServer(options.programs, folder, options.first_port)
-        server.start(stack)
-        print(server.kubectl("version").splitlines()[-1])
-        for manifests in [*sorted((ROOT / "deploy/kubernetes").iterdir()), *examples(Path(folder))]:
-            server.check(manifests)
+        api, port = ApiServer(options.programs, folder, options.first_port), options.first_port
+        api.start(stack)
+        # These keys are wrong, and the secret of the page replaces them. They keep a pod without it from asking a cloud.
+        bucket = {"AWS_ENDPOINT_URL": start_bucket(stack, api, port + 3), "AWS_ACCESS_KEY_ID": "no", "AWS_SECRET_ACCESS_KEY": "no"}
+        kubelet = stack.enter_context(Kubelet(api, Path(options.program).resolve(), bucket))
+        servers = {
+            "key": start_weaviate(stack, options.weaviate, api.folder / "first", port, KEY),
+            "no-key": start_weaviate(stack, options.weaviate, api.folder / "second", port + 20, None),
+        }
+        for name in [options.only] if options.only else servers:
+            on_volume, in_bucket = (Reader(f"{name}-{place}", kubelet, servers[name]) for place in ("volume", "bucket"))
+            on_volume.set_up(has_bucket=False)
+            recover_as_status_says(on_volume)
+            print(f"{name}: a volume passed", flush=True)
+            in_bucket.set_up(has_bucket=True)
+            recover_as_status_says(in_bucket)
+            back_up_in_shares(in_bucket)
+            see_an_unfinished_job(in_bucket)
+            drill_on(in_bucket, next(server for server in servers.values() if server is not servers[name]))
+            print(f"{name}: a bucket, shares and a drill passed", flush=True)
 
 
 if __name__ == "__main__":

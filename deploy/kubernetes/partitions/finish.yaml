@@ -32,6 +32,13 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop: ["ALL"]
+          # A namespace with a quota refuses a container without these.
+          resources:
+            requests:
+              cpu: 10m
+              memory: 64Mi
+            limits:
+              memory: 128Mi
       containers:
         - name: elysiactl
           args: ["jobs", "finish", "--run-id", "$(RUN_ID)", "--checkpoint", "$(ELYSIACTL_OUTPUT)/.checkpoints"]

@@ -9,11 +9,13 @@ spec:
         spec:
           containers:
             - name: elysiactl
-              # The retention of the profile holds only for its own `output`.
-              args: ["col", "backup", "--keep-last", "7", "--checkpoint", "$(ELYSIACTL_OUTPUT)/.checkpoints"]
               env:
+                # The same address as the `output` of config.toml. A backup warns if they differ.
                 - name: ELYSIACTL_OUTPUT
                   value: s3://my-bucket/weaviate
+                # As a variable, the checkpoint also holds for a Job with other arguments, such as `status`.
+                - name: ELYSIACTL_CHECKPOINT
+                  value: $(ELYSIACTL_OUTPUT)/.checkpoints
                 - name: AWS_REGION
                   value: eu-central-1
               # AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Not needed if the pod has a role.

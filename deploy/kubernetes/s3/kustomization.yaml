@@ -3,6 +3,11 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
   - ../base
+configMapGenerator:
+  - name: weaviate-backup
+    behavior: replace
+    files:
+      - config.toml
 patches:
   - path: bucket.yaml
   - patch: |

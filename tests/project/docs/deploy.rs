@@ -78,8 +78,7 @@ fn every_command_line_in_deploy_is_valid() {
                 continue;
             }
             // The profile completes these; `recipes` runs them with it.
-            if path.ends_with("backup.service") || path.contains("/base/") || path.contains("/s3/")
-            {
+            if path.ends_with("backup.service") || path.contains("/base/") {
                 files.insert(path.clone());
                 continue;
             }

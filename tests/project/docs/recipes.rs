@@ -250,10 +250,19 @@ fn the_kubernetes_cronjob() {
 #[test]
 #[ignore = "thorough"]
 fn the_kubernetes_cronjob_without_a_volume() {
-    let line = container_line(&read("deploy/kubernetes/s3/bucket.yaml"));
+    let patch = read("deploy/kubernetes/s3/bucket.yaml");
+    let value = |variable: &str| after(patch.split_once(variable).unwrap().1, "value: ");
+    let table = read("deploy/kubernetes/s3/config.toml");
+    assert_eq!(
+        after(&table, "output = "),
+        format!("\"{}\"", value("ELYSIACTL_OUTPUT"))
+    );
+    let checkpoint = value("ELYSIACTL_CHECKPOINT").replace("$(ELYSIACTL_OUTPUT)", "backups");
     let job = read("deploy/kubernetes/base/cronjob.yaml");
+    let line = container_line(&job);
     Recipe {
-        line: line.replace("${ELYSIACTL_OUTPUT}", "backups"),
+        line: format!("env ELYSIACTL_CHECKPOINT={checkpoint} {line}"),
+        profile: profile("deploy/kubernetes/s3/config.toml"),
         keeps_state: false,
         ..pods(&job, "backoffLimit: ")
     }
@@ -388,7 +397,7 @@ fn the_slurm_array_of_shares_and_its_last_step() {
 #[ignore = "thorough"]
 fn each_weekly_drill_passes_on_a_second_server_after_a_crash_and_leaves_nothing_there() {
     let (page, unit) = (
-        read("docs/howto/nightly.md"),
+        read("docs/howto/drill.md"),
         read("deploy/systemd/elysiactl-drill.service"),
     );
     let cron = after(&page, "0 9 * * 0 ");

@@ -1,0 +1,20 @@
+"""Reads the steps that a page of the manual prints, so that a script runs exactly these."""
+
+import re
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+
+
+def blocks(page, heading=None):
+    """The code blocks of a page in docs/howto, in the section with this heading or before the first one."""
+    sections = (ROOT / "docs/howto" / page).read_text().split("\n## ")
+    section = next(text for text in sections if text.startswith(f"{heading}\n")) if heading else sections[0]
+    return re.findall(r"^```\S*\n(.*?)^```", section, re.DOTALL | re.MULTILINE)
+
+
+def replaced(text, words):
+    """The text with the reader's values in place of the examples."""
+    for example, value in words.items():
+        text = text.replace(example, str(value))
+    return text
