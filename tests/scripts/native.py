@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs "The fast way back" of the runbook on an empty real server that has the module `backup-filesystem`."""
+"""Runs "The fast way back" of the manual on an empty real server that has the module `backup-filesystem`."""
 
 import os
 import re
@@ -13,7 +13,7 @@ from server import Server, arguments
 
 args = arguments(__doc__).parse_args()
 server = Server(args.url)
-page = (Path(__file__).parents[2] / "docs/howto/runbook.md").read_text()
+page = (Path(__file__).parents[2] / "docs/explanation/server-backup.md").read_text()
 section = page.split("## The fast way back")[1].split("\n## ")[0]
 own_restore, correction = re.findall(r"```\S+\n(.*?)```", section, re.DOTALL)
 backup_id = uuid.uuid4().hex

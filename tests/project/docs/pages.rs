@@ -68,28 +68,57 @@ fn anchor(line: &str) -> Option<String> {
     Some(anchor)
 }
 
+/// The targets of the links in a text that stay in the repository.
+pub fn links(text: &str) -> impl Iterator<Item = &str> {
+    let targets = text.split("](").skip(1);
+    let targets = targets.map(|rest| rest.split(')').next().unwrap());
+    targets.filter(|target| !target.contains("://"))
+}
+
+/// The text to which a link of `page` leads: a whole file, or the lines from a heading to the next one.
+/// `None` if the link is broken.
+pub fn linked_text(page: &Path, target: &str) -> Option<String> {
+    let (file, heading) = target.split_once('#').unwrap_or((target, ""));
+    let path = match file {
+        "" => page.to_owned(),
+        file => page.with_file_name(file),
+    };
+    let text = std::fs::read_to_string(&path).unwrap_or_default();
+    if heading.is_empty() {
+        return path.exists().then_some(text);
+    }
+    let mut lines = text.lines();
+    lines.find(|line| anchor(line).is_some_and(|it| it == heading))?;
+    let section: Vec<&str> = lines.take_while(|line| !line.starts_with("##")).collect();
+    Some(section.join("\n"))
+}
+
 #[test]
 fn every_link_to_a_file_or_a_heading_is_valid() {
-    for page in all() {
+    let others = "ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md src/archive/format.md";
+    let others = others.split(' ').map(|name| root().join(name));
+    let mut broken = Vec::new();
+    for page in all().into_iter().chain(others) {
         let text = std::fs::read_to_string(&page).unwrap();
-        for link in text.split("](").skip(1) {
-            let target = link.split(')').next().unwrap();
-            let (file, heading) = target.split_once('#').unwrap_or((target, ""));
-            if file.contains("://") {
-                continue;
+        let targets = links(&text).filter(|target| linked_text(&page, target).is_none());
+        broken.extend(targets.map(|target| format!("{}: {target}", page.display())));
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+#[test]
+fn every_page_that_the_program_names_exists() {
+    let mut count = 0;
+    for (path, text) in crate::layers::product() {
+        for (at, _) in text.match_indices("docs/") {
+            let is_outside = |letter: char| !letter.is_alphanumeric() && !"/-.#".contains(letter);
+            let target = text[at..].split(is_outside).next().unwrap();
+            if target.contains(".md") {
+                let found = linked_text(&root().join("README.md"), target.trim_end_matches('.'));
+                assert!(found.is_some(), "src/{path}: {target}");
+                count += 1;
             }
-            let path = match file {
-                "" => page.clone(),
-                file => page.with_file_name(file),
-            };
-            let linked = std::fs::read_to_string(&path).unwrap_or_default();
-            let has_heading =
-                heading.is_empty() || linked.lines().filter_map(anchor).any(|it| it == heading);
-            assert!(
-                path.exists() && has_heading,
-                "{}: `{target}`",
-                page.display()
-            );
         }
     }
+    assert!(count > 5, "{count} pages are named");
 }

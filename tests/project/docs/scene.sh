@@ -35,6 +35,16 @@ bad_import() {
   write mistake Shop --tenant-for-all north
 }
 
+deleted_tenant() {
+  elysiactl col copy Article Shop --tenant-for-all north
+  write other Shop --tenant-for-all south
+  one_night
+  python3 - << 'END'
+from urllib.request import Request, urlopen
+urlopen(Request("http://localhost:8080/v1/schema/Shop/tenants", b'["north"]', {"Content-Type": "application/json"}, method="DELETE"))
+END
+}
+
 two_profiles() {
   unset WEAVIATE_URL WEAVIATE_GRPC_URL
   cat > "$config" << END
@@ -47,11 +57,6 @@ grpc_url = "http://spare:50051"
 END
 }
 
-two_clusters() {
-  two_profiles
-  elysiactl col copy main:Article spare:Article
-}
-
 standby_and_a_new_object() {
   two_profiles
   elysiactl col copy 'main:*' --to spare: --sync
@@ -60,6 +65,9 @@ standby_and_a_new_object() {
 
 write_to_the_spare() {
   write second Article --profile spare
+  # The page promises that a forgotten sync refuses.
+  elysiactl col copy 'main:*' --to spare: --sync || local code=$?
+  [ "${code:-0}" = 8 ]
 }
 
 notes_with_a_model() {
@@ -96,6 +104,10 @@ url = "http://localhost:8080"
 grpc_url = "http://localhost:50051"
 api_key_command = "curl -fsS https://login.example.com/token -d grant_type=client_credentials -d @$HOME/client.form | jq -er .access_token"
 END
+}
+
+signed_in() {
+  elysiactl col ls
 }
 
 second_site() {
