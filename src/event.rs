@@ -230,7 +230,7 @@ pub enum Notice<'a> {
     Counted(u64, Option<u64>),
     /// The pass over the objects starts.
     Moving,
-    /// The pass has this many objects, including those in batches that are not yet committed because they take long.
+    /// The pass has accepted this many objects, including those in batches that are not yet committed because they take long.
     Gathered(u64),
     /// The operation of the next [`Event::Retry`] is given up after this time, if ever.
     GivesUpIn(Option<Duration>),

@@ -106,7 +106,7 @@ impl Ends {
             lanes,
             expected: job.expected,
             commits_early: self.commits_early,
-            committed: job.tally.accepted + job.tally.rejected,
+            committed: job.tally.accepted,
             linked: job
                 .references
                 .values()

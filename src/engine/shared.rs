@@ -39,7 +39,7 @@ pub(super) struct Work {
     pub expected: Option<u64>,
     /// True if the first batches of each lane are short.
     pub commits_early: bool,
-    /// The number of objects that are committed so far.
+    /// The number of accepted objects that are committed so far.
     pub committed: u64,
     /// The number of objects whose references earlier attempts have written.
     pub linked: u64,

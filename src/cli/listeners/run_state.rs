@@ -124,7 +124,7 @@ pub struct RunState {
     shown_rejects: Vec<String>,
     /// The progress of the current stage of a job, if that counts objects itself.
     stage: Option<Box<RunState>>,
-    /// The committed objects together with those in files that are still being filled, while the job moves objects.
+    /// The accepted objects together with those in files that are still being filled, while the job moves objects.
     gathered: u64,
     began: Duration,
     /// When the current stage began.
@@ -293,7 +293,7 @@ impl RunState {
 
     /// The number of finished objects: accepted or rejected. While a backup fills a file, its objects count too.
     pub fn done(&self) -> u64 {
-        self.gathered.max(self.tally.accepted + self.tally.rejected)
+        self.gathered.max(self.tally.accepted) + self.tally.rejected
     }
 
     /// The percentage, rounded down, so that 100 means complete.
@@ -403,6 +403,16 @@ mod tests {
         let now = Duration::from_secs(1);
         assert_eq!(run.rate(now), Some(1000.0));
         assert_eq!(run.left(now), Some(Duration::from_secs(4)));
+    }
+
+    #[test]
+    fn the_objects_of_an_unfinished_file_count_until_the_attempt_ends() {
+        let mut run = run(Some(1_000), 100);
+        run.notice(Notice::Gathered(400), Duration::from_secs(1));
+        commit_at(&mut run, 2, 300);
+        assert_eq!(run.done(), 400);
+        run.notice(Notice::Left(&job(), None), Duration::from_secs(3));
+        assert_eq!(run.done(), 300);
     }
 
     #[test]

@@ -19,7 +19,7 @@ use crate::cli::listeners::{Ending, Listener, Slots};
 use crate::cli::output::Clock;
 use crate::commands::request::{BackupOptions, Work};
 use crate::error::{Error, Result};
-use crate::event::{Event, Reporter};
+use crate::event::{Event, Notice, Reporter};
 use crate::job::{JobKind, LaneId, Verdict};
 use crate::model::CollectionName;
 use crate::sync::Mutex;
@@ -197,6 +197,14 @@ fn is_whole(backup: &BackupOptions) -> bool {
 }
 
 impl Reporter for Metrics {
+    fn notice(&self, notice: Notice<'_>) {
+        if let Notice::Gathered(objects) = notice {
+            let slots = self.current.lock();
+            self.numbers
+                .count_gathered(&slots.current().labels, objects);
+        }
+    }
+
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.elapsed();
         let mut slots = self.current.lock();
@@ -308,6 +316,17 @@ mod tests {
             assert!(text.lines().any(|found| found == line), "{line}\n{text}");
         }
         assert!(text.ends_with("# EOF\n"), "{text}");
+    }
+
+    #[test]
+    fn the_objects_of_an_unfinished_file_are_counted_once() {
+        let metrics = Metrics::open(None, None, Hands::default().clock()).unwrap();
+        let objects = || lines(&metrics.numbers.open_metrics(), "elysiactl_objects_total");
+        start(&metrics, Some(300), 0);
+        metrics.notice(Notice::Gathered(200));
+        assert!(objects()[0].ends_with(" 200"), "{:?}", objects());
+        commit(&metrics, 250);
+        assert!(objects()[0].ends_with(" 250"), "{:?}", objects());
     }
 
     #[test]

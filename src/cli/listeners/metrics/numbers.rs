@@ -213,6 +213,12 @@ impl Numbers {
         }
     }
 
+    /// Raises the counter of a job's objects to a number that includes those in files which are still being filled.
+    pub fn count_gathered(&self, labels: &Labels, objects: u64) {
+        let counter = self.objects.get_or_create(labels);
+        counter.inc_by(objects.saturating_sub(counter.get()));
+    }
+
     pub fn retried(&self, labels: &Labels, error: &Error) {
         let reason = match error.reaction() {
             Reaction::TimedOut { .. } => "timeout",
