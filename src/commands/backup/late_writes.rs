@@ -14,6 +14,7 @@ use crate::commands::compare::diff::{Lacking, SLOWEST_WRITE, SinceBackup};
 use crate::commands::listing::key_merge::KeyStream as _;
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::reconcile;
+use crate::commands::live::progress::Listed;
 use crate::error::Result;
 use crate::job::Job;
 use crate::journal::{Encoding, JobRecord, OnDamage, OnRestart, OneFile};
@@ -33,14 +34,34 @@ impl Backup<'_> {
         if !READ_AGAIN.is_in(&self.state) || self.request.block_writes.is_some() {
             return Ok(());
         }
-        let (source, earliest) = (
-            self.listing(self.seen.chosen.clone()),
-            self.started_on_server()? - SLOWEST_WRITE,
-        );
-        let (mut keys, mut recent) = (Keys::of(&self.seen.live.policy, &source), Vec::new());
-        while let Some((key, times)) = keys.next().await? {
+        let progress = self.open_progress("list recent objects");
+        progress.cover_tenants(&self.seen.chosen.iter().cloned().collect())?;
+        let (mut recent, mut listed) = (Vec::new(), Listed::default());
+        let mut walk = progress.resume(|(step, in_step): (Vec<u64>, Listed)| {
+            recent.extend(step);
+            listed.add(in_step);
+        })?;
+        let source = self.listing(self.seen.chosen.clone());
+        let source = source.with_read_counts(&listed.counts);
+        let rest = Vec::from_iter(walk.rest().cloned());
+        let mut keys = Keys::within(&self.seen.live.policy, &source, rest);
+        let (earliest, mut recorded) = (self.started_on_server()? - SLOWEST_WRITE, recent.len());
+        while walk.rest().is_some() {
             self.session.stop.check()?;
-            recent.extend((times.updated >= earliest).then(|| Lacking::fingerprint(&key)));
+            let next = keys.next().await?;
+            if let Some((key, times)) = &next {
+                recent.extend((times.updated >= earliest).then(|| Lacking::fingerprint(key)));
+                walk.count_key(key);
+                if !walk.is_step_due() {
+                    continue;
+                }
+            }
+            let listed = Listed::of(keys.take_listed(), &self.client, &self.request.collection);
+            walk.record_until(
+                next.as_ref().map(|it| &it.0),
+                &(&recent[recorded..], listed),
+            )?;
+            recorded = recent.len();
         }
         RECENT_OBJECTS.in_folder(&self.folder).save(&recent)
     }

@@ -21,12 +21,12 @@ use crate::commands::live::tenants::temporary_activation;
 use crate::commands::session::Session;
 use crate::commands::session::notes::job_start_millis;
 use crate::count::counted;
-use crate::engine::{Ends, Verb};
+use crate::engine::{Ends, Stage as _, Verb};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::event::Event;
 use crate::job::{Job, Pass, Summary, Verdict};
 use crate::journal::Obligation;
-use crate::journal::{JobFolder, State};
+use crate::journal::{JobFolder, StageProgress, State};
 use crate::model::{Key, Tenant};
 use crate::pipe::Selection;
 use crate::weaviate::{
@@ -247,20 +247,30 @@ impl Clear<'_> {
         })
     }
 
-    /// Activates inactive tenants to count their objects, a few at a time, and deactivates them again.
+    /// Activates inactive tenants to count their objects, a few at a time, and deactivates them again. The
+    /// count is only for the report, so a later attempt may continue it.
     async fn count_inactive(&self) -> Result<u64> {
         let mut count = 0;
         if self.request.inactive == ClearInactive::Activate {
             let cold = self.recreation.kept()?.tenants.into_iter();
-            let cold: Vec<String> = cold
+            let mut cold: BTreeSet<Tenant> = cold
                 .filter(|tenant| tenant.status == TenantStatus::Cold)
-                .map(|tenant| tenant.name)
+                .map(|tenant| Tenant::named(&tenant.name))
                 .collect();
+            let name = self.request.collection.as_str();
+            let progress = StageProgress::of(&self.folder, name, Stage::CountInactive.name());
+            progress.replay(|_, (tenants, objects): (Vec<Tenant>, u64)| {
+                tenants.iter().for_each(|it| drop(cold.take(it)));
+                count += objects;
+            })?;
             if !cold.is_empty() {
                 self.announce("count the objects of inactive tenants");
             }
-            for some in cold.chunks(TENANTS_PER_WINDOW) {
-                count += self.count_activated(some).await?;
+            for some in Vec::from_iter(cold).chunks(TENANTS_PER_WINDOW) {
+                let names = Vec::from_iter(some.iter().map(Tenant::to_string));
+                let objects = self.count_activated(&names).await?;
+                progress.record_tenants(some, &(some, objects))?;
+                count += objects;
             }
         }
         Ok(count)

@@ -10,10 +10,10 @@ use crate::error::Result;
 use crate::job::Bounds;
 use crate::model::{Key, Tenant};
 
-/// The least work between two steps, in objects: one page.
-const STEP_WORK: u64 = 1_000;
-/// The work of a tenant beside that of its objects. It makes a step of each window of inactive tenants.
-const TENANT_WORK: u64 = 125;
+/// The least work between two steps, in objects: a first page.
+const STEP_WORK: u64 = 100;
+/// The work of a tenant beside that of its objects. Eight of them, which is a window, make a step.
+const TENANT_WORK: u64 = STEP_WORK / 8;
 /// A step is at least this fraction of the attempt's work so far, unless it takes seconds. That keeps the log short.
 const STEPS_PER_DOUBLING: u64 = 20;
 

@@ -10,13 +10,13 @@ const BACKUP: &str = "col backup Article -o out --activate-tenants --verify";
 const RESTORE: &str = "col restore --from out --latest Article --name Copy --verify";
 const COPY: &str = "col copy Article Copy --activate-tenants --verify";
 const DRILL: &str = "backups drill --from out --same-cluster";
-const RECIPIENT: &str = "age1r6drar03zxfz2rrar9tm05lyx2c770tfxcuhfkfarzenuvpd04";
+const RECIPIENT: &str = "age1r6drar03zxfz2rrar9tm05lyx2c770tfxcuhfkfarzenuvpd04aqwwguea";
 
 /// So many that the start of an attempt and one window are cheap beside a tenth of a job.
-const TENANTS: usize = 1_000;
-/// With pages of [`SHORT_PAGE`] objects, these need as many requests as the tenants.
-const OBJECTS: usize = 30_000;
-const SHORT_PAGE: usize = 25;
+const TENANTS: usize = 240;
+/// With pages of [`SHORT_PAGE`] objects, these need enough requests for the same.
+const OBJECTS: usize = 8_000;
+const SHORT_PAGE: usize = 10;
 
 /// The collection `Article` on a server.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -174,7 +174,7 @@ fn a_differential_backup_ends_and_keeps_what_it_has_found() {
         2,
         |_, _| {},
     );
-    let sentence = "0 objects stored, 2 deleted, 1,998 unchanged";
+    let sentence = "0 objects stored, 2 deleted, 478 unchanged";
     assert!(
         ended.last.with(0).stderr.contains(sentence),
         "{}",
@@ -208,9 +208,19 @@ fn a_drill_ends() {
 #[test]
 #[ignore = "thorough"]
 fn a_clear_ends() {
-    let words = "col clear Article --activate-tenants --method by-id --force";
-    let world = succeeds_in_tenths(Data::InactiveTenants, &[], words);
-    assert_eq!(world.store().dump("Article"), []);
+    for (data, objects, method) in [
+        (
+            Data::InactiveTenants,
+            2 * TENANTS,
+            "recreate --activate-tenants",
+        ),
+        (Data::NoTenants, OBJECTS, "by-id"),
+    ] {
+        let words = format!("col clear Article --force --method {method}");
+        let world = succeeds_in_tenths(data, &[], &words);
+        assert_eq!(world.store().dump("Article"), []);
+        assert_eq!(world.jobs().pop().unwrap().tally.accepted, objects as u64);
+    }
 }
 
 #[test]
