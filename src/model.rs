@@ -28,7 +28,7 @@ pub use json::{
 pub use object_id::ObjectId;
 pub use older::stored_name;
 pub use property::{DataType, PropertyType};
-pub(crate) use selector::{Selector, is_meant};
+pub(crate) use selector::{Selector, is_meant, is_pattern};
 pub use similar::closest;
 
 use std::collections::BTreeSet;

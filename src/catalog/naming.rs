@@ -9,6 +9,7 @@ use super::choice::{Choice, CollectionChoice, choose_archives_for_each_server};
 use super::entry::Entry;
 use super::holdings::{CatalogArchive, Condition, Holdings};
 use crate::error::{Error, Kind, Result};
+use crate::model::CollectionName;
 
 /// Finds the entry of the archive that a user names with `wanted`: `latest`, `latest:COLLECTION`, the start of an id,
 /// or the name of a file.
@@ -90,6 +91,8 @@ pub(crate) fn find_latest_archive<'c, 'a>(
     choices: &'c [Choice<'a>],
     name: &str,
 ) -> Result<(&'c Choice<'a>, &'c CollectionChoice<'a>, usize)> {
+    let parsed = CollectionName::parse(name);
+    let name = parsed.as_ref().map_or(name, CollectionName::as_str);
     let known = Vec::from_iter(
         choices
             .iter()

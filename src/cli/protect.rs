@@ -5,7 +5,7 @@
 
 use crate::error::{Error, Kind, Result};
 pub use crate::model::matches_glob;
-use crate::model::without_namespace;
+use crate::model::{is_meant, without_namespace};
 
 /// Names that are always protected.
 pub const ALWAYS: [&str; 3] = ["ELYSIACTL_*", "*_SYSTEM", ".internal*"];
@@ -15,11 +15,7 @@ pub fn protecting<'a>(name: &str, profile: &'a [String]) -> Option<&'a str> {
     let (always, own) = (ALWAYS.into_iter(), without_namespace(name));
     always
         .chain(profile.iter().map(String::as_str))
-        .find(|pattern| {
-            let matches =
-                |name| matches_glob(pattern, name) || matches_glob(&capitalised(pattern), name);
-            matches(name) || matches(own)
-        })
+        .find(|pattern| is_meant(pattern, name) || is_meant(pattern, own))
 }
 
 /// Refuses a destructive command on a protected collection.
@@ -38,16 +34,6 @@ pub fn refuse_protected(name: &str, profile: &[String]) -> Result<()> {
     )
     .with_kept("nothing was changed")
     .with_hint(hint))
-}
-
-// The server capitalises the first letter of a name, so a pattern may be written without the capital.
-fn capitalised(pattern: &str) -> String {
-    let first = pattern.len() - without_namespace(pattern).len();
-    let mut pattern = pattern.to_owned();
-    if let Some(letter) = pattern.get_mut(first..=first) {
-        letter.make_ascii_uppercase();
-    }
-    pattern
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{CollectionName, matches_glob};
+use super::{matches_glob, without_namespace};
 
 /// Names and patterns of collections, as they were typed. They may match others when the same command runs again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -18,7 +18,7 @@ pub(crate) struct Selector {
 impl Selector {
     /// True if the server decides which collections are meant.
     pub fn has_pattern(&self) -> bool {
-        self.all || self.names.iter().any(|name| name.contains(['*', '?']))
+        self.all || self.names.iter().any(|name| is_pattern(name))
     }
 
     /// True if a collection with this name is selected, provided that it exists. References are not followed.
@@ -40,8 +40,23 @@ impl fmt::Display for Selector {
     }
 }
 
-/// True if a name or a pattern means this collection. The server capitalises the first letter of a name.
+/// True if this word is a pattern, and not a name.
+pub(crate) fn is_pattern(word: &str) -> bool {
+    word.contains(['*', '?'])
+}
+
+/// True if a name or a pattern means this collection. The server capitalises the first letter of a name, so both may be
+/// written without the capital.
 pub(crate) fn is_meant(pattern: &str, name: &str) -> bool {
-    let parsed = CollectionName::parse(pattern);
-    matches_glob(pattern, name) || parsed.is_ok_and(|parsed| parsed.as_str() == name)
+    matches_glob(pattern, name) || matches_glob(&capitalised(pattern), name)
+}
+
+/// The name or pattern with a capital first letter after its namespace.
+fn capitalised(pattern: &str) -> String {
+    let first = pattern.len() - without_namespace(pattern).len();
+    let mut pattern = pattern.to_owned();
+    if let Some(letter) = pattern.get_mut(first..=first) {
+        letter.make_ascii_uppercase();
+    }
+    pattern
 }

@@ -48,6 +48,7 @@ mod replicas;
 mod report;
 mod resumes;
 mod selections;
+mod slips;
 mod stale_moves;
 mod status;
 mod suggestions;

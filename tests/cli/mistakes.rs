@@ -241,7 +241,7 @@ fn backups_of_an_emptied_collection_do_not_push_out_its_last_objects() {
     assert!(world.path().join(first).exists());
     assert_eq!(world.archives("out").len(), 2);
     let ended = world
-        .run("backups prune --from out --keep-tag relase --dry-run")
+        .run("backups prune --from out --keep-last 1 --keep-tag relase --dry-run")
         .with(0);
     assert!(ended.stderr.contains("matches no archive"), "{ended:#?}");
 }

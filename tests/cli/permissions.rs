@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Fault, Rule, Settings, When};
 use serde_json::{Value, json};
-use support::program::World;
+use support::program::{Moment, World};
 
 const ALL: [&str; 13] = [
     "read_collections",
@@ -30,6 +30,11 @@ fn world(without: &str, pattern: &str) -> World {
     std::fs::write(world.path().join("key"), "secret").unwrap();
     world.store().fill("Article", 5, 4, 1);
     world.store().add_alias("Current", "Article");
+    report_permissions(&world, without, pattern);
+    world
+}
+
+fn report_permissions(world: &World, without: &str, pattern: &str) {
     let permission = |action: &str| {
         let (_, things) = action.split_once('_').unwrap();
         json!({"action": action, things: {"collection": pattern}})
@@ -43,7 +48,6 @@ fn world(without: &str, pattern: &str) -> World {
     };
     let rule = Rule::new("GET", "/v1/users/own-info", When::Always, report);
     world.sandbox.faults().add(rule);
-    world
 }
 
 #[test]
@@ -92,4 +96,31 @@ fn a_backup_of_all_collections_warns_if_the_key_may_not_see_all() {
             "{summary}"
         );
     }
+}
+
+#[test]
+fn a_key_that_cannot_see_aliases_deletes_no_unfinished_target() {
+    let source = World::with(5);
+    let archive = source.run("col backup Article").with(0).path();
+    let archive = source.path().join(archive);
+    let world = world("", "*");
+    let words = format!(
+        "col restore {} --name Copy --batch-size 2 --workers 1 --api-key-file key",
+        archive.display()
+    );
+    world.run_killed(&words, 2, ("POST", "/v1/batch/objects"), Moment::Before);
+    report_permissions(&world, "read_aliases", "*");
+    let job = world.unfinished().unwrap();
+    let written = world.store().count("Copy");
+    assert!(written > 0);
+    for words in [
+        format!("{words} --restart --force"),
+        format!("jobs cancel {job} --remove-target --force --api-key-file key"),
+    ] {
+        let ended = world.run(&words).with(8);
+        assert!(ended.stderr.contains("read_aliases"), "{ended:#?}");
+        assert_eq!(world.store().count("Copy"), written);
+    }
+    let resumed = world.run(&format!("{words} --resume")).with(0);
+    assert!(resumed.stderr.contains("cannot check"), "{resumed:#?}");
 }

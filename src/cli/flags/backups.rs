@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 
 use super::job::{ResumeArgs, TuningArgs};
 use super::keys::{DecryptFlags, EncryptFlags};
-use super::values;
+use super::{retention_time, values};
 use crate::catalog::Policy;
 use crate::error::{Error, Kind, Result};
 use crate::storage::Destination;
@@ -141,10 +141,10 @@ pub(crate) struct BackupsPruneArgs {
     /// The same for years
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub keep_yearly: u32,
-    /// Keep all archives that are at most this much older than the newest one
-    #[arg(long, value_name = "TIME", value_parser = values::positive_duration)]
+    /// Keep all archives that are at most this much older than the newest one; the units are min, h, d, w, months and y
+    #[arg(long, value_name = "TIME", value_parser = retention_time::parse)]
     pub keep_within: Option<Duration>,
-    /// Keep all archives with one of these tags
+    /// Keep all archives with one of these tags, and with those of the profile
     #[arg(long = "keep-tag", value_name = "TAG")]
     pub keep_tags: Vec<String>,
     #[command(flatten)]

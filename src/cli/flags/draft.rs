@@ -93,10 +93,7 @@ impl<'a> Draft<'a> {
         let Some(arg) = self.arg(flag).filter(|_| !self.is_typed(flag)) else {
             return;
         };
-        let excludes = |other: &Arg| {
-            other.get_long().is_some_and(|it| self.has(it)) && conflict(&self.command, arg, other)
-        };
-        if self.command.get_arguments().any(excludes) {
+        if self.is_excluded(arg) {
             return;
         }
         let variable = self.value(flag);
@@ -112,6 +109,29 @@ impl<'a> Draft<'a> {
             // Also for its variable, because another added flag may require it.
             self.flags.push(format!("--{flag}").into());
         }
+    }
+
+    /// Adds values to those that are typed and to that of the variable, for a flag of which more values protect more.
+    pub fn extend(&mut self, flag: &str, values: &[String]) {
+        let Some(arg) = self.arg(flag).filter(|it| !self.is_excluded(it)) else {
+            return;
+        };
+        if values.is_empty() {
+            return;
+        }
+        let typed = self.typed_values(arg);
+        let variable = self.environment.get(&variable_of(flag));
+        let all = values.iter().map(String::as_str).chain(variable);
+        let new = all.filter(|value| !typed.iter().any(|it| it == value));
+        self.flags
+            .extend(new.map(|it| format!("--{flag}={it}").into()));
+    }
+
+    /// True if a flag is given that conflicts with this one.
+    fn is_excluded(&self, arg: &Arg) -> bool {
+        self.command.get_arguments().any(|other| {
+            other.get_long().is_some_and(|it| self.has(it)) && conflict(&self.command, arg, other)
+        })
     }
 
     pub fn add_names(&mut self, names: &[String]) {

@@ -27,6 +27,7 @@ pub mod machines;
 pub mod pages;
 pub mod receiver;
 pub mod restore;
+pub(crate) mod retention_time;
 pub mod servers;
 pub mod setup;
 pub mod subset;

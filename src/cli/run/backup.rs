@@ -53,8 +53,11 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         exclude: &args.exclude,
         with_references: args.with_references,
     };
-    let ChosenCollections { names, existing } =
-        choose(&session, &ends.main.connection, choice).await?;
+    let ChosenCollections {
+        names,
+        existing,
+        unmatched,
+    } = choose(&session, &ends.main.connection, choice).await?;
     if let Some((metrics, existing)) = run.screen.metrics().zip(existing) {
         metrics.set_existing(existing);
     }
@@ -72,10 +75,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         let note = "--output names the folder for the archives; for output as JSON, pass --json";
         run.screen.event(&Event::Note(note));
     }
-    let keep_periods = run.from_profile.periods;
-    if archive.keep_last.is_none() && keep_periods == KeptPeriods::default() {
-        archive.keep_tags.clear();
-    }
+    drop_lone_tags(run, &mut archive);
     // Two profiles that share a destination and a state directory would otherwise share their jobs and their locks.
     let address = ends.main.connection.address()?;
     if run.from_profile.table.is_some()
@@ -106,7 +106,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         delivery: archive.is_piped().then(pipes::to_output),
         keep_last: archive.keep_last,
         keep_tags: archive.keep_tags.clone(),
-        keep_periods,
+        keep_periods: run.from_profile.periods,
         differential,
         encrypt_to: encrypt_to.clone(),
         ..BackupOptions::new(name, &destination)
@@ -124,6 +124,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         exclude: args.exclude.clone(),
         with_references: args.with_references,
     });
+    request.left_out = unmatched;
     let access = AccessOptions { new_keys_to: None };
     request.access = args.with_access.then_some(access);
     let began = Instant::now();
@@ -147,6 +148,22 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
             .event(&Event::Warning(&format!("old jobs are kept: {error}")));
     }
     Ok(done)
+}
+
+/// Tags alone are no rule of retention for a backup, so they are dropped with a warning.
+fn drop_lone_tags(run: &Run, archive: &mut ArchiveFlags) {
+    if archive.keep_last.is_some() || run.from_profile.periods != KeptPeriods::default() {
+        return;
+    }
+    let tags = std::mem::take(&mut archive.keep_tags);
+    // The variable may be set to protect archives from every command.
+    if !tags.is_empty() && !run.line.globals.variables.contains_key("keep-tag") {
+        run.screen.warn_despite_quiet(&format!(
+            "--keep-tag `{}` is the only rule of retention, so this backup deletes no archive; add \
+             --keep-last to delete old ones, or pass --tag to tag the new ones",
+            tags.join(",")
+        ));
+    }
 }
 
 /// A job that cannot be removed stays without a word; `status` and `jobs prune` report it.

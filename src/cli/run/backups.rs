@@ -13,6 +13,7 @@ use crate::cli::flags::backups::{
     BackupsCheckArgs, BackupsCommand, BackupsLsArgs, BackupsPruneArgs, BackupsRmArgs,
     BackupsShowArgs, ScopeArgs, destination,
 };
+use crate::cli::flags::retention_time;
 use crate::cli::flags::values::expand_list;
 use crate::commands::{
     self, Archived, CheckedCollection, CheckedScope, Fate, PrunePlan, PruneRequest, PrunedArchives,
@@ -374,6 +375,10 @@ fn fresh_cells(checked: &CheckedCollection, now: Timestamp) -> Vec<String> {
 async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     if !args.accept_loss.is_empty() {
         return accept_losses(run, args).await;
+    }
+    let times = run.line.given("keep_within").into_iter().flatten();
+    for warning in times.filter_map(|it| retention_time::warning(&it.to_string_lossy())) {
+        run.screen.warn_despite_quiet(&warning);
     }
     // The jobs are only read, and their disk may be the one that is full.
     let session = run.plain_session(StateDir::look(&run.state_dir()?), GRACE)?;

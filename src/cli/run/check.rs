@@ -12,7 +12,7 @@ use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::{Choice, choose};
 use crate::cli::run::{Done, Run, unfinished};
-use crate::commands::request::{CheckOptions, Work};
+use crate::commands::request::{CheckOptions, LeftOut, Work};
 use crate::commands::{self, CheckReport, Miss, Outcome, SAME_COMMAND, Server, Session};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
@@ -42,8 +42,9 @@ async fn repair(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     });
     session.is_moved = args.moved;
     run.look_first(&mut session, args.force || args.resume);
-    let work = Work::Repair(options(&session, &ends, args).await?);
-    let mut request = Request::new(work, limits);
+    let (all, unmatched) = options(&session, &ends, args).await?;
+    let mut request = Request::new(Work::Repair(all), limits);
+    request.left_out = unmatched;
     request.is_forced = args.force;
     request.selector = Some(Selector {
         names: args.names.clone(),
@@ -61,7 +62,11 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     };
     let (mut outcomes, mut unfindable, mut verdict) = (Outcomes::default(), 0, Verdict::Complete);
     let mut damaged = Vec::new();
-    for options in options(&session, &ends, args).await? {
+    let (all, unmatched) = options(&session, &ends, args).await?;
+    for pattern in unmatched {
+        outcomes.add(&*run.screen, &pattern.subject, Err(pattern.error()));
+    }
+    for options in all {
         let name = options.collection.as_str();
         let (screen, is_json) = (&run.screen, run.line.output.json);
         let on_miss = |miss: &Miss| {
@@ -105,11 +110,12 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     Ok(outcomes.into())
 }
 
+/// The options for each chosen collection, and the patterns that match none.
 async fn options(
     session: &Session,
     ends: &Connections,
     args: &CheckArgs,
-) -> Result<Vec<CheckOptions>> {
+) -> Result<(Vec<CheckOptions>, Vec<LeftOut>)> {
     let choice = Choice {
         names: &args.names,
         all: false,
@@ -122,7 +128,8 @@ async fn options(
         tenants: args.tenants.clone(),
         inactive: inactive(args.activate_tenants, args.skip_inactive),
     };
-    Ok(chosen.names.into_iter().map(options).collect())
+    let all = chosen.names.into_iter().map(options).collect();
+    Ok((all, chosen.unmatched))
 }
 
 fn miss_line(collection: &str, miss: &Miss) -> serde_json::Value {

@@ -1,4 +1,5 @@
-//! Completes a command line from the backup table of its profile. Flags and variables win over the table.
+//! Completes a command line from the backup table of its profile. Flags and variables win over the table, except that
+//! their tags to keep are added to those of the table.
 //!
 //! The table is about one server and one destination. A backup of another server takes nothing from it, and its
 //! retention holds nowhere else.
@@ -14,7 +15,9 @@ use crate::cli::config::{existing_profile, places};
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::draft::Draft;
 use crate::cli::flags::restore::is_path;
-use crate::cli::flags::{CommandLine, Environment, Refusal, env_file, values, variable_of};
+use crate::cli::flags::{
+    CommandLine, Environment, Refusal, env_file, retention_time, values, variable_of,
+};
 use crate::commands;
 use crate::commands::request::KeptPeriods;
 use crate::error::{Error, Kind, Result};
@@ -38,6 +41,8 @@ pub(super) struct FromProfile {
     pub periods: KeptPeriods,
     pub keep_jobs: Option<Duration>,
     pub warnings: Vec<String>,
+    /// The warnings that `--quiet` does not hide.
+    pub loud_warnings: Vec<String>,
 }
 
 /// Parses the words together with those of the profile.
@@ -160,6 +165,9 @@ impl FromProfile {
                 add(draft, table, "metrics_file");
             }
         }
+        if self.table.is_some() && draft.has("keep-last") {
+            add_kept_tags(draft, table);
+        }
         if !is_whole {
             return Ok(());
         }
@@ -178,8 +186,14 @@ impl FromProfile {
             None => "`ELYSIACTL_OUTPUT` names another destination than its `output`",
             Some(_) if !draft.has("verify") => "the backup is not verified",
             Some(_) => {
-                add(draft, table, "keep_last keep_tags");
+                if !draft.has("keep-last") {
+                    add_kept_tags(draft, table);
+                }
+                add(draft, table, "keep_last");
                 self.periods = periods(table, environment)?;
+                let within = setting_text(table, "keep_within", environment);
+                self.loud_warnings
+                    .extend(within.and_then(retention_time::warning));
                 return Ok(());
             }
         };
@@ -195,13 +209,10 @@ fn complete_reader(draft: &mut Draft<'_>, table: &BackupTable) {
     draft.add("from", table.words("output"));
     match draft.path.as_str() {
         "col restore" if is_by_collection(draft) => add(draft, table, "cluster_label"),
-        "backups rm" => add(draft, table, "keep_tags"),
+        "backups rm" => add_kept_tags(draft, table),
         STATUS | "backups check" | "backups drill" | "backups prune" => {
-            add(
-                draft,
-                table,
-                "cluster_label max_age max_drill_age max_lag keep_tags",
-            );
+            add(draft, table, "cluster_label max_age max_drill_age max_lag");
+            add_kept_tags(draft, table);
             add(draft, table, RULES);
             // What is retired must be typed.
             if draft.names().is_empty() && !draft.has("retire") {
@@ -216,6 +227,10 @@ fn complete_reader(draft: &mut Draft<'_>, table: &BackupTable) {
 fn add(draft: &mut Draft<'_>, table: &BackupTable, keys: &str) {
     keys.split(' ')
         .for_each(|key| draft.add(&flag_of(key), table.words(key)));
+}
+
+fn add_kept_tags(draft: &mut Draft<'_>, table: &BackupTable) {
+    draft.extend(&flag_of("keep_tags"), table.words("keep_tags"));
 }
 
 fn is_by_collection(draft: &Draft<'_>) -> bool {
@@ -264,8 +279,27 @@ fn periods(table: &BackupTable, environment: &Environment) -> Result<KeptPeriods
         weekly: count("keep_weekly")?,
         monthly: count("keep_monthly")?,
         yearly: count("keep_yearly")?,
-        within: setting(table, "keep_within", environment, values::duration)?.unwrap_or_default(),
+        within: setting(table, "keep_within", environment, retention_or_none)?.unwrap_or_default(),
     })
+}
+
+/// A variable may turn the table's `keep_within` off with 0.
+fn retention_or_none(text: &str) -> Result<Duration, String> {
+    match values::duration(text)? {
+        Duration::ZERO => Ok(Duration::ZERO),
+        _ => retention_time::parse(text),
+    }
+}
+
+/// The text of a key's variable, or else that of the key.
+fn setting_text<'a>(
+    table: &'a BackupTable,
+    key: &str,
+    environment: &'a Environment,
+) -> Option<&'a str> {
+    environment
+        .get(&variable_of(&flag_of(key)))
+        .or(table.text(key))
 }
 
 /// The value of a key for which a backup has no flag. Its variable wins all the same.
@@ -276,7 +310,7 @@ fn setting<T, E>(
     parse: fn(&str) -> Result<T, E>,
 ) -> Result<Option<T>> {
     let variable = variable_of(&flag_of(key));
-    let text = environment.get(&variable).or(table.text(key));
+    let text = setting_text(table, key, environment);
     let invalid = |text| {
         Error::new(
             Kind::Usage,

@@ -179,6 +179,9 @@ fn run_line(
     {
         screen.event(&Event::Warning(warning));
     }
+    for warning in &from_profile.loud_warnings {
+        screen.warn_despite_quiet(warning);
+    }
     // The command reports a mistake in the profile when it needs the profile.
     let profile = read_profile(&line, &environment, &resumed).ok();
     // A hook that itself runs elysiactl does not run the hooks of the profile again.

@@ -1,8 +1,10 @@
 //! Which collections the user means by names and patterns.
 
+use crate::commands::request::LeftOut;
 use crate::commands::{self, Session};
 use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, Definition, is_meant, matches_glob};
+use crate::event::Event;
+use crate::model::{CollectionName, Definition, is_meant, is_pattern};
 use crate::weaviate::Connection;
 
 /// The flags that select collections.
@@ -19,39 +21,46 @@ pub(super) struct ChosenCollections {
     pub names: Vec<CollectionName>,
     /// All collections of the server, if the choice needed their list.
     pub existing: Option<Vec<CollectionName>>,
+    /// The patterns that match no collection. The command must fail for each of them as it does for a missing name.
+    pub unmatched: Vec<LeftOut>,
 }
 
-/// The collections that are named or match a pattern, without the excluded ones.
+/// The collections that are named or match a pattern, without the excluded ones. Fails if none is left.
 pub(super) async fn choose(
     session: &Session,
     connection: &Connection,
     choice: Choice<'_>,
 ) -> Result<ChosenCollections> {
-    let is_pattern = |name: &String| name.contains(['*', '?']);
-    let needs_list = choice.all || choice.with_references || choice.names.iter().any(is_pattern);
+    let typed = choice.names.iter().filter(|it| !is_pattern(it));
+    let typed = Vec::from_iter(typed.flat_map(|it| CollectionName::parse(it)));
+    let mut idle = Vec::from_iter(choice.exclude.iter().filter(|it| !means_any(it, &typed)));
+    let needs_list = choice.all
+        || choice.with_references
+        || choice.names.iter().any(|it| is_pattern(it))
+        || !idle.is_empty();
     let definitions = match needs_list {
         true => commands::definitions(session, connection).await?,
         false => Vec::new(),
     };
     let there = definitions.iter().map(Definition::name);
     let there = there.collect::<Result<Vec<CollectionName>>>()?;
-    let mut names: Vec<CollectionName> = Vec::new();
+    idle.retain(|it| !means_any(it, &there));
+    for pattern in idle {
+        let warning = format!("--exclude `{pattern}` matches no collection");
+        session.reporter.event(&Event::Warning(&warning));
+    }
+    let (mut names, mut unmatched) = (Vec::new(), Vec::new());
     for wanted in choice.names {
-        let matching: Vec<CollectionName> = match is_pattern(wanted) {
-            true => there
-                .iter()
-                .filter(|name| matches_glob(wanted, name.as_str()))
-                .cloned()
-                .collect(),
-            false => vec![CollectionName::parse(wanted)?],
-        };
-        if matching.is_empty() {
-            return Err(
-                Error::new(Kind::NotFound, format!("no collection matches `{wanted}`"))
-                    .with_hint("run `elysiactl col ls` for a list of collections"),
-            );
+        if !is_pattern(wanted) {
+            names.push(CollectionName::parse(wanted)?);
+        } else if means_any(wanted, &there) {
+            let matching = there.iter().filter(|it| is_meant(wanted, it.as_str()));
+            names.extend(matching.cloned());
+        } else {
+            let error = Error::new(Kind::NotFound, format!("no collection matches `{wanted}`"))
+                .with_hint("run `elysiactl col ls` for a list of collections");
+            unmatched.push(LeftOut::of(wanted, &error));
         }
-        names.extend(matching);
     }
     if choice.all {
         names.extend(there.clone());
@@ -68,6 +77,9 @@ pub(super) async fn choose(
                 .any(|pattern| is_meant(pattern, name.as_str()))
     });
     if names.is_empty() {
+        if let Some(first) = unmatched.first() {
+            return Err(first.error());
+        }
         let hint = match needs_list && there.is_empty() {
             true => {
                 "the server has no collections; if it should have some, check --url and --profile"
@@ -76,6 +88,13 @@ pub(super) async fn choose(
         };
         return Err(Error::new(Kind::NotFound, "no collection is selected").with_hint(hint));
     }
-    let existing = needs_list.then_some(there);
-    Ok(ChosenCollections { names, existing })
+    Ok(ChosenCollections {
+        names,
+        existing: needs_list.then_some(there),
+        unmatched,
+    })
+}
+
+fn means_any(pattern: &str, names: &[CollectionName]) -> bool {
+    names.iter().any(|it| is_meant(pattern, it.as_str()))
 }

@@ -5,8 +5,11 @@ use std::path::PathBuf;
 
 use indicatif::ProgressDrawTarget;
 
+use super::Screen;
 use crate::cli::listeners::LogFormat;
 use crate::cli::output::{Clock, ColorChoice, Out, Paint};
+use crate::cli::render::clean;
+use crate::event::{Event, Reporter as _};
 
 /// The output settings from the flags.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -66,4 +69,16 @@ impl Streams {
 fn is_utf8(locale: &str) -> bool {
     let locale = locale.to_ascii_lowercase();
     locale.ends_with("utf-8") || locale.ends_with("utf8")
+}
+
+impl Screen {
+    /// Prints a warning that `--quiet` does not hide, because the command has had to guess what the user means.
+    pub(crate) fn warn_despite_quiet(&self, text: &str) {
+        if !self.settings.quiet {
+            return self.event(&Event::Warning(text));
+        }
+        let label = self.stderr.paint().doubtful("warning:");
+        self.stderr.line(&format!("{label} {}", clean(text)));
+        self.tell_machines(&Event::Warning(text));
+    }
 }

@@ -17,7 +17,7 @@ use crate::commands::inventory::{Scope, open};
 use crate::commands::session::Session;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, is_meant, selected_by};
+use crate::model::is_meant;
 use crate::storage::{MANIFEST, Staging, Storage};
 
 /// The number of archives that are opened at the same time in a folder.
@@ -288,11 +288,7 @@ impl Listing {
         let all: BTreeSet<&str> = all.collect();
         let mut chosen = BTreeSet::new();
         for pattern in patterns {
-            let mut found = selected_by(pattern, all.iter().copied());
-            if let (true, Ok(name)) = (found.is_empty(), CollectionName::parse(pattern)) {
-                // The server capitalises the first letter of a name.
-                found.extend(all.get(name.as_str()));
-            }
+            let found = Vec::from_iter(all.iter().copied().filter(|it| is_meant(pattern, it)));
             if found.is_empty() {
                 return Err(no_archive_of(pattern));
             }

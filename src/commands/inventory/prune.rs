@@ -211,21 +211,7 @@ fn plan(
             .retain(|it| groups.contains(&it.entry.group()));
     }
     let leftovers = catalog::leftovers(listing.names.keys().map(String::as_str));
-    // A nightly backup names its tags before any archive has them.
-    for tag in request
-        .policy
-        .tags
-        .iter()
-        .filter(|_| request.groups_of.is_empty())
-    {
-        if !listing
-            .archives
-            .iter()
-            .any(|it| it.entry.tags.contains(tag))
-        {
-            session.warn(&format!("--keep-tag `{tag}` matches no archive"));
-        }
-    }
+    check_kept_tags(session, request, &listing)?;
     let mut fates = by_policy(session, &*storage, policy, (&listing, &needed), now);
     keep_restore_points(&holdings, &listing, &mut fates);
     let verdicts = keep_needed(session, &*storage, request, fates, listing, now)?;
@@ -236,6 +222,32 @@ fn plan(
         verdicts,
         leftovers,
     })
+}
+
+/// Warns of tags to keep that no judged archive has. Fails if the policy has nothing else, because a misspelled tag would
+/// then delete every archive but the last.
+fn check_kept_tags(session: &Session, request: &PruneRequest, listing: &Listing) -> Result<()> {
+    let tags = &request.policy.tags;
+    let existing = BTreeSet::from_iter(listing.archives.iter().flat_map(|it| &it.entry.tags));
+    let unknown = Vec::from_iter(tags.iter().filter(|tag| !existing.contains(tag)));
+    let only_tags = Policy {
+        tags: tags.clone(),
+        ..Policy::default()
+    };
+    if !tags.is_empty() && unknown.len() == tags.len() && request.policy == only_tags {
+        let message = format!(
+            "--keep-tag `{}` matches no archive, and there is no other rule",
+            tags.join(",")
+        );
+        return Err(Error::new(Kind::NotFound, message)
+            .with_kept("nothing was deleted")
+            .with_hint("`elysiactl backups ls` shows the tags; to keep archives without a tag, add a rule such as --keep-last"));
+    }
+    // A scheduled backup names its tags before any archive has them.
+    for tag in unknown.iter().filter(|_| request.groups_of.is_empty()) {
+        session.warn(&format!("--keep-tag `{tag}` matches no archive"));
+    }
+    Ok(())
 }
 
 /// The fate of each archive by the policy and by the history of its group. `needed` has those that a restore needs.
@@ -449,7 +461,11 @@ impl Jobs {
                     jobs.push((listed.id.to_string(), String::from_utf8_lossy(&text).into()))
                 }
                 Err(error) if error.kind() == Kind::Exhausted => return Err(error),
-                Err(_) => {}
+                Err(_) if matches!(path.try_exists(), Ok(false)) => {}
+                Err(error) => session.warn(&format!(
+                    "cannot check whether job {} needs an archive: {error}",
+                    listed.id
+                )),
             }
         }
         Ok(Jobs(jobs))

@@ -481,6 +481,12 @@ pub(crate) async fn add_referring_collections_to_plan(
         }
         Err(error) => return Err(error),
     };
+    if session.server_handle(client).may_hide_collections().await? {
+        session.warn(&format!(
+            "cannot check whether other collections refer to `{name}`, because the key may read \
+             only some collections"
+        ));
+    }
     if !referring.is_empty() {
         let words = format!(
             "{}; these references will point to missing objects",

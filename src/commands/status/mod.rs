@@ -16,6 +16,7 @@ mod held_back;
 mod job_history;
 mod jobs;
 mod losses;
+mod patterns;
 mod recovery;
 mod restore_obstacles;
 mod server;
@@ -241,6 +242,7 @@ pub(crate) async fn collect_status_findings(
                 .flat_map(|it| it.unloaded_collection_problems(&client, Some(&context))),
         );
         all.extend(context.destination_findings());
+        all.extend(context.unmatched_patterns_problem(&all));
     } else if let Ok(server) = &server {
         all.extend(server.unloaded_collection_problems(&client, None));
     }

@@ -92,7 +92,7 @@ pub struct BackupsPruneArgs {
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub keep_yearly: u32,
     /// Keep all archives that are at most this much older than the newest one
-    #[arg(long, value_name = "TIME", value_parser = values::positive_duration)]
+    #[arg(long, value_name = "TIME", value_parser = crate::cli::flags::retention_time::parse)]
     pub keep_within: Option<Duration>,
     /// Keep all archives with one of these tags
     #[arg(long = "keep-tag", value_name = "TAG")]

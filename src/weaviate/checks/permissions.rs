@@ -42,17 +42,28 @@ impl Client {
 
     /// True if the key may read every alias of the collection, as far as the server reports its permissions.
     pub async fn sees_aliases(&self, name: &CollectionName) -> Result<bool> {
-        if !self.has_aliases().await? {
-            return Ok(true);
+        Ok(self.with_hidden_aliases(&[name]).await?.is_empty())
+    }
+
+    /// Those of the collections of which the key may not read every alias, as far as the server reports its permissions.
+    pub(crate) async fn with_hidden_aliases(
+        &self,
+        names: &[&CollectionName],
+    ) -> Result<Vec<CollectionName>> {
+        if names.is_empty() || !self.has_aliases().await? {
+            return Ok(Vec::new());
         }
         let known = &self.answers;
         if self.is_successor && known.has_no_roles.load(Relaxed) && !known.are_doubted.load(Relaxed)
         {
-            return Ok(true);
+            return Ok(Vec::new());
         }
         let rights = self.rights().await?;
         known.has_no_roles.store(rights.is_empty(), Relaxed);
-        Ok(rights.is_empty() || rights.iter().any(|right| right.reads_aliases_of(name)))
+        let is_hidden = |name: &&CollectionName| {
+            !rights.is_empty() && !rights.iter().any(|right| right.reads_aliases_of(name))
+        };
+        Ok(names.iter().copied().filter(is_hidden).cloned().collect())
     }
 
     /// True if the server reports that the key may read only some collections.

@@ -241,12 +241,10 @@ impl Client {
         self.delete_at(&path).await
     }
 
-    /// True if an alias leads to the collection, so that applications may use it.
+    /// True if an alias leads to the collection, so that applications may use it, or if the key cannot rule that out.
     pub(crate) async fn is_behind_alias(&self, name: &CollectionName) -> Result<bool> {
-        match self.aliases(name).await {
-            Err(error) if error.is_transient() => Err(error),
-            aliases => Ok(aliases.is_ok_and(|it| !it.is_empty())),
-        }
+        let (aliases, unlisted) = self.visible_aliases(name).await?;
+        Ok(!aliases.is_empty() || unlisted.is_some())
     }
 
     /// Fails with a transient error while a replica is down: it would keep the holes in its indexes.

@@ -102,7 +102,12 @@ async fn group(session: &Session, source: &Connection, args: &CopyArgs) -> Resul
         exclude: &args.exclude,
         with_references: args.with_references,
     };
-    let mut sources = choose(session, source, choice).await?.names;
+    let chosen = choose(session, source, choice).await?;
+    // A copy is one job, which a missing name stops too.
+    if let Some(pattern) = chosen.unmatched.first() {
+        return Err(pattern.error());
+    }
+    let mut sources = chosen.names;
     sources.sort();
     let mut renames = BTreeMap::new();
     for typed in &args.names {

@@ -4,6 +4,9 @@
 //! that collection. Both would lose what applications have written through an alias. So each job records which aliases
 //! it expects, and this module refuses a resume, a restart or `--remove-target` that could lose such writes. Moving an
 //! alias is the task of the `switch` module.
+//!
+//! If the API key may not read the aliases, the check has not passed. An action that deletes is then refused, and one
+//! that only overwrites gets a warning.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +22,7 @@ use crate::job::{Pass, Phase};
 use crate::journal::{Flag, JobFolder, Note, State};
 use crate::model::CollectionName;
 use crate::retry::Policy;
-use crate::weaviate::Client;
+use crate::weaviate::{Client, Collection};
 
 /// The key in the job's state for the aliases that the job expects to lead to a target: those that led to its name
 /// before the job, and those that the job has pointed there. The names are separated by spaces.
@@ -69,6 +72,12 @@ impl AliasToUnfinishedTarget {
             (_, false) => self.is_foreign && self.is_created && !self.is_sync,
         }
     }
+
+    /// True if the action deletes the target, or those of its objects that the source lacks. A sync looks for the changes
+    /// of others itself.
+    fn action_deletes(self, action: JobAction) -> bool {
+        action != JobAction::Resume || self.mirrors_source && !self.is_sync
+    }
 }
 
 impl Target<'_> {
@@ -92,11 +101,19 @@ pub(in crate::commands) async fn visible_aliases(
     policy: &Policy,
     client: &Client,
 ) -> Result<BTreeMap<String, String>> {
+    Ok(list_aliases(policy, client).await?.unwrap_or_default())
+}
+
+/// Like [`visible_aliases`], but `None` if the server forbids or refuses the listing.
+async fn list_aliases(
+    policy: &Policy,
+    client: &Client,
+) -> Result<Option<BTreeMap<String, String>>> {
     match policy.run("list aliases", || client.all_aliases()).await {
         Err(error) if is_missing_permission_error(&error) || is_permanent_refusal(&error) => {
-            Ok(BTreeMap::new())
+            Ok(None)
         }
-        listed => listed,
+        listed => listed.map(Some),
     }
 }
 
@@ -113,9 +130,11 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
     if job.is_drill() || SHARE.is_in(state) {
         return Ok(());
     }
-    let aliases = visible_aliases(&session.context().policy, client).await?;
+    let listed = list_aliases(&session.context().policy, client).await?;
+    let is_listed = listed.is_some();
+    let aliases = listed.unwrap_or_default();
     let follows = CATCH_UP.is_in(state) || is_sync_job(state);
-    let mut refusal = None;
+    let (mut refusal, mut at_risk) = (None, Vec::new());
     for (member, name) in (0..).zip(job.targets()) {
         let switch = AliasSwitch::from_job_state(state, member)?;
         let name = CollectionName::parse(name)?;
@@ -125,6 +144,18 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
                 name.as_str(),
                 aliases.get(it.alias.as_str()).map(String::as_str),
             )?;
+        }
+        let unseen = AliasToUnfinishedTarget {
+            is_switch_alias: false,
+            is_foreign: true,
+            is_created: CreatedCollection::find_record_of_creation(&owed, &name).is_some(),
+            is_merge: job.merge,
+            is_sync: is_sync_job(state),
+            mirrors_source: follows,
+            is_vouched_for: session.is_moved,
+        };
+        if unseen.action_could_lose_application_writes(action) {
+            at_risk.push((name.clone(), unseen.action_deletes(action)));
         }
         for (alias, _) in aliases.iter().filter(|it| it.1 == name.as_str()) {
             let switch = switch.as_ref().filter(|it| it.alias.as_str() == alias);
@@ -144,11 +175,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
             let situation = AliasToUnfinishedTarget {
                 is_switch_alias: switch.is_some(),
                 is_foreign,
-                is_created: CreatedCollection::find_record_of_creation(&owed, &name).is_some(),
-                is_merge: job.merge,
-                is_sync: is_sync_job(state),
-                mirrors_source: follows,
-                is_vouched_for: session.is_moved,
+                ..unseen
             };
             if situation.action_could_lose_application_writes(action) {
                 refusal = Some(
@@ -158,7 +185,42 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
             }
         }
     }
-    refusal.map_or(Ok(()), Err)
+    refusal.map_or(Ok(()), Err)?;
+    if is_listed {
+        let names = Vec::from_iter(at_risk.iter().map(|it| &it.0));
+        let ask = || client.with_hidden_aliases(&names);
+        let policy = session.context().policy;
+        let hidden = policy.run("check the permissions of the key", ask).await?;
+        at_risk.retain(|it| hidden.contains(&it.0));
+    }
+    for (name, deletes) in at_risk {
+        let found = session.server_handle(client).collection(&name).await?;
+        if matches!(found, Collection::Missing) {
+            continue;
+        }
+        let error = unchecked_aliases_error(state, &name);
+        if deletes {
+            return Err(error);
+        }
+        session.warn(&format!("{error}; the resume may undo their writes"));
+    }
+    Ok(())
+}
+
+/// Builds the error for a target of which the API key may not read the aliases.
+fn unchecked_aliases_error(state: &State, name: &CollectionName) -> Error {
+    let message = format!(
+        "cannot check whether applications write to `{name}` through an alias, because the key may \
+         not list its aliases"
+    );
+    let hint = format!(
+        "use a key with the permission read_aliases; or, if nothing uses `{name}`, run `elysiactl \
+         jobs cancel {}`, delete the collection yourself, and start again",
+        state.job
+    );
+    Error::new(Kind::Mismatch, message)
+        .with_kept(format!("`{name}` was not changed"))
+        .with_hint(hint)
 }
 
 /// True if the job has not finished writing the objects and references of the collection `name`. A job switches its

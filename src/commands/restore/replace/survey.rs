@@ -258,7 +258,12 @@ impl ArchivePlan {
                 .alias_target(&alias)
                 .await
             {
-                Err(error) if error.kind() == Kind::Unauthorised => None,
+                Err(error) if error.kind() == Kind::Unauthorised => {
+                    session.warn(&format!(
+                        "cannot check whether alias `{alias}` still leads to `{name}`: {error}"
+                    ));
+                    None
+                }
                 found => found?,
             };
             if let Some(other) = found.filter(|it| it != name) {

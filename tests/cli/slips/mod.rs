@@ -1,0 +1,50 @@
+//! Ordinary slips of a new user: a command deletes only what was meant, and a printed command finishes the job.
+
+mod patterns;
+mod retention;
+
+use std::path::Path;
+
+use elysiactl::sandbox::Settings;
+use support::program::{Ended, World};
+
+/// An empty server, and a folder with the files of `tests/data/shop`.
+fn shop() -> World {
+    let world = World::new(Settings::default());
+    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/shop");
+    for file in std::fs::read_dir(data).unwrap().map(Result::unwrap) {
+        std::os::unix::fs::symlink(file.path(), world.path().join(file.file_name())).unwrap();
+    }
+    world
+}
+
+/// A server with ten objects in each of these collections.
+fn filled(names: &[&str]) -> World {
+    let world = shop();
+    for name in names {
+        world.store().fill(name, 10, 4, 1);
+    }
+    world
+}
+
+/// Makes `nightly.toml` the configuration, with `rule` in the place of its `keep_last = 1`.
+fn use_profile(world: &World, rule: &str) {
+    let text = std::fs::read_to_string(world.at("nightly.toml")).unwrap();
+    let text = text
+        .replace("http://localhost:8080", &world.sandbox.url())
+        .replace("keep_last = 1", rule)
+        .replace("\"n\"", "\"~/n\"");
+    std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+    std::fs::write(world.at("config/elysiactl/config.toml"), text).unwrap();
+}
+
+/// Requires the exit code, and the words on one of the two streams.
+#[track_caller]
+fn says(ended: Ended, code: i32, words: &str) -> Ended {
+    let ended = ended.with(code);
+    assert!(
+        ended.stderr.contains(words) || ended.stdout.contains(words),
+        "{words}: {ended:#?}"
+    );
+    ended
+}

@@ -1,0 +1,62 @@
+//! In doubt, retention keeps.
+
+use support::program::start;
+
+use super::{filled, says, use_profile};
+
+#[test]
+fn a_bare_m_keeps_for_months_and_warns_despite_quiet() {
+    let world = filled(&["Lamps", "Orders"]);
+    use_profile(&world, "keep_within = '6m'");
+    let advice = "write `6months` or `6min`";
+    let run = |words| says(world.run(words), 0, advice);
+    run("col backup -q");
+    run("backups prune -q --force");
+    let job = &world.jobs()[0].job;
+    let request = world.state_dir().join(format!("jobs/{job}/request.json"));
+    let six_months = 6 * 2_630_016;
+    let recorded = std::fs::read_to_string(request).unwrap();
+    assert!(recorded.contains(&six_months.to_string()), "{recorded}");
+    let plain = world.run("backups prune --keep-within 6min -q --force");
+    assert_eq!(plain.with(0).stderr, "");
+}
+
+#[test]
+fn kept_tags_add_to_those_of_the_profile() {
+    let world = filled(&["Lamps", "Orders"]);
+    use_profile(&world, "keep_last = 1");
+    world.run("col backup Lamps --tag upgrade").with(0);
+    world.run("col backup Lamps --tag audit").with(0);
+    world
+        .run("col backup Lamps --keep-last 1 --keep-tag audit")
+        .with(0);
+    world
+        .run("backups prune Lamps --keep-tag audit --force")
+        .with(0);
+    let mut command = world.command("backups prune Lamps --force");
+    command.env("ELYSIACTL_KEEP_TAG", "audit");
+    start(command).wait().with(0);
+    let all = world.archives("n");
+    let removal = format!("backups rm {} --keep-tag audit --force", all[0]);
+    says(world.run(&removal), 2, "a tag that is kept");
+    assert_eq!(all.len(), 3);
+}
+
+#[test]
+fn tags_that_no_archive_has_delete_none_of_eight() {
+    let world = filled(&["Lamps"]);
+    world.run("col backup Lamps -o n --tag upgrade").with(0);
+    for _ in 0..7 {
+        let ended = world.run("col backup Lamps -o n -q --keep-tag upgarde");
+        says(ended, 0, "deletes no archive");
+    }
+    for mode in ["--force", "--dry-run"] {
+        let ended = world.run(&format!("backups prune --from n --keep-tag upgarde {mode}"));
+        says(ended, 10, "`upgarde` matches no archive");
+    }
+    assert_eq!(world.archives("n").len(), 8);
+    world
+        .run("backups prune --from n --keep-tag upgrade --force")
+        .with(0);
+    assert_eq!(world.archives("n").len(), 2);
+}
