@@ -36,6 +36,7 @@ pub mod model;
 #[cfg_attr(doc, doc(hidden))]
 pub mod pipe;
 #[cfg_attr(doc, doc(hidden))]
+mod printed;
 pub mod retry;
 #[cfg_attr(doc, doc(hidden))]
 pub mod sandbox;

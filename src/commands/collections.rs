@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use super::session::Session;
 use crate::archive::{Archive, Told};
-use crate::commands::inventory::SAME_SERVER;
 use crate::commands::live::obligations::definition;
 use crate::commands::live::{lookup, permissions};
 use crate::commands::receiver::{
@@ -18,6 +17,7 @@ use crate::commands::restore::drill::is_scratch;
 use crate::error::{Error, IoContext, Kind, Remedy, Result};
 use crate::event::{Event, Plan};
 use crate::model::{CollectionName, DataType, Definition, PropertyType, Tenant, is_meant};
+use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::hurried;
 use crate::weaviate::{
     Client, Collection, Connection, Role, TenantStatus, creatable_as_it_is, definition_holds,
@@ -315,19 +315,19 @@ async fn check_server(
     definition: &Definition,
     file: Option<&Path>,
 ) -> Result<()> {
-    let remedy = |flag: &str, edit: &str| match file {
-        None => format!("pass {flag}"),
+    let remedy = |flag: Flag, edit: &str| match file {
+        None => format!("pass{flag}"),
         Some(file) => restore_command(file, flag).unwrap_or_else(|| edit.to_owned()),
     };
     let error = if let Some(lacking) = find_missing_modules(session, client, definition).await? {
-        let remedy = remedy("--vectorizer none", "remove it from the file");
+        let remedy = remedy(Flag::WithoutVectorizers, "remove it from the file");
         Error::new(Kind::TargetRefused, lacking.message)
             .with_hint(format!("enable the module on the server, or {remedy}"))
     } else if let Some((nodes, error)) =
         error_if_fewer_nodes_than_replicas(session, client, definition).await?
     {
         let edit = format!("set `replicationConfig.factor` to {nodes} in the file");
-        error.with_hint(remedy(&format!("--replication-factor {nodes}"), &edit))
+        error.with_hint(remedy(Flag::ReplicationFactor(nodes as u64), &edit))
     } else {
         return Ok(());
     };
@@ -335,15 +335,14 @@ async fn check_server(
 }
 
 /// The advice to create the collections of a file by a restore, which has more flags; `None` if it cannot read the file.
-fn restore_command(file: &Path, flag: &str) -> Option<String> {
+fn restore_command(file: &Path, flag: Flag) -> Option<String> {
     let is_readable = match Archive::open(file) {
         Ok(archive) => archive.foreign().is_none_or(|it| !it.lacks_definition),
         Err(_) => Archive::collections_at(file, &hurried(), &Told::default())
             .is_ok_and(|all| !all.is_empty()),
     };
-    let path = shlex::try_quote(file.to_str()?).ok()?;
-    is_readable
-        .then(|| format!("run `elysiactl col restore {path} --skip-data {flag}{SAME_SERVER}`"))
+    let restore = PrintedCommand::of(Verb::Restore, file.to_str()?).with([Flag::SkipData, flag]);
+    is_readable.then(|| format!("run `{restore}`"))
 }
 
 /// Refuses a file with several collections of which one exists, and says how to create the others.
@@ -364,7 +363,7 @@ async fn refuse_any_existing(
         return Ok(());
     };
     let error = exists_already(existing).with_kept("nothing was created");
-    Err(error.with_hint(match (missing, restore_command(file, "--merge")) {
+    Err(error.with_hint(match (missing, restore_command(file, Flag::Merge)) {
         (None, _) => "all collections of the file exist; `elysiactl col show NAME` prints the schema of one".to_owned(),
         (Some(name), None) => format!("create each missing collection by itself, such as with --name {name}"),
         (Some(name), Some(run)) => format!("{run} to create the missing collections, or choose one with --name {name}"),
@@ -433,7 +432,8 @@ pub(crate) async fn create_defined(
         )
         .with_kept(format!("collection `{name}` was created without them"))
         .with_hint(format!(
-            "if that is wrong, run `elysiactl col rm {name}` and correct the schema"
+            "if that is wrong, run `{}` and correct the schema",
+            PrintedCommand::of(Verb::Remove, &name)
         )));
     }
     session

@@ -54,8 +54,8 @@ pub(crate) use driver::partitioned::{
 pub(crate) use driver::starting_over_message;
 pub(crate) use inventory::{
     ArchiveChoice, CheckedCollection, CheckedScope, ChosenArchives, ListedRun, Remains,
-    SAME_COMMAND, SAME_SERVER, WantedState, check_collections, choose_archives, list_drills,
-    list_runs, minute, plan_retirement, quoted, replace_archives,
+    WantedState, check_collections, choose_archives, list_drills, list_runs, minute,
+    plan_retirement, quoted, replace_archives,
 };
 pub use inventory::{
     Archived, Fate, Freshness, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Status,

@@ -122,10 +122,9 @@ impl Run {
         let chosen =
             run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice))
                 .await;
-        let chosen = chosen.map_err(|error| self.with_same_command(error))?;
+        let chosen = chosen?;
         for warning in &chosen.warnings {
-            self.screen
-                .event(&Event::Warning(&self.with_same_server(warning)));
+            self.screen.event(&Event::Warning(warning));
         }
         Ok(chosen)
     }

@@ -13,12 +13,13 @@ use crate::cli::run::request::Connections;
 use crate::cli::run::several::{Choice, choose};
 use crate::cli::run::{Done, Run, unfinished};
 use crate::commands::request::{CheckOptions, LeftOut, Work};
-use crate::commands::{self, CheckReport, Miss, Outcome, SAME_COMMAND, Server, Session};
+use crate::commands::{self, CheckReport, Miss, Outcome, Server, Session};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::job::Verdict;
 use crate::model::Selector;
+use crate::printed::{Flag, PrintedCommand};
 use crate::weaviate::Index;
 
 pub(super) async fn run(run: &Run, args: &CheckArgs) -> Result<Done> {
@@ -93,13 +94,12 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
         let hint = if damaged.is_empty() {
             "the indexes have these objects, and a repair does not keep duplicates from cutting objects off".to_owned()
         } else {
-            format!("to repair the indexes, run `{SAME_COMMAND} --repair --resume`")
+            // A repair would ask for each healthy collection, too.
+            let same = PrintedCommand::same().narrowed("check", &args.names, &damaged);
+            let repair = same.with([Flag::Repair, Flag::Resume]);
+            format!("to repair the indexes, run `{repair}`")
         };
-        let error = run.with_same_command(Error::new(Kind::Difference, message).with_hint(hint));
-        // A repair would ask for each healthy collection, too.
-        let typed = Vec::from_iter(args.names.iter().map(|it| commands::quoted(it)));
-        let [typed, damaged] = [typed, damaged].map(|names| format!(" check {} ", names.join(" ")));
-        Err(error.map_texts(|text| text.replacen(&typed, &damaged, 1)))
+        Err(Error::new(Kind::Difference, message).with_hint(hint))
     } else {
         Ok(Outcome {
             exit_code: verdict.exit_code(),

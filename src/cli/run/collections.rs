@@ -149,7 +149,6 @@ fn definition_of(name: &CollectionName, args: &CreateArgs) -> Result<Definition>
 }
 
 async fn create(run: &Run, args: &CreateArgs) -> Result<Done> {
-    run.screen.names.set_server(run.typed_server());
     let connection = run.connect(Purpose::Write)?.connection;
     let session = run.changing_session()?;
     let name = args

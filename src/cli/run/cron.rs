@@ -31,12 +31,13 @@ pub(super) struct Lines {
 
 /// The lines for a backup with this profile every night, and for a check every morning.
 pub(super) fn lines(run: &Run, profile: &ProfileSettings) -> Result<Lines> {
-    let mut flags = [
+    let flags = [
         run.profile_flags(),
         run.repeated("transport timeout"),
         run.repeated_paths("state_dir"),
     ]
     .concat();
+    let mut flags = String::from_iter(flags.iter().map(ToString::to_string));
     if run.line.globals.connection.insecure_skip_verify {
         flags += " --insecure-skip-verify";
     }

@@ -86,7 +86,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
         .check_connection_and_key_permissions(&session, connection(run, &settings))
         .await;
     let place = Path::new(&output);
-    let gone = check_destination_is_there(&session.state, place, &run.profile_flags()).err();
+    let gone = check_destination_is_there(&session.state, place).err();
     let starts_over =
         gone.as_ref().is_some_and(|it| it.kind() == Kind::NotFound) && args.output.is_some();
     match gone {

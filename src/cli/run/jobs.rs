@@ -275,9 +275,7 @@ async fn run_again(
     let request = &mut recorded.request;
     request.limits = run.limits(&flags.job, request.limits.clone())?;
     request.limits.resume_within = flags.resume_within.unwrap_or(request.limits.resume_within);
-    run.screen
-        .names
-        .set_server(run.recorded_server(&ends.main.reached));
+    run.pass_on_recorded_server(&ends.main.reached);
     let runner = run.runner(session, ends, request)?;
     run.done(
         session,

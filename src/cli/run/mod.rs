@@ -318,6 +318,7 @@ impl Run {
             self.load_keys()?;
         }
         self.fetch_jobs()?;
+        self.pass_on_command_line();
         match &self.line.command {
             command if command.lacks_job() => unfinished::list(self),
             Command::Col(command) => collections::run(self, command).await,

@@ -14,7 +14,6 @@ use crate::cli::run::connect::Connected;
 use crate::cli::run::surroundings::Surroundings;
 use crate::cli::run::{Done, Run};
 use crate::cli::screen::{Screen, Slot};
-use crate::commands::SAME_COMMAND;
 use crate::commands::request::{Access, Needs};
 use crate::commands::run::{Caller, CollectionResult};
 use crate::commands::session::question::Confirm;
@@ -24,6 +23,7 @@ use crate::engine::Stop;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan, Reporter};
 use crate::job::JobId;
+use crate::printed::PrintedCommand;
 
 impl From<Access> for Purpose {
     fn from(access: Access) -> Self {
@@ -116,7 +116,6 @@ impl Run {
         mut request: Request,
     ) -> Result<Done> {
         ends.check_protected(&request.work.needs())?;
-        self.screen.names.set_server(self.typed_server());
         request.partition = self.line.command.partition();
         let runner = self.runner(session, ends, &mut request)?;
         self.done(session, &request, runner.run(&request).await)
@@ -228,7 +227,8 @@ impl Asker {
         let collections = counted(flags.len() as u64, "collection");
         let question = format!("{collections} will be restored without objects.");
         let hint = format!(
-            "to take the last archives with objects, run `{SAME_COMMAND} {}`; pass --force to restore the empty ones",
+            "to take the last archives with objects, run `{} {}`; pass --force to restore the empty ones",
+            PrintedCommand::same(),
             flags.join(" ")
         );
         let answer = self.agree(plan, question, "--force").await;

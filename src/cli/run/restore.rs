@@ -30,11 +30,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
         return jobs::retry_rejects(run, args, job).await;
     }
     if args.files != ["-"] {
-        let done = run_files(run, args).await.unwrap_or_else(Done::from);
-        return Ok(Done {
-            error: done.error.map(|error| run.with_same_command(error)),
-            ..done
-        });
+        return run_files(run, args).await;
     }
     refuse_piped_access(args.access.with_access)?;
     run.refuse_pipe_with_checkpoint()?;

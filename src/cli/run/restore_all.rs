@@ -14,25 +14,17 @@ use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::flags::values::expand_list;
 use crate::commands::request::{Everything, LeftOut};
 use crate::commands::{
-    self, ChosenArchives, EarlierRestore, OpenedArchives, RestoreOperation, SAME_SERVER, Session,
-    Triage, Triaged, Unfinished,
+    self, ChosenArchives, EarlierRestore, OpenedArchives, RestoreOperation, Session, Triage,
+    Triaged, Unfinished,
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
+use crate::printed::{self, Flag};
 
 pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
-    let done = restore(run, args).await.unwrap_or_else(Done::from);
-    Ok(Done {
-        error: done.error.map(|error| run.with_same_command(error)),
-        ..done
-    })
-}
-
-async fn restore(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let from = args.choice.from.as_deref().unwrap_or_default();
     let ends = Connections::to(run.connect(Purpose::Write)?);
     let mut session = run.session(&args.job.tuning, &args.resume)?;
-    run.screen.names.set_server(run.typed_server());
     let everything = everything(run, args, from)?;
     let mut earlier = EarlierRestore::unfinished(&session, &everything)?;
     if let Some(earlier) = earlier.as_ref().filter(|_| args.resume.resume)
@@ -75,7 +67,7 @@ async fn restore(run: &Run, args: &RestoreArgs) -> Result<Done> {
         .await?;
         // The last error is that of the command, and should be a cause.
         for (name, error) in held.into_iter().rev() {
-            left_out.push(LeftOut::of(&name, &run.with_same_command(error)));
+            left_out.push(LeftOut::of(&name, &error));
         }
     }
     let mut done = Done::default();
@@ -101,11 +93,12 @@ fn everything(run: &Run, args: &RestoreArgs, from: &str) -> Result<Everything> {
         .iter()
         .map(|it| format!(" --exclude {it}"))
         .collect();
+    let at = String::from_iter(run.repeated("at").iter().map(ToString::to_string));
     Ok(Everything {
         source: place.trim_end_matches('/').to_owned()
             + &label.map(|it| format!(" ({it})")).unwrap_or_default(),
         // As it was typed, because an age means another time in each run.
-        selection: format!("--all{}{exclude}", run.repeated("at")),
+        selection: format!("--all{at}{exclude}"),
     })
 }
 
@@ -173,7 +166,7 @@ async fn triage(
             .as_ref()
             .map(|it| it.header().collection.to_string());
         let name = name.unwrap_or_default();
-        let path = request.archive_words();
+        let restore = request.restore_command();
         match result {
             Triage::Create => kept.push(request),
             Triage::Fill => {
@@ -189,20 +182,24 @@ async fn triage(
                 run.screen.event(&Event::Note(&format!(
                     "job {id} has already restored `{name}`"
                 )));
-                without_access = without_access.or((!earlier.has_access).then_some(path));
+                without_access = without_access.or((!earlier.has_access).then_some(restore));
             }
             Triage::Held(error) if error.kind() == Kind::Declined => waiting.push((name, error)),
             Triage::Held(error) => held.push((name, error)),
         }
     }
     held.extend(waiting);
-    if let Some(path) = without_access.filter(|_| args.access.with_access && kept.is_empty()) {
+    if let Some(restore) = without_access.filter(|_| args.access.with_access && kept.is_empty()) {
         let error = Error::new(
             Kind::Mismatch,
             "the collections are restored already, but without roles and users",
         );
+        let keys = args.access.new_keys_to.as_deref().map(printed::absolute);
+        let restore = restore
+            .with([Flag::Merge, Flag::SkipData, Flag::WithAccess])
+            .with(keys.map(Flag::NewKeysTo));
         held.push(("--with-access".to_owned(), error.with_hint(format!(
-            "to add these, run `elysiactl col restore {path} --merge --skip-data --with-access{SAME_SERVER}`; if the backups were made without --with-access, leave that flag out"
+            "to add these, run `{restore}`; if the backups were made without --with-access, leave that flag out"
         ))));
     }
     Ok((kept, lacks_tenants))

@@ -7,14 +7,14 @@ use serde_json::json;
 use super::{Done, Run};
 use crate::cli::config::Purpose;
 use crate::cli::flags::backups::destination;
-use crate::cli::flags::env_file;
 use crate::cli::flags::setup::StatusArgs;
 use crate::cli::flags::values::expand_list;
 use crate::cli::render::clean;
-use crate::commands::{self, Finding, RemedyFlags, StatusRequest, quoted};
+use crate::commands::{self, Finding, RemedyFlags, StatusRequest};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
+use crate::printed::{Flag, PrintedCommand, Verb};
 
 /// The number of problems, and of facts, that each topic has on the screen.
 const MOST_SHOWN: usize = 2;
@@ -31,7 +31,7 @@ pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
         with_references: false,
     };
     let request = StatusRequest {
-        remedy_flags: remedy_words(run, args, &selector, &from),
+        remedy_flags: remedy_flags(run, args, &selector, &from),
         from: from.into(),
         label: args.scope.cluster_label.clone(),
         is_of_profile: run.from_profile.table.is_some(),
@@ -62,91 +62,48 @@ fn is_narrowed(run: &Run, selector: &Selector) -> bool {
 }
 
 /// Leaves out what the profile says.
-fn remedy_words(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -> RemedyFlags {
+fn remedy_flags(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -> RemedyFlags {
     let table = run.from_profile.table.clone().unwrap_or_default();
-    let has_table = run.from_profile.table.is_some();
-    let place = |flag: &str| {
-        if has_table {
-            String::new()
-        } else {
-            format!(" --{flag} {}", quoted(from))
-        }
-    };
-    let mut backup = String::new();
-    if selector.all && !has_table {
-        backup += " --all";
+    let place = run.from_profile.table.is_none().then(|| from.to_owned());
+    let mut backup = PrintedCommand::new(Verb::Backup);
+    if selector.all && place.is_some() {
+        backup = backup.with([Flag::All]);
     }
     if selector.names != table.words("collections") {
-        backup += &format!(" {}", quoted(&selector.names.join(",")));
+        backup = backup.operands([selector.names.join(",")]);
     }
     if !selector.exclude.is_empty() && selector.exclude != table.words("exclude") {
-        backup += &format!(" --exclude {}", quoted(&selector.exclude.join(",")));
+        backup = backup.with([Flag::Exclude(selector.exclude.join(","))]);
     }
-    let mut output = String::new();
-    for key in ["activate_tenants", "verify", "resume"] {
-        let is_contradicted = key == "activate_tenants" && table.is_on("skip_inactive");
-        if !table.is_on(key) && !is_contradicted {
-            output += &format!(" --{}", key.replace('_', "-"));
-        }
-    }
-    output += &(place("output") + &run.repeated_paths("state_dir checkpoint"));
-    let label = args.scope.cluster_label.as_deref();
-    let label = label.filter(|it| Some(*it) != table.text("cluster_label"));
+    let has_tenant_rule = table.is_on("activate_tenants") || table.is_on("skip_inactive");
+    let output = [
+        (!has_tenant_rule).then_some(Flag::ActivateTenants),
+        (!table.is_on("verify")).then_some(Flag::Verify),
+        (!table.is_on("resume")).then_some(Flag::Resume),
+        place.clone().map(Flag::Output),
+    ];
+    let output = output.into_iter().flatten();
+    let label = args.scope.cluster_label.clone();
     let offloaded = if table.is_on("skip_inactive") {
-        ""
+        Vec::new()
     } else if table.is_on("activate_tenants") {
         // A typed --skip-inactive overrules the profile's setting.
-        " --activate-tenants --skip-inactive"
+        vec![Flag::ActivateTenants, Flag::SkipInactive]
     } else {
-        " --skip-inactive"
+        vec![Flag::SkipInactive]
     };
     RemedyFlags {
-        offloaded,
-        profile: run.profile_flags(),
-        server: run.server_flags(),
-        from: place("from"),
+        from: place.map(Flag::From),
         label: label
-            .map(|it| format!(" --cluster-label {}", quoted(it)))
-            .unwrap_or_default(),
-        backup: backup + &output,
-        output,
+            .filter(|it| Some(it.as_str()) != table.text("cluster_label"))
+            .map(Flag::ClusterLabel),
+        backup,
+        output: Vec::from_iter(output.chain(run.repeated_paths("state_dir checkpoint"))),
+        offloaded,
     }
 }
 
 impl Run {
-    /// The flags with which a printed command gets the settings of this one.
-    pub(super) fn profile_flags(&self) -> String {
-        let mut flags = self.repeated("profile");
-        let file = self.environment.get(env_file::USED);
-        flags.extend(file.map(|it| format!(" --env-file {}", quoted(it))));
-        flags
-    }
-
-    /// The flags that reach the server, besides those of the profile.
-    pub(super) fn server_flags(&self) -> String {
-        let files = self.repeated_paths("api_key_file token_file ca_cert client_cert client_key");
-        self.repeated("url grpc_url") + &files
-    }
-
-    /// Those of these flags that are given, for a printed command. They are named as their members.
-    pub(super) fn repeated(&self, ids: &str) -> String {
-        self.repeated_as(ids, str::to_owned)
-    }
-
-    pub(super) fn repeated_paths(&self, ids: &str) -> String {
-        self.repeated_as(ids, |path| {
-            commands::absolute_path(path.as_ref()).unwrap_or_else(|_| path.to_owned())
-        })
-    }
-
-    fn repeated_as(&self, ids: &str, shown: fn(&str) -> String) -> String {
-        let flag = |id: &str| {
-            let value = shown(&self.line.given(id)?.pop()?.to_string_lossy());
-            Some(format!(" --{} {}", id.replace('_', "-"), quoted(&value)))
-        };
-        ids.split(' ').filter_map(flag).collect()
-    }
-
     pub(super) fn print_findings(&self, all: &[Finding]) -> Result<()> {
         let shows_all = self.line.output.json || self.line.output.verbose > 0;
         let (mut shown, mut hidden) = (BTreeMap::new(), BTreeMap::new());

@@ -7,9 +7,9 @@ use std::sync::OnceLock;
 
 use serde_json::Value;
 
-use crate::commands::SAME_SERVER;
 use crate::error::Error;
 use crate::event::Plan;
+pub(crate) use crate::printed::ServerFlags;
 use crate::sync::Mutex;
 use crate::weaviate::{Connection, KEY_HINT};
 
@@ -21,25 +21,8 @@ pub struct Names {
     place: OnceLock<String>,
     /// The same for the archives.
     destination: OnceLock<String>,
-    /// The flags that reach the server of the job.
-    server: OnceLock<ServerFlags>,
     /// What is printed in the place of [`KEY_HINT`], by the addresses of the servers.
     key_hints: Mutex<Vec<(String, String)>>,
-}
-
-/// What a printed command needs in the place of [`SAME_SERVER`]. Each flag follows a space.
-pub(crate) struct ServerFlags {
-    pub connection: String,
-    /// The flags that decrypt archives. Only a restore takes them.
-    pub keys: String,
-}
-
-impl ServerFlags {
-    pub fn complete(&self, command: &str) -> String {
-        let is_restore = command.starts_with("elysiactl col restore ");
-        let keys = if is_restore { self.keys.as_str() } else { "" };
-        command.replace(SAME_SERVER, &format!("{}{keys}", self.connection))
-    }
 }
 
 /// How the printed commands begin that need the place of the jobs.
@@ -68,10 +51,6 @@ impl Names {
         }
     }
 
-    pub(crate) fn set_server(&self, flags: ServerFlags) {
-        self.server.get_or_init(|| flags);
-    }
-
     /// Prints `hint` from now on if this server refuses the credentials.
     pub(crate) fn set_key_hint(&self, connection: &Connection, hint: &str) {
         let addresses = connection.grpc_url.iter().chain([&connection.url]);
@@ -95,11 +74,7 @@ impl Names {
             let lists = span.starts_with("elysiactl backups ls") && !span.contains(" --from ");
             let place = self.place.get().filter(|_| is_about_jobs && !has_place);
             let flag = place.or(self.destination.get().filter(|_| lists));
-            let span = self
-                .server
-                .get()
-                .map_or_else(|| span.to_owned(), |it| it.complete(span));
-            span + flag.map_or("", String::as_str)
+            span.to_owned() + flag.map_or("", String::as_str)
         };
         let spans = text.contains("`elysiactl ").then(|| text.split('`'))?;
         Some(spans.map(complete).collect::<Vec<_>>().join("`"))

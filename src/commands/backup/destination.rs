@@ -6,25 +6,21 @@
 use std::path::Path;
 
 use crate::archive::Format;
-use crate::commands::inventory::quoted;
 use crate::commands::live::lookup;
 use crate::commands::request::BackupOptions;
 use crate::disk;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
 use crate::journal::StateDir;
+use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::{self, Local, Storage as _};
 
 /// The folder with the records of runs. It stays when all archives are deleted.
 const RUNS: &str = ".runs";
 
 /// Fails with [`Kind::NotFound`] if backups of this state directory have written to the destination of a profile, and it
-/// shows no sign of them. Changes nothing. `flags` select the profile in the printed command, and start with a blank.
-pub(crate) fn check_destination_is_there(
-    state: &StateDir,
-    destination: &Path,
-    flags: &str,
-) -> Result<()> {
+/// shows no sign of them. Changes nothing.
+pub(crate) fn check_destination_is_there(state: &StateDir, destination: &Path) -> Result<()> {
     if storage::is_remote(destination) || has_signs_of_backups(&Local::at(destination))? {
         return Ok(());
     }
@@ -49,8 +45,8 @@ pub(crate) fn check_destination_is_there(
     Err(Error::new(Kind::NotFound, message)
         .with_nothing_written()
         .with_hint(format!(
-            "mount it again; or, to start over without these archives, run `elysiactl col backup --output {}{flags}` once",
-            quoted(&place)
+            "mount it again; or, to start over without these archives, run `{}` once",
+            PrintedCommand::new(Verb::Backup).with([Flag::Output(place)])
         )))
 }
 

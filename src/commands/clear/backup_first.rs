@@ -7,7 +7,6 @@ use crate::commands::clear::archived_copy::{ArchivedCopy, changed_since_backup};
 use crate::commands::clear::plan::ClearPlan;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::driver::Driver;
-use crate::commands::inventory::{SAME_SERVER, quoted};
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::open_backups_that_left_writes_blocked;
 use crate::commands::live::source::Inactive;
@@ -18,6 +17,7 @@ use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
 use crate::journal::State;
+use crate::printed::{Flag, PrintedCommand, Verb};
 
 /// Makes the archive.
 pub(super) async fn save(
@@ -54,20 +54,17 @@ pub(super) async fn save(
 
 /// The command that restores these tenants of the archive, or all of it; `None` if there is nothing to restore. It names
 /// the archive, because the latest archive of the collection is another one if this one holds only what is deleted.
-fn undo_command(archive: &str, tenants: Option<&[&str]>) -> Option<String> {
+fn undo_command(archive: &str, tenants: Option<&[&str]>) -> Option<PrintedCommand> {
     if tenants.is_some_and(<[_]>::is_empty) {
         return None;
     }
-    // The name of a tenant may begin with a hyphen.
-    let flags = tenants
-        .into_iter()
-        .flatten()
-        .map(|it| format!(" --tenant={}", quoted(it)));
-    Some(format!(
-        "elysiactl col restore {}{} --merge --on-conflict newer --verify{SAME_SERVER}",
-        quoted(archive),
-        String::from_iter(flags)
-    ))
+    let tenants = tenants.into_iter().flatten().map(|it| (*it).to_owned());
+    Some(PrintedCommand::of(Verb::Restore, archive).with([
+        Flag::Tenants(tenants.collect()),
+        Flag::Merge,
+        Flag::on_conflict("newer"),
+        Flag::Verify,
+    ]))
 }
 
 /// Allows writes again if the backup has blocked them and the clear cannot start because of `error`.

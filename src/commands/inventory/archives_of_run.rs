@@ -9,10 +9,11 @@ use crate::commands::inventory::chooser::{
     Chooser, ChosenArchives, Paths, WantedState, choose_cluster, nothing_selected,
 };
 use crate::commands::inventory::runs::{BySeal, Remains};
-use crate::commands::inventory::{SAME_COMMAND, describe, minute, quoted, use_archive};
+use crate::commands::inventory::{describe, minute};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::model::is_meant;
+use crate::printed::{Flag, PrintedCommand};
 
 impl<'a> Chooser<'a> {
     /// The run that is meant; `None` if the last archive of each collection is.
@@ -243,7 +244,7 @@ impl<'a> Chooser<'a> {
         gaps: &[(&RunMember, Remains)],
         has_others: bool,
     ) -> Error {
-        let (mut reasons, mut remedies, mut flags) = (Vec::new(), Vec::new(), String::new());
+        let (mut reasons, mut remedies, mut flags) = (Vec::new(), Vec::new(), Vec::new());
         // The nearest archive may be later than the time that was asked for.
         let choice = catalog::choose_archives_to_restore(&self.stock.holdings, &run.cluster);
         let mut can_be_filled = has_others;
@@ -258,12 +259,12 @@ impl<'a> Chooser<'a> {
             match nearest(&choice, run, name).map(|at| choice.holdings.entry_of_archive(at)) {
                 Some(entry) => {
                     remedies.push(format!("`{name}` as of {}", minute(entry.timestamp)));
-                    flags += &use_archive(&self.stock.storage.path(&entry.file));
+                    flags.push(Flag::use_archive(&self.stock.storage.path(&entry.file)));
                     can_be_filled = true;
                 }
                 None => {
                     remedies.push(format!("without `{name}`"));
-                    flags += &format!(" --exclude {}", quoted(name));
+                    flags.push(Flag::Exclude(name.clone()));
                 }
             }
         }
@@ -278,7 +279,7 @@ impl<'a> Chooser<'a> {
             list(&reasons)
         );
         let hint = match can_be_filled {
-            true => format!("to restore it with the nearest archives ({}), run `{SAME_COMMAND}{flags}`", list(&remedies)),
+            true => format!("to restore it with the nearest archives ({}), run `{}`", list(&remedies), PrintedCommand::same().with(flags)),
             false => "there is no other archive of these collections; check the destination, or bring its files back".to_owned(),
         };
         Error::new(kind, message)

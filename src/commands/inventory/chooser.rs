@@ -6,14 +6,15 @@ use std::path::PathBuf;
 use jiff::Timestamp;
 
 use crate::catalog::{Choice, Holdings};
+use crate::commands::inventory::Scope;
 use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::replacement::Replacement;
 use crate::commands::inventory::stock::Stock;
-use crate::commands::inventory::{SAME_COMMAND, Scope, quoted};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind};
 use crate::event::Event;
 use crate::model::Selector;
+use crate::printed::{Flag, PrintedCommand};
 
 /// Which state is wanted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -57,7 +58,7 @@ pub(crate) struct ChosenArchives {
     pub emptied: Vec<Shrinkage>,
     /// The collections that wait for a decision.
     pub held: Vec<(String, Error)>,
-    /// Warnings with commands that the command line completes.
+    /// The warnings about collections that are not restored.
     pub warnings: Vec<String>,
 }
 
@@ -105,9 +106,9 @@ impl Chooser<'_> {
 
 pub(super) fn choose_cluster(last: &str, other: &str) -> String {
     format!(
-        "for the cluster that was backed up last, run `{SAME_COMMAND} --cluster-label {}`; for the other one, pass --cluster-label {}",
-        quoted(last),
-        quoted(other)
+        "for the cluster that was backed up last, run `{}`; for the other one, pass{}",
+        PrintedCommand::same().with([Flag::ClusterLabel(last.to_owned())]),
+        Flag::ClusterLabel(other.to_owned())
     )
 }
 

@@ -14,10 +14,10 @@ use crate::commands::inventory::folder_of;
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::Stock;
-use crate::commands::inventory::use_archive;
 use crate::commands::session::Session;
 use crate::count::{counted, grouped};
 use crate::error::Result;
+use crate::printed::Flag;
 use crate::storage::{self, Storage};
 
 /// An archive with at most half of the objects of an earlier one. The entries count the objects of their restore points.
@@ -71,7 +71,7 @@ pub(super) fn warn_before(
 ) {
     for loss in holdings.losses.main_unaccepted_losses_up_to_archive(taken) {
         let shrinkage = Shrinkage::before(holdings, loss, taken);
-        let flag = use_archive(&storage.path(&shrinkage.earlier.file));
+        let flag = Flag::use_archive(&storage.path(&shrinkage.earlier.file));
         session.warn(&format!(
             "{shrinkage}; to restore that one, give `col restore` the flag{flag}"
         ));

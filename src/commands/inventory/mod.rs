@@ -36,6 +36,8 @@ use jiff::Timestamp;
 
 use crate::catalog::{Entry, RunRecord};
 use crate::error::{Error, Kind, Result};
+pub(crate) use crate::printed::quoted;
+use crate::printed::{self, Flag, PrintedCommand, Verb};
 use crate::retry::Policy;
 use crate::storage::{self, Storage};
 
@@ -61,11 +63,8 @@ pub(super) use stock::Stock;
 pub use stock::{find_archives, find_exactly, show_archive};
 pub(super) use tenants::{left_out, note_of_left_out, shows_names};
 
-/// Stands in a hint for the command as it was typed. The command line fills it in.
-pub(crate) const SAME_COMMAND: &str = "elysiactl …";
-
-/// Stands at the end of another command for the flags that reach the same server.
-pub(crate) const SAME_SERVER: &str = " --url …";
+/// Stands for the server of the running command, where an address may name another one.
+pub(crate) const SAME_SERVER: &str = "";
 
 /// Which archives at a destination are meant.
 #[derive(Clone, Debug, Default)]
@@ -90,39 +89,15 @@ fn open(from: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
     Ok(storage)
 }
 
-/// A word for a shell.
-pub(crate) fn quoted(word: &str) -> String {
-    shlex::try_quote(word).map_or_else(|_| word.to_owned(), Into::into)
-}
-
-/// A path for a printed command that may run in any folder.
-fn quoted_path(path: &Path) -> String {
-    let absolute = std::path::absolute(path)
-        .ok()
-        .filter(|_| !storage::is_remote(path));
-    quoted(&absolute.as_deref().unwrap_or(path).to_string_lossy())
-}
-
-/// The flag that names this archive, for a printed command that may run in any folder.
-pub(super) fn use_archive(path: &Path) -> String {
-    format!(" --use-archive {}", quoted_path(path))
-}
-
 /// The command that accepts the loss of what only these archives hold.
 pub(super) fn accept_command<'a>(
     storage: &dyn Storage,
     entries: impl IntoIterator<Item = &'a Entry>,
-) -> String {
-    let mut command = format!(
-        "elysiactl backups prune --from {}",
-        quoted_path(&storage.path(""))
-    );
-    command.extend(
-        entries
-            .into_iter()
-            .map(|it| format!(" --accept-loss {}", quoted(&it.file))),
-    );
-    command
+) -> PrintedCommand {
+    let files = entries.into_iter().map(|it| it.file.clone());
+    PrintedCommand::new(Verb::Prune)
+        .with([Flag::From(printed::absolute(&storage.path("")))])
+        .with(files.map(Flag::AcceptLoss))
 }
 
 /// Such as "run 7f3c9a01 of 2026-02-01 02:30".

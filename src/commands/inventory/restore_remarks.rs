@@ -7,10 +7,11 @@ use jiff::Timestamp;
 use crate::catalog::{Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives};
 use crate::commands::inventory::loss::{Shrinkage, warn_before};
-use crate::commands::inventory::points::point_words;
+use crate::commands::inventory::minute;
+use crate::commands::inventory::points::restore_of_points;
 use crate::commands::inventory::stock::passed_over;
-use crate::commands::inventory::{SAME_SERVER, minute, quoted, quoted_path};
 use crate::count::{counted, grouped, some_of};
+use crate::printed::{self, Flag, PrintedCommand, Verb};
 
 /// The number of collections whose newer archives get a warning each.
 const MOST_NAMED: usize = 10;
@@ -155,18 +156,14 @@ impl Chooser<'_> {
             let named = choice.collection_by_name_or_alias(chosen.collection);
             self.until.is_none() && named.and_then(|it| it.newest) == Some(*at)
         };
-        let words: String = if all.iter().all(is_latest) {
-            let names: String = all
-                .iter()
-                .map(|it| format!(" {}", it.0.collection))
-                .collect();
-            let from = quoted_path(&self.stock.storage.path(""));
-            let label = (self.holdings.servers().len() > 1)
-                .then(|| format!(" --cluster-label {}", quoted(choice.server)));
-            format!(
-                " --latest{names} --from {from}{}",
-                label.unwrap_or_default()
-            )
+        let restore = PrintedCommand::new(Verb::Restore);
+        let restore = if all.iter().all(is_latest) {
+            let names = all.iter().map(|it| it.0.collection.to_owned());
+            let from = printed::absolute(&self.stock.storage.path(""));
+            let label = (self.holdings.servers().len() > 1).then(|| choice.server.to_owned());
+            restore
+                .with([Flag::Latest(names.collect()), Flag::From(from)])
+                .with(label.map(Flag::ClusterLabel))
         } else if all
             .iter()
             .any(|it| self.holdings.entry_of_archive(it.1).has_left_out_tenants())
@@ -174,12 +171,11 @@ impl Chooser<'_> {
             let paths = Vec::from_iter(all.iter().map(|it| self.path(it.1)));
             let points = all.iter().zip(&paths);
             let points = points.map(|(it, path)| (it.0.collection, path.as_path()));
-            format!(" {}", point_words(&Vec::from_iter(points)))
+            restore_of_points(&Vec::from_iter(points))
         } else {
-            all.iter()
-                .map(|it| format!(" {}", quoted_path(&self.path(it.1))))
-                .collect()
+            restore.operands(all.iter().map(|it| printed::absolute(&self.path(it.1))))
         };
+        let restore = restore.with([Flag::Verify]);
         let is_loss = |(chosen, at): &(&CollectionChoice<'_>, usize)| {
             matches!(chosen.absence, Some(Absence::Deleted { is_loss: true, .. }))
                 && !self.holdings.archives[*at].is_accepted
@@ -192,9 +188,11 @@ impl Chooser<'_> {
         };
         let described = Vec::from_iter(described.iter().map(String::as_str));
         let them = if all.len() == 1 { "it" } else { "them" };
-        (!all.is_empty()).then(|| format!(
-            "not restored, because {why}: {}{loss}; to restore {them}, too, run `elysiactl col restore{words} --verify{SAME_SERVER}`",
-            some_of(&described)
-        ))
+        (!all.is_empty()).then(|| {
+            format!(
+                "not restored, because {why}: {}{loss}; to restore {them}, too, run `{restore}`",
+                some_of(&described)
+            )
+        })
     }
 }

@@ -157,7 +157,7 @@ impl<'a> GroupHistory<'a> {
     }
 
     fn accept_command(&self, place: usize) -> String {
-        accept_command(self.storage, [self.entry(place)])
+        accept_command(self.storage, [self.entry(place)]).to_string()
     }
 
     pub fn has_any(&self, is_meant: impl Fn(&Entry) -> bool) -> bool {

@@ -8,11 +8,10 @@ use crate::catalog::{Absence, Choice, CollectionChoice, Obstacle};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives, Paths, nothing_selected};
 use crate::commands::inventory::listing::none_at;
 use crate::commands::inventory::loss::Shrinkage;
-use crate::commands::inventory::{
-    SAME_COMMAND, SAME_SERVER, accept_command, describe, minute, quoted, use_archive,
-};
+use crate::commands::inventory::{accept_command, describe, minute};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
+use crate::printed::{Flag, PrintedCommand};
 
 impl<'a> Chooser<'a> {
     pub(super) fn everything(&self, result: &mut ChosenArchives) -> Result<Paths> {
@@ -81,7 +80,7 @@ impl<'a> Chooser<'a> {
         }
         if paths.is_empty() && result.held.is_empty() {
             for warning in &result.warnings {
-                self.session.warn(&warning.replace(SAME_SERVER, ""));
+                self.session.warn(warning);
             }
             let message = "no collection is left to restore";
             return Err(Error::new(Kind::NotFound, message).with_kept("nothing was changed"));
@@ -118,9 +117,10 @@ impl<'a> Chooser<'a> {
             let time = self
                 .last_backup(choice)
                 .map(|it| format!(", last backup {it}"));
-            let (label, objects) = (quoted(choice.server), counted(*objects, "object"));
+            let same = PrintedCommand::same().with([Flag::ClusterLabel(choice.server.to_owned())]);
             format!(
-                "`{SAME_COMMAND} --cluster-label {label}` ({objects}{})",
+                "`{same}` ({}{})",
+                counted(*objects, "object"),
                 time.unwrap_or_default()
             )
         }));
@@ -163,8 +163,9 @@ impl<'a> Chooser<'a> {
         obstacle: Obstacle,
     ) -> Error {
         let (holdings, name) = (self.holdings, chosen.collection);
-        let take = |at: usize| format!("`{SAME_COMMAND}{}`", use_archive(&self.path(at)));
-        let without = format!("`{SAME_COMMAND} --exclude {}`", quoted(name));
+        let same_with = |flag| format!("`{}`", PrintedCommand::same().with([flag]));
+        let take = |at: usize| same_with(Flag::use_archive(&self.path(at)));
+        let without = same_with(Flag::Exclude(name.to_owned()));
         let mut otherwise = String::new();
         if !chosen.is_included_in_restore() {
             otherwise = format!(
@@ -206,7 +207,8 @@ impl<'a> Chooser<'a> {
                     let name = holdings.entry_of_archive(*at).collection.as_str();
                     self.selector.selects(name) && self.replacement([name].into_iter()).is_none()
                 });
-                let flags: String = all.iter().map(|at| use_archive(&self.path(*at))).collect();
+                let flags = all.iter().map(|at| Flag::use_archive(&self.path(*at)));
+                let same = PrintedCommand::same().with(flags);
                 let names = Vec::from_iter(
                     all.iter()
                         .map(|at| holdings.entry_of_archive(*at).collection.as_str()),
@@ -216,7 +218,7 @@ impl<'a> Chooser<'a> {
                     some_of(&names)
                 );
                 Error::new(Kind::Declined, message).with_hint(format!(
-                    "to bring back what was deleted, run `{SAME_COMMAND}{flags}`; if it was deleted on purpose, run `{}`",
+                    "to bring back what was deleted, run `{same}`; if it was deleted on purpose, run `{}`",
                     accept_command(&*self.stock.storage, [entry])
                 ))
             }

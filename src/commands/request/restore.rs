@@ -7,13 +7,14 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{Archive, ColumnOptions, Reading, Told};
-use crate::commands::inventory::points::{TenantSources, archive_words};
-use crate::commands::inventory::{Shrinkage, quoted};
+use crate::commands::inventory::Shrinkage;
+use crate::commands::inventory::points::{TenantSources, restore_of_archive};
 use crate::commands::receiver::Reshape;
 use crate::commands::request::backup::EncryptTo;
 use crate::commands::session::subset::Subset;
 use crate::job::{ConflictPolicy, JobId};
 use crate::model::{CollectionName, Key};
+use crate::printed::{PrintedCommand, Verb};
 
 /// The restore of one archive.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -105,11 +106,11 @@ pub(crate) struct Everything {
 }
 
 impl RestoreOptions {
-    /// The words after `col restore` that name its archive in a printed command.
-    pub(crate) fn archive_words(&self) -> String {
+    /// The printed command that restores its archive, without its other options.
+    pub(crate) fn restore_command(&self) -> PrintedCommand {
         match &self.opened {
-            Some(archive) => archive_words(archive, &self.archive),
-            None => quoted(&self.archive.to_string_lossy()),
+            Some(archive) => restore_of_archive(archive, &self.archive),
+            None => PrintedCommand::of(Verb::Restore, self.archive.display()),
         }
     }
 

@@ -7,9 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::catalog::Entry;
 use crate::commands::driver::Driver;
-use crate::commands::inventory::{
-    SAME_COMMAND, minute, next_older, read_marks, record, replace_archives, use_archive,
-};
+use crate::commands::inventory::{minute, next_older, read_marks, record, replace_archives};
 use crate::commands::request::{Request, Work};
 use crate::commands::restore::RestoreOperation;
 use crate::commands::restore::facts::DAMAGED;
@@ -19,6 +17,7 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Identity, JobId, Member};
 use crate::journal::{JobFolder, State, StateDir};
+use crate::printed::{Flag, PrintedCommand, Verb};
 
 /// Separates the archives in the identity of a job.
 const SEPARATOR: &str = ", ";
@@ -147,7 +146,7 @@ impl RestoreOperation<'_> {
         let failed = error.member().or((!identity.is_group()).then_some(0));
         let failed = failed.filter(|_| error.can_be_salvaged());
         let is_found = |member| failed == Some(member) || self.damaged.contains(&member);
-        let (mut described, mut flags, mut is_written) = (Vec::new(), String::new(), false);
+        let (mut described, mut flags, mut is_written) = (Vec::new(), Vec::new(), false);
         for (member, part) in (0..)
             .zip(&self.group.parts)
             .filter(|(member, _)| is_found(*member))
@@ -165,7 +164,7 @@ impl RestoreOperation<'_> {
             }
             if let Some((older, path)) = next_older(session, &path) {
                 described.push(describe(&older));
-                flags += &use_archive(&path);
+                flags.push(Flag::use_archive(&path));
                 is_written |= job.as_ref().is_some_and(|job| !is_damaged(job, member));
             }
         }
@@ -178,14 +177,17 @@ impl RestoreOperation<'_> {
             Some(_) if is_written && self.has_complete => {
                 return error.with_further_hint(&format!("there is an older archive: {described}"));
             }
-            Some(job) if is_written => format!("elysiactl jobs resume {} --restart", job.job),
+            Some(job) if is_written => {
+                PrintedCommand::of(Verb::ResumeJob, &job.job).with([Flag::Restart])
+            }
             // A merge that has written nothing must be confirmed again.
             Some(job) if !identity.merge || self.has_complete || driver.is_resumed_by_id => {
-                format!("elysiactl jobs resume {}", job.job)
+                PrintedCommand::of(Verb::ResumeJob, &job.job)
             }
-            _ => SAME_COMMAND.to_owned(),
+            _ if has_waiting_restore(&session.state) => PrintedCommand::same().resuming(),
+            _ => PrintedCommand::same(),
         };
-        error.with_hint(remedy(&described, &(command + &flags)))
+        error.with_hint(remedy(&described, &command.with(flags)))
     }
 }
 
@@ -195,7 +197,7 @@ pub(super) fn remedy_for_unreadable(session: &Session, path: &Path) -> Option<St
         record::unreadable(path);
     }
     let (older, path) = next_older(session, path)?;
-    let command = SAME_COMMAND.to_owned() + &use_archive(&path);
+    let command = PrintedCommand::same().with([Flag::use_archive(&path)]);
     Some(remedy(&describe(&older), &command))
 }
 
@@ -204,6 +206,6 @@ fn describe(older: &Entry) -> String {
     format!("`{}` of {}, {count}", older.file, minute(older.timestamp))
 }
 
-fn remedy(older: &str, command: &str) -> String {
+fn remedy(older: &str, command: &PrintedCommand) -> String {
     format!("to finish the restore from the next older archive ({older}), run `{command}`")
 }

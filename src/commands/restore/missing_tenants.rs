@@ -11,14 +11,15 @@ use super::drill::is_scratch;
 use super::holders::holder_search;
 use crate::archive::Archive;
 use crate::catalog::TenantHash;
+use crate::commands::inventory::Stock;
 use crate::commands::inventory::points::{AwaitedTenants, GapCause, HolderCheck, TenantRestore};
-use crate::commands::inventory::{SAME_SERVER, Stock};
 use crate::commands::request::RestoreOptions;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::some_of;
 use crate::error::Result;
 use crate::job::Verdict;
 use crate::model::CollectionName;
+use crate::printed::Flag;
 use crate::weaviate::Collection;
 
 pub(super) fn some_names(names: &BTreeSet<String>) -> String {
@@ -27,15 +28,16 @@ pub(super) fn some_names(names: &BTreeSet<String>) -> String {
 
 impl RestoreOptions {
     /// The flags that every printed restore of the same objects needs.
-    fn flags_of_part(&self) -> String {
+    pub(super) fn flags_of_part(&self) -> Vec<Flag> {
+        let patch = Flag::Open("schema-patch", "FILE");
         let flags = [
-            (self.skip_vectors, " --skip-vectors"),
-            (self.skip_references, " --skip-references"),
-            (self.revectorize, " --revectorize"),
-            (self.reshape.without_vectorizers, " --vectorizer none"),
-            (self.reshape.patch.is_some(), " --schema-patch <FILE>"),
+            (self.skip_vectors, Flag::SkipVectors),
+            (self.skip_references, Flag::SkipReferences),
+            (self.revectorize, Flag::Revectorize),
+            (self.reshape.without_vectorizers, Flag::WithoutVectorizers),
+            (self.reshape.patch.is_some(), patch),
         ];
-        flags.iter().filter(|it| it.0).map(|it| it.1).collect()
+        Vec::from_iter(flags.into_iter().filter(|it| it.0).map(|it| it.1))
     }
 
     /// One collection of a command that restores these `tenants` of `archive` into `target`.
@@ -113,14 +115,15 @@ impl CollectionRestore<'_> {
                 true => "to add them once their archives can be used",
                 false => "to add them from older archives",
             };
-            let adding = self.command(group, CollectionRestore::addable, TenantRestore::ADDING)?;
+            let adding =
+                self.command(group, CollectionRestore::addable, &TenantRestore::adding())?;
             notes.extend(adding.map(|command| format!("{when}, run {command}")));
             let mode = match self.request.replace {
-                true => " --replace --verify".to_owned(),
-                false => format!(
-                    " --merge --on-conflict {} --verify",
-                    self.request.on_conflict
-                ),
+                true => vec![Flag::Replace, Flag::Verify],
+                false => {
+                    let policy = Flag::on_conflict(self.request.on_conflict);
+                    vec![Flag::Merge, policy, Flag::Verify]
+                }
             };
             let on_server =
                 |it: &CollectionRestore<'_>| it.in_gaps(|cause| *cause == GapCause::OnServer);
@@ -137,7 +140,7 @@ impl CollectionRestore<'_> {
         &self,
         group: &[CollectionRestore<'m>],
         tenants: impl Fn(&CollectionRestore<'m>) -> BTreeSet<String>,
-        mode: &str,
+        mode: &[Flag],
     ) -> Result<Option<String>> {
         let wanted = BTreeSet::from_iter(group.iter().flat_map(&tenants));
         let mut all = Vec::new();
@@ -148,7 +151,7 @@ impl CollectionRestore<'_> {
                 all.push(it.request.restore_of(&it.archive, &it.target.name, own)?);
             }
         }
-        let flags = format!("{mode}{}{SAME_SERVER}", self.request.flags_of_part());
+        let flags = [mode, &self.request.flags_of_part()].concat();
         let own = self.archive.header().collection.as_str();
         let mut commands = TenantRestore::commands(&all, &flags).into_iter();
         Ok(commands.find(|it| it.0[0] == own).map(|it| it.1))
@@ -194,11 +197,7 @@ pub(super) async fn warn_of_missing_tenants(
         return Ok(false);
     };
     let address = first.target.client.address().to_owned();
-    let flags = format!(
-        "{}{}{SAME_SERVER}",
-        TenantRestore::ADDING,
-        first.request.flags_of_part()
-    );
+    let flags = [TenantRestore::adding(), first.request.flags_of_part()].concat();
     let own = session.clone();
     let warnings =
         run_on_blocking_thread(move || warnings_of(&own, &address, &lacking, &flags)).await?;
@@ -219,7 +218,7 @@ fn warnings_of(
     session: &Session,
     address: &str,
     all: &[LackingCollection],
-    flags: &str,
+    flags: &[Flag],
 ) -> Result<Vec<String>> {
     let mut stock = Stock::around(session, all.iter().map(|it| &it.archive))?;
     stock.open_links(None, |_| true);

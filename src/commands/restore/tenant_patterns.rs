@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use super::opening::OpenedArchives;
 use crate::archive::Archive;
 use crate::catalog::{CatalogArchive, TenantHash};
-use crate::commands::inventory::points::point_words;
-use crate::commands::inventory::{SAME_SERVER, Stock, minute, quoted};
+use crate::commands::inventory::points::TenantRestore;
+use crate::commands::inventory::{Stock, minute};
 use crate::commands::listing::pages::Pages;
 use crate::commands::request::{LeftOut, RestoreOptions};
 use crate::commands::session::{Session, run_on_blocking_thread};
@@ -19,6 +19,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::model::{matches_glob, selected_by};
 use crate::pipe::{Budget, Source as _};
+use crate::printed::Flag;
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
@@ -72,19 +73,21 @@ impl OpenedArchives {
         if !is_continued && !misfits.is_empty() {
             let own = session.clone();
             let search = move || Ok((in_older_archives(&own, &misfits)?, misfits));
-            let (mut older, searched) = run_on_blocking_thread(search).await?;
+            let (older, searched) = run_on_blocking_thread(search).await?;
             misfits = searched;
             let mut words = misfits.iter().flat_map(|it| &it.words);
             if let Some(word) = words.find(|it| !fitting.contains(*it)) {
-                let found = older
-                    .drain(..)
-                    .find(|it| it.word == *word)
-                    .map(|it| it.error);
-                let error = found.unwrap_or_else(|| fits_nothing(word, &misfits));
+                let error = match older.iter().find(|it| it.word == *word) {
+                    Some(found) => found.error(&older),
+                    None => fits_nothing(word, &misfits),
+                };
                 return Err(error.with_nothing_written());
             }
-            let parts = older.iter().map(|it| LeftOut::of(&it.subject, &it.error));
-            self.left_out.extend(parts);
+            let part = |it: &InOlderArchive| {
+                let subject = format!("{}/{}", it.restore.collection, it.word);
+                LeftOut::of(&subject, &it.error(&older))
+            };
+            self.left_out.extend(older.iter().map(part));
         }
         self.narrow(session, &misfits);
         Ok(())
@@ -143,8 +146,28 @@ async fn tenants_in(
 /// A word that fits only an older archive of a collection.
 struct InOlderArchive {
     word: String,
-    subject: String,
-    error: Error,
+    message: String,
+    /// The restore of the word's tenants from that archive.
+    restore: TenantRestore,
+    /// The flags that this restore takes over from the request.
+    flags: Vec<Flag>,
+}
+
+impl InOlderArchive {
+    /// The error for this word. Its commands restore the word's tenants in `all` collections that had them, because these may
+    /// refer to each other.
+    fn error(&self, all: &[InOlderArchive]) -> Error {
+        let same = all.iter().filter(|it| it.word == self.word);
+        let restores = Vec::from_iter(same.map(|it| it.restore.clone()));
+        let commands = TenantRestore::commands(&restores, &self.flags).into_iter();
+        let names = Vec::from_iter(restores.iter().map(|it| it.collection.as_str()));
+        let hint = format!(
+            "to restore it from there, run {}, or choose an earlier backup with --at; to do without it, leave `{}` out of the command",
+            Vec::from_iter(commands.map(|it| it.1)).join(" and "),
+            names.join("`, `")
+        );
+        Error::new(Kind::NotFound, &self.message).with_hint(hint)
+    }
 }
 
 /// Searches the archives before those that the program has chosen. Blocks.
@@ -217,22 +240,19 @@ impl Misfit {
             self.archive.place().1,
             minute(older.entry.timestamp)
         );
-        let path = self.request.archive.with_file_name(file);
-        let renamed = self
-            .request
-            .name
-            .iter()
-            .map(|it| format!(" --name {name}={it}"));
-        let hint = format!(
-            "to restore it from there, run `elysiactl col restore {}{} --tenant {} --merge{SAME_SERVER}`, or choose an earlier backup with --at; to do without it, leave `{name}` out of the command",
-            point_words(&[(name, &path)]),
-            String::from_iter(renamed),
-            quoted(&word)
-        );
+        let restore = TenantRestore {
+            collection: name.to_owned(),
+            archive: self.request.archive.with_file_name(file),
+            new_name: self.request.name.as_ref().map(ToString::to_string),
+            tenants: BTreeSet::from([word.clone()]),
+            // Collections that lack the same tenants share a command, whatever they refer to.
+            references: Vec::new(),
+        };
         InOlderArchive {
-            subject: format!("{name}/{word}"),
-            error: Error::new(Kind::NotFound, message).with_hint(hint),
             word,
+            message,
+            restore,
+            flags: [vec![Flag::Merge], self.request.flags_of_part()].concat(),
         }
     }
 }

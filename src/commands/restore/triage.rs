@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::inventory::points::{GapCause, TenantSources, archive_words};
-use crate::commands::inventory::{SAME_COMMAND, SAME_SERVER, quoted};
+use crate::commands::inventory::points::{GapCause, TenantSources, restore_of_archive};
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::read_first_objects_as_witnesses;
 use crate::commands::receiver::{
@@ -23,6 +22,7 @@ use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::Verdict;
 use crate::journal::State;
 use crate::model::{CollectionName, Definition, Tenant};
+use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::{Collection, SettingDifference, TenantStatus, definition_holds};
 
 /// What becomes of one archive.
@@ -124,8 +124,7 @@ impl RestoreOperation<'_> {
     ) -> Result<Triage> {
         let (session, name) = (self.session, &planned.target.name);
         for alias in planned.request.created_aliases(&planned.archive) {
-            refuse_collection_named_like_alias(session, &self.client, &alias, name, SAME_SERVER)
-                .await?;
+            refuse_collection_named_like_alias(session, &self.client, &alias, name, "").await?;
         }
         let mut there = &planned.target.current_collection;
         if let Some(earlier) = restarted {
@@ -179,14 +178,15 @@ impl RestoreOperation<'_> {
                 return Ok(Triage::Done(Box::new(earlier)));
             }
         }
+        let archived = planned.archive.header().collection.to_string();
         let without = format!(
-            "`{SAME_COMMAND} --exclude {}`",
-            quoted(planned.archive.header().collection.as_str())
+            "`{}`",
+            PrintedCommand::same().with([Flag::Exclude(archived)])
         );
-        let merge = format!(
-            "elysiactl col restore {} --merge --on-conflict newer --verify",
-            archive_words(&planned.stored, &planned.request.archive)
-        );
+        let merge = restore_of_archive(&planned.stored, &planned.request.archive)
+            .with([Flag::Merge, Flag::on_conflict("newer"), Flag::Verify])
+            .with(planned.request.flags_of_part());
+        let removal = PrintedCommand::of(Verb::Remove, name);
         if let Some(holds) = holds {
             // Another job may be filling it, and then the hint says how to finish that.
             let refusal = planned
@@ -200,13 +200,13 @@ impl RestoreOperation<'_> {
             let message = format!("collection `{name}` already exists and {holds}");
             return Err(Error::new(Kind::TargetRefused, message)
                 .with_kept(format!("`{name}` was not changed"))
-                .with_hint(format!("to add the archived objects and keep those that were written since the backup, run `{merge}{SAME_SERVER}`; to make it equal to the archive, pass --replace in the place of --merge and --on-conflict; afterwards, or to leave it as it is, run {without}")));
+                .with_hint(format!("to add the archived objects and keep those that were written since the backup, run `{merge}`; to make it equal to the archive, pass --replace in the place of --merge and --on-conflict; afterwards, or to leave it as it is, run {without}")));
         }
         match serious_difference(&planned.target.fitted.definition, found)? {
             None => self.check_free(planned).await.map(|()| Triage::Fill),
             Some(what) => Err(Error::new(Kind::Incompatible, format!("collection `{name}` exists and is empty, but {what}"))
                 .with_kept(format!("`{name}` was not changed"))
-                .with_hint(format!("to restore it as it was archived, delete it with `elysiactl col rm {name}{SAME_SERVER}`, and run this command again; to leave it as it is, run {without}"))),
+                .with_hint(format!("to restore it as it was archived, delete it with `{removal}`, and run this command again; to leave it as it is, run {without}"))),
         }
     }
 

@@ -1,9 +1,10 @@
 //! The way back for a restore whose target the server lists and has not loaded.
 
 use crate::archive::Contents;
-use crate::commands::inventory::{SAME_SERVER, minute};
+use crate::commands::inventory::minute;
 use crate::commands::restore::RestoreOperation;
 use crate::error::Error;
+use crate::printed::{PrintedCommand, Verb};
 
 impl RestoreOperation<'_> {
     /// Adds to the hint how the other collections of the job can be restored meanwhile.
@@ -46,9 +47,9 @@ impl RestoreOperation<'_> {
             return error;
         }
         let last_resort = format!(
-            "as the last resort, run `elysiactl col rm {}{SAME_SERVER}` and repeat this restore, \
+            "as the last resort, run `{}` and repeat this restore, \
              which loses the writes since {}",
-            part.name,
+            PrintedCommand::of(Verb::Remove, &part.name),
             minute(header.started)
         );
         error.with_further_hint(&last_resort)

@@ -7,8 +7,7 @@ use tokio::sync::OnceCell;
 
 use crate::archive::Contents;
 use crate::commands::compare::verify::stage;
-use crate::commands::inventory::points::archive_words;
-use crate::commands::inventory::quoted;
+use crate::commands::inventory::points::restore_of_archive;
 use crate::commands::receiver::{
     FinishedTarget, MergeOutcomeCounts, Receiver, Stage, Supplier, Target, TargetFacts,
     create_or_check_targets, second_pass_source_and_sink,
@@ -29,6 +28,7 @@ use crate::error::{Error, Result};
 use crate::job::{self, Job, Pass, Summary, Verdict};
 use crate::model::Tenant;
 use crate::pipe::Group;
+use crate::printed::Flag;
 use crate::sync::Mutex;
 use crate::weaviate::{TenantState, TenantStatus};
 
@@ -431,36 +431,23 @@ impl Supplier for CollectionRestore<'_> {
             .archive
             .tenant_move()
             .filter(|it| it.from != Tenant::NONE);
-        let mut flags = match moved {
-            Some(moved) => format!(" --tenant {}", moved.from),
-            None if *tenant != Tenant::NONE => format!(" --tenant {tenant}"),
-            None => String::from_iter(
-                request
-                    .tenants
-                    .iter()
-                    .map(|it| format!(" --tenant {}", quoted(it))),
-            ),
+        let tenants = match moved {
+            Some(moved) => vec![moved.from.to_string()],
+            None if *tenant != Tenant::NONE => vec![tenant.to_string()],
+            None => request.tenants.clone(),
         };
-        flags.extend(
-            request
-                .reading
-                .tenant_for_all
-                .iter()
-                .map(|it| format!(" --tenant-for-all {}", quoted(it))),
-        );
-        flags.extend(
-            request
-                .reshape
-                .patch
-                .iter()
-                .map(|_| " --schema-patch <FILE>"),
-        );
-        let archive = archive_words(&self.archive, &request.archive);
-        let name = &self.target.name;
-        format!(
-            "elysiactl col restore {archive} --name {name}{flags} --url {} --merge",
-            self.target.client.address()
-        )
+        let for_all = request.reading.tenant_for_all.iter();
+        let patch = request.reshape.patch.iter();
+        let url = self.target.client.address().to_owned();
+        restore_of_archive(&self.archive, &request.archive)
+            .with([
+                Flag::Name(self.target.name.to_string()),
+                Flag::Tenants(tenants),
+            ])
+            .with(for_all.map(|it| Flag::TenantForAll(it.to_string())))
+            .with(patch.map(|_| Flag::Open("schema-patch", "FILE")))
+            .with([Flag::Url(url), Flag::Merge])
+            .to_string()
     }
 
     fn run_source_stage<'s>(

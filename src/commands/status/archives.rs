@@ -7,12 +7,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::StatusRequest;
 use super::context::StatusContext;
 use super::finding::{Finding, format_rough_duration, join_first_names_and_count_rest, time_since};
-use super::{RemedyFlags, StatusRequest};
 use crate::catalog::{DrillMark, Entry};
 use crate::commands::inventory::{CheckedCollection, Status};
 use crate::count::counted;
+use crate::printed::{Flag, PrintedCommand, Verb};
 
 impl StatusContext<'_> {
     /// All findings about the backup destination: lost data, missing or old backups, obstacles to a restore, and
@@ -86,9 +87,11 @@ impl StatusContext<'_> {
             join_first_names_and_count_rest(&names)
         );
         let remedy = format!(
-            "`{} --restart`, and let the lifecycle rule of the bucket spare the newest archives \
+            "`{}`, and let the lifecycle rule of the bucket spare the newest archives \
              and their bases",
-            self.suggested_backup_command().replace(" --resume", "")
+            self.suggested_backup_command()
+                .without(&Flag::Resume)
+                .with([Flag::Restart])
         );
         Some(Finding::problem("destination", message, remedy).with_collections(&names))
     }
@@ -156,7 +159,6 @@ impl StatusContext<'_> {
         for name in expected {
             by_fault.entry(fault(name)).or_default().push(name);
         }
-        let words = &self.request.remedy_flags;
         let mut all = Vec::new();
         for (fault, names) in by_fault {
             let count = counted(names.len() as u64, "collection");
@@ -165,8 +167,8 @@ impl StatusContext<'_> {
                     "backups",
                     format!("{UNKNOWN}: {}", join_first_names_and_count_rest(&names)),
                     format!(
-                        "check the name; `elysiactl col ls{}{}` lists the collections",
-                        words.profile, words.server
+                        "check the name; `{}` lists the collections",
+                        PrintedCommand::new(Verb::List)
                     ),
                 ),
                 Some(OFFLOADED) => Finding::problem(
@@ -192,9 +194,8 @@ impl StatusContext<'_> {
         let damage = expected
             .iter()
             .find_map(|name| checked.get(name.as_str())?.damage.as_ref());
-        all.extend(
-            damage.map(|it| Finding::problem("backups", it, format!("`{command} --with-access`"))),
-        );
+        let with_access = format!("`{}`", command.with([Flag::WithAccess]));
+        all.extend(damage.map(|it| Finding::problem("backups", it, with_access)));
         all
     }
 
@@ -303,15 +304,11 @@ fn drill_findings(
             (mark, _) => passed.extend(mark.map(|it| it.time)),
         }
     }
-    let RemedyFlags {
-        profile,
-        from,
-        label,
-        ..
-    } = &request.remedy_flags;
-    let remedy = format!(
-        "`elysiactl backups drill --resume{profile}{from}{label}` with the --url of a spare server"
-    );
+    let drill = PrintedCommand::new(Verb::Drill)
+        .with([Flag::Resume])
+        .with(request.remedy_flags.from.clone())
+        .with(request.remedy_flags.label.clone());
+    let remedy = format!("`{drill}` with the --url of a spare server");
     let too_old = format!(
         "no drill in the last {}",
         format_rough_duration(request.max_drill_age.unwrap_or_default())

@@ -7,13 +7,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::StatusRequest;
 use super::job_history::JobHistory;
 use super::recovery::RestoreAllForecast;
 use super::server::ServerState;
-use super::{RemedyFlags, StatusRequest};
 use crate::catalog::{Choice, CollectionChoice, Entry};
 use crate::commands::inventory::{CheckedCollection, Overview};
 use crate::model::CollectionName;
+use crate::printed::{PrintedCommand, Verb};
 use crate::weaviate::TenantStatus;
 
 /// Everything that `status` has read about the destination, the server and the local jobs. Its methods compare these
@@ -113,27 +114,26 @@ impl<'a> StatusContext<'a> {
             .contains(behind.map_or(name, String::as_str))
     }
 
-    /// The `col backup` command, without backticks, that makes a verified backup of all selected collections.
-    pub fn suggested_backup_command(&self) -> String {
-        let RemedyFlags {
-            profile,
-            server,
-            label,
-            backup,
-            ..
-        } = &self.request.remedy_flags;
-        let offloaded = self.backup_flags_for_offloaded_tenants();
-        format!("elysiactl col backup{backup}{offloaded}{profile}{server}{label}")
+    /// The `col backup` command that makes a verified backup of all selected collections.
+    pub fn suggested_backup_command(&self) -> PrintedCommand {
+        self.with_backup_flags(self.request.remedy_flags.backup.clone())
     }
 
-    /// The flags without which a backup would exit with 3 because the server has offloaded tenants. Empty if it has
-    /// none.
-    pub fn backup_flags_for_offloaded_tenants(&self) -> &str {
-        if self.has_offloaded_tenants() {
-            self.request.remedy_flags.offloaded
-        } else {
-            ""
-        }
+    /// The `col backup` command that makes one verified backup of the collections in `names`.
+    pub fn suggested_backup_command_for(&self, names: &[&str]) -> PrintedCommand {
+        self.with_backup_flags(PrintedCommand::new(Verb::Backup).operands(names))
+    }
+
+    /// Adds the flags for the destination, and those without which offloaded tenants would make the backup exit with 3.
+    fn with_backup_flags(&self, backup: PrintedCommand) -> PrintedCommand {
+        let flags = &self.request.remedy_flags;
+        let offloaded = self
+            .has_offloaded_tenants()
+            .then(|| flags.offloaded.clone());
+        backup
+            .with(flags.output.clone())
+            .with(offloaded.unwrap_or_default())
+            .with(flags.label.clone())
     }
 
     /// True if a counted collection has a tenant that is neither active nor inactive: one that is offloaded, or on its

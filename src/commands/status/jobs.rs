@@ -6,11 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::StatusRequest;
 use super::finding::{Finding, format_rough_duration, join_first_names_and_count_rest, time_since};
 use super::server::ServerState;
-use super::{RemedyFlags, StatusRequest};
 use crate::commands::copy::StandbyLag;
-use crate::commands::inventory::quoted;
 use crate::commands::live::identity::IdentityMarks;
 use crate::commands::run::jobs::run_of;
 use crate::commands::run::{RunState, RunStatus};
@@ -18,6 +17,7 @@ use crate::error::{Kind, Result};
 use crate::job::{JobId, JobKind};
 use crate::journal::{Obligation, State, StateDir};
 use crate::model::CollectionName;
+use crate::printed::{Flag, PrintedCommand, Verb};
 
 /// What `status` has learned from the state directory about one server: the findings about jobs and standbys, and the
 /// collections that jobs have blocked or are still filling.
@@ -223,7 +223,7 @@ impl StateDirFindings {
                 Finding::problem(
                     "standbys",
                     message,
-                    lagging_standby_remedy(it, state, address, &request.remedy_flags),
+                    lagging_standby_remedy(it, state, address),
                 )
             };
             self.findings.push(finding.with_collections(&[&it.name]));
@@ -267,26 +267,20 @@ fn job_concerns_server(job: &State, address: &str) -> bool {
 
 /// The remedy for a standby that is too far behind: the `col copy --sync` command that updates it, and the record to
 /// remove if it is no longer a standby. `address` is that of the server that `status` checks.
-fn lagging_standby_remedy(
-    standby: &StandbyLag,
-    state: &StateDir,
-    address: &str,
-    words: &RemedyFlags,
-) -> String {
-    let mut flags = if standby.source_address == address {
-        format!("{}{}", words.profile, words.server)
-    } else {
-        format!(" --url {}", quoted(&standby.source_address))
-    };
+fn lagging_standby_remedy(standby: &StandbyLag, state: &StateDir, address: &str) -> String {
+    let mut sync = PrintedCommand::of(Verb::Copy, &standby.source)
+        .operands([&standby.name])
+        .with([Flag::Sync, Flag::Resume]);
+    if standby.source_address != address {
+        sync = sync.on_other_server(&standby.source_address);
+    }
     if standby.address != standby.source_address {
-        flags += &format!(" --target-url {}", quoted(&standby.address));
+        sync = sync.with([Flag::TargetUrl(standby.address.clone())]);
     }
     format!(
-        "`elysiactl col copy {} {} --sync --resume{flags} --state-dir {}` with the other flags \
-         of its syncs; if it is no standby any more, remove its record `{}`",
-        standby.source,
-        standby.name,
-        quoted(&state.lasting_path().to_string_lossy()),
+        "`{}` with the other flags of its syncs; if it is no standby any more, remove its record \
+         `{}`",
+        sync.with([Flag::StateDir(state.lasting_path().display().to_string())]),
         standby.folder.display()
     )
 }

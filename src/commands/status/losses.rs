@@ -13,8 +13,9 @@ use jiff::Timestamp;
 use super::context::StatusContext;
 use super::finding::{Finding, join_first_names_and_count_rest};
 use crate::catalog::{Absence, CollectionChoice, Entry, Obstacle, is_half_or_more_lost};
-use crate::commands::inventory::{Shrinkage, accept_command, quoted};
+use crate::commands::inventory::{Shrinkage, accept_command};
 use crate::count::{counted, grouped};
+use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::definitions_match;
 
 /// A collection that has a usable archive, together with the newest such archive.
@@ -415,23 +416,22 @@ impl<'a> StatusContext<'a> {
     /// of its restore point to the existing collection.
     pub fn suggested_restore_command_with_merge(&self, place: usize) -> String {
         let entry = self.catalog_entry_of_archive_at(place);
-        let from = &self.request.remedy_flags.from;
-        let file = quoted(&entry.file);
-        let flags = self
-            .recovery
-            .flags_for_suggested_restore_of([entry.collection.as_str()]);
-        let force = if self.live_schema_matches_archive(entry) {
-            ""
-        } else {
-            " --force-schema"
+        let restore = match entry.has_left_out_tenants() {
+            true => PrintedCommand::new(Verb::Restore).with([
+                Flag::Latest(vec![entry.collection.clone()]),
+                Flag::UseArchive(entry.file.clone()),
+            ]),
+            false => PrintedCommand::of(Verb::Restore, &entry.file),
         };
-        let point = match entry.has_left_out_tenants() {
-            true => format!("--latest {} --use-archive ", entry.collection),
-            false => String::new(),
-        };
-        format!(
-            "`elysiactl col restore {point}{file} --merge --on-conflict newer{force}{flags}{from}`"
-        )
+        let merge = restore
+            .with([Flag::Merge, Flag::on_conflict("newer")])
+            .with((!self.live_schema_matches_archive(entry)).then_some(Flag::ForceSchema))
+            .with(
+                self.recovery
+                    .flags_for_suggested_restore_of([entry.collection.as_str()]),
+            )
+            .with(self.request.remedy_flags.from.clone());
+        format!("`{merge}`")
     }
 
     /// Builds the problem for a collection that has lost objects, and chooses its remedy. `accept` has the commands for

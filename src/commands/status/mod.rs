@@ -34,6 +34,7 @@ use crate::commands::inventory::{Overview, is_recent};
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
 use crate::model::Selector;
+use crate::printed::{Flag, PrintedCommand};
 use crate::weaviate::{Client, Connection, Role};
 pub(crate) use backup_trial::BackupTrial;
 use context::StatusContext;
@@ -79,26 +80,20 @@ impl StatusRequest {
     }
 }
 
-/// The command-line flags that `status` puts into the commands it suggests as remedies, so that they reach the same
-/// server and destination. Each text is empty or starts with a space.
+/// The flags with which the commands that `status` suggests reach the same archives. `printed` adds those for the profile
+/// and the server.
 #[derive(Clone)]
 pub(crate) struct RemedyFlags {
-    /// The flags that select the user's profile and environment file, such as ` --profile prod`.
-    pub profile: String,
-    /// The flags that connect to the server, such as `--url`, as far as the profile does not supply them.
-    pub server: String,
-    /// The `--from` flag that names the backup destination. Empty if the profile supplies the destination.
-    pub from: String,
-    /// The `--cluster-label` flag. Empty if no label was given, or if the profile has the same one.
-    pub label: String,
-    /// The arguments of `col backup` for a verified backup of all selected collections: the selection, followed by the
-    /// flags in `output`. They do not include `profile`, `server` and `label`.
-    pub backup: String,
-    /// The flags of `col backup` for a verified backup of collections that the suggested command names itself, such as
-    /// `--verify` and `--output`. They do not include `profile`, `server` and `label`.
-    pub output: String,
+    /// The `--from` flag that names the backup destination. `None` if the profile supplies the destination.
+    pub from: Option<Flag>,
+    /// The `--cluster-label` flag. `None` if no label was given, or if the profile has the same one.
+    pub label: Option<Flag>,
+    /// The `col backup` command that selects the checked collections, without the other flags.
+    pub backup: PrintedCommand,
+    /// The flags of `col backup` for a verified backup to the destination, such as `--verify` and `--output`.
+    pub output: Vec<Flag>,
     /// The additional flags that `col backup` needs if the server has offloaded tenants, such as `--skip-inactive`.
-    pub offloaded: &'static str,
+    pub offloaded: Vec<Flag>,
 }
 
 /// Runs the command `status`: reads the server, the destination and the state directory, and returns all findings.
@@ -127,18 +122,10 @@ pub(crate) async fn collect_status_findings(
             own_request.max_age
         )),
     );
-    let mut all = vec![server::server_health_finding(
-        &client,
-        &server,
-        &request.remedy_flags,
-    )];
+    let mut all = vec![server::server_health_finding(&client, &server)];
     let overview = overview.and_then(|found| {
         if request.is_of_profile {
-            check_destination_is_there(
-                &session.state,
-                &request.from,
-                &request.remedy_flags.profile,
-            )?;
+            check_destination_is_there(&session.state, &request.from)?;
         }
         Ok(found)
     });

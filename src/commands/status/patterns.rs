@@ -6,6 +6,7 @@
 use super::context::StatusContext;
 use super::finding::{Finding, join_first_names_and_count_rest};
 use crate::model::{is_meant, is_pattern};
+use crate::printed::{PrintedCommand, Verb};
 
 impl StatusContext<'_> {
     /// The problem that patterns match no collection on the server. A pattern is left out if it matches a collection that
@@ -26,11 +27,8 @@ impl StatusContext<'_> {
             "no collection on the server matches: {}",
             join_first_names_and_count_rest(&unmatched)
         );
-        let words = &self.request.remedy_flags;
-        let remedy = format!(
-            "check the pattern; `elysiactl col ls{}{}` lists the collections",
-            words.profile, words.server
-        );
+        let list = PrintedCommand::new(Verb::List);
+        let remedy = format!("check the pattern; `{list}` lists the collections");
         Some(Finding::problem("backups", message, remedy).with_collections(&unmatched))
     }
 }

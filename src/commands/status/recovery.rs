@@ -13,11 +13,12 @@ use crate::archive::Archive;
 use crate::catalog::{Choice, CollectionChoice, TenantHash};
 use crate::commands::inventory::listing::in_parallel;
 use crate::commands::inventory::points::{HolderCheck, TenantSources};
-use crate::commands::inventory::{Stock, left_out, quoted, shows_names};
+use crate::commands::inventory::{Stock, left_out, shows_names};
 use crate::commands::restore::forecast::{Forecast, Forecaster};
 use crate::commands::restore::holders::holder_search;
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
+use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::Client;
 
 /// The greatest number of archives that are open at the same time while a restore is forecast.
@@ -150,31 +151,30 @@ impl<'a> RestoreAllForecast<'a> {
         Ok(())
     }
 
-    /// The flags that a suggested restore of `collections` needs besides its archives: those for the profile and the
-    /// server, and `--revectorize` if the server may have to compute vectors.
+    /// The flag that a suggested restore of `collections` needs besides its archives: `--revectorize` if the server may have
+    /// to compute vectors.
     pub fn flags_for_suggested_restore_of<'n>(
         &self,
         collections: impl IntoIterator<Item = &'n str>,
-    ) -> String {
-        let RemedyFlags {
-            profile, server, ..
-        } = &self.request.remedy_flags;
-        let has_cost = collections
-            .into_iter()
-            .any(|it| self.forecast.costs.contains_key(it));
-        let cost = if has_cost { " --revectorize" } else { "" };
-        format!("{cost}{profile}{server}")
+    ) -> Option<Flag> {
+        let mut all = collections.into_iter();
+        let has_cost = all.any(|it| self.forecast.costs.contains_key(it));
+        has_cost.then_some(Flag::Revectorize)
     }
 
     /// The `col restore --all` command, between backticks, that restores and verifies all archived collections.
     pub fn suggested_restore_all_command(&self) -> String {
-        self.format_restore_command("--all --verify --resume", &self.collections_to_restore())
+        let flags = vec![Flag::All, Flag::Verify, Flag::Resume];
+        self.format_restore_command(flags, &self.collections_to_restore())
     }
 
     /// The `col restore --all --dry-run` command, between backticks, which shows what a restore of all collections
     /// would do.
     pub fn restore_all_dry_run_command(&self) -> String {
-        self.format_restore_command("--all --dry-run", &self.collections_to_restore())
+        self.format_restore_command(
+            vec![Flag::All, Flag::DryRun],
+            &self.collections_to_restore(),
+        )
     }
 
     /// The collections that `col restore --all` would try to restore.
@@ -191,25 +191,31 @@ impl<'a> RestoreAllForecast<'a> {
                 .iter()
                 .filter_map(|it| self.choice.collection_by_name_or_alias(it)),
         );
-        let words = format!("--latest {} --verify", names.join(" "));
-        self.format_restore_command(&words, &all)
+        let latest = Flag::Latest(names.iter().map(|it| (*it).to_owned()).collect());
+        self.format_restore_command(vec![latest, Flag::Verify], &all)
     }
 
-    /// Builds a `col restore` command, between backticks, from the arguments in `words` and the flags that the
-    /// `restored` collections need. Adds a reminder to pass the key if an archive is encrypted and could not be opened.
-    fn format_restore_command(&self, words: &str, restored: &[&CollectionChoice<'_>]) -> String {
+    /// Builds a `col restore` command, between backticks, from `flags` and those that the `restored` collections need. Adds
+    /// a reminder to pass the key if an archive is encrypted and could not be opened.
+    fn format_restore_command(
+        &self,
+        flags: Vec<Flag>,
+        restored: &[&CollectionChoice<'_>],
+    ) -> String {
         let holdings = self.choice.holdings;
-        let server = self.choice.server;
         let RemedyFlags { from, label, .. } = &self.request.remedy_flags;
         let is_ambiguous = self.request.label.is_none() && holdings.servers().len() > 1;
         let label = if is_ambiguous || self.is_of_another_server {
-            &format!(" --cluster-label {}", quoted(server))
+            Some(Flag::ClusterLabel(self.choice.server.to_owned()))
         } else {
-            label
+            label.clone()
         };
-        let names = BTreeSet::from_iter(restored.iter().map(|it| it.collection));
-        let flags = self.flags_for_suggested_restore_of(names.iter().copied());
-        let mut text = format!("`elysiactl col restore {words}{flags}{from}{label}`");
+        let restore = PrintedCommand::new(Verb::Restore)
+            .with(flags)
+            .with(self.flags_for_suggested_restore_of(restored.iter().map(|it| it.collection)))
+            .with(from.clone())
+            .with(label);
+        let mut text = format!("`{restore}`");
         let mut places = restored.iter().filter_map(|it| it.archive);
         if places.any(|at| holdings.archives[at].links.is_none()) {
             text += " with the key of the archives (--decrypt-with or --passphrase-file)";

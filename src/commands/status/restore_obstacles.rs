@@ -6,30 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::RemedyFlags;
 use super::context::StatusContext;
 use super::finding::{Finding, join_first_names_and_count_rest};
 use crate::catalog::Obstacle;
 use crate::commands::inventory::quoted;
 use crate::error::Error;
+use crate::printed::{Flag, PrintedCommand, Verb};
 
 impl StatusContext<'_> {
-    /// The `col backup` command, without backticks, that makes one backup of the collections in `names`.
-    fn suggested_backup_command_for(&self, names: &[&str]) -> String {
-        let RemedyFlags {
-            profile,
-            server,
-            label,
-            output,
-            ..
-        } = &self.request.remedy_flags;
-        format!(
-            "elysiactl col backup {}{output}{}{profile}{server}{label}",
-            names.join(" "),
-            self.backup_flags_for_offloaded_tenants()
-        )
-    }
-
     /// The findings about what would stop `col restore --all`: a newest archive that cannot be read, a collection
     /// without a complete archive, or a reference to such a collection. Also notes collections that refer to each other
     /// but come from different runs.
@@ -65,19 +49,21 @@ impl StatusContext<'_> {
                 Some(Obstacle::NoArchive)
                     if !expected.contains(name) && !self.is_target_of_unfinished_job(name) =>
                 {
-                    let RemedyFlags { profile, from, .. } = &self.request.remedy_flags;
+                    let retire = PrintedCommand::of(Verb::Prune, name)
+                        .with([Flag::Retire])
+                        .with(self.request.remedy_flags.from.clone());
                     let remedy = match self
                         .server
                         .is_none_or(|it| it.has_collection_or_alias(name))
                     {
                         true => format!("`{}`", self.suggested_backup_command_for(&[name])),
                         false if chosen.archives.is_empty() => format!(
-                            "if it was deleted on purpose, run `{} --exclude {name}` once",
+                            "if it was deleted on purpose, run `{}` once",
                             self.suggested_backup_command()
+                                .with([Flag::Exclude(name.to_owned())])
                         ),
                         false => format!(
-                            "if it was deleted on purpose, delete its archives with `elysiactl \
-                             backups prune {name} --retire{profile}{from}`"
+                            "if it was deleted on purpose, delete its archives with `{retire}`"
                         ),
                     };
                     (

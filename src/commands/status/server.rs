@@ -10,8 +10,8 @@ use std::path::Path;
 
 use futures_util::{StreamExt as _, stream};
 
+use super::StatusRequest;
 use super::finding::{Finding, join_first_names_and_count_rest};
-use super::{RemedyFlags, StatusRequest};
 use crate::archive::Archive;
 use crate::catalog::{Entry, Holdings, TenantCounts, TenantHash, is_half_or_more_lost};
 use crate::commands::inventory::quoted;
@@ -22,6 +22,7 @@ use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Tenant};
+use crate::printed::{PrintedCommand, Verb};
 use crate::weaviate::{Client, TenantStatus};
 
 /// The greatest number of read-only shards that one suggested `curl` command sets to `READY`.
@@ -377,15 +378,8 @@ impl ServerState {
 
 /// The finding about the server itself: its address, version and number of collections, or else the problem that it
 /// cannot be read or has unhealthy nodes.
-pub(super) fn server_health_finding(
-    client: &Client,
-    state: &Result<ServerState>,
-    words: &RemedyFlags,
-) -> Finding {
-    let health = format!(
-        "then run `elysiactl health{}{}`",
-        words.profile, words.server
-    );
+pub(super) fn server_health_finding(client: &Client, state: &Result<ServerState>) -> Finding {
+    let health = format!("then run `{}`", PrintedCommand::new(Verb::Health));
     match state {
         Err(error) if error.kind() == Kind::Exhausted => Finding::problem(
             "server",

@@ -12,23 +12,18 @@ use crate::catalog::{CollectionChoice, TenantHash};
 use crate::commands::inventory::accept_command;
 use crate::commands::inventory::points::{AwaitedTenants, Gap, GapCause, TenantRestore};
 use crate::count::counted;
+use crate::printed::Flag;
 use crate::weaviate::TenantStatus;
 
 impl StatusContext<'_> {
     /// The `col backup` command, between backticks, that saves the collection `name` with its inactive tenants by
     /// activating them, whatever the profile says.
     fn backup_command_activating_tenants(&self, name: &str) -> String {
-        let words = &self.request.remedy_flags;
-        let output = words.output.replace(" --activate-tenants", "");
-        let offloaded = if self.has_offloaded_tenants() {
-            " --skip-inactive"
-        } else {
-            ""
-        };
-        format!(
-            "`elysiactl col backup {name} --activate-tenants{offloaded}{output}{}{}{}`",
-            words.profile, words.server, words.label
-        )
+        let backup = self
+            .suggested_backup_command_for(&[name])
+            .with([Flag::ActivateTenants])
+            .with(self.has_offloaded_tenants().then_some(Flag::SkipInactive));
+        format!("`{backup}`")
     }
 
     /// The findings about the tenants that the chosen archive of a collection has left out: how old the archives are
@@ -141,10 +136,11 @@ impl StatusContext<'_> {
         let names = Vec::from_iter(names);
         let restores = stock.restores_of(&awaited);
         let tenants = BTreeSet::from_iter(restores.iter().flat_map(|it| &it.tenants));
-        let flags = TenantRestore::ADDING.to_owned()
-            + &self
-                .recovery
-                .flags_for_suggested_restore_of(names.iter().copied());
+        let mut flags = TenantRestore::adding();
+        flags.extend(
+            self.recovery
+                .flags_for_suggested_restore_of(names.iter().copied()),
+        );
         let commands = TenantRestore::commands(&restores, &flags).into_iter();
         let mut restore = Vec::from_iter(commands.map(|it| it.1)).join(" and ");
         let mut message = format!(

@@ -8,6 +8,7 @@ use super::finding::Finding;
 use super::server::ServerState;
 use crate::commands::inventory::minute;
 use crate::error::Unloaded;
+use crate::printed::{PrintedCommand, Verb};
 use crate::weaviate::Client;
 
 /// The page of the manual to which the remedy for an unloaded collection refers.
@@ -77,13 +78,11 @@ impl StatusContext<'_> {
             && stock
                 .open(entry)
                 .is_ok_and(|it| has_all_holders || it.skipped_tenants().is_empty());
-        let words = &self.request.remedy_flags;
         is_restorable.then(|| {
             format!(
-                "as the last resort, run `elysiactl col rm {name}{}{}` and {}, which loses the \
+                "as the last resort, run `{}` and {}, which loses the \
                  writes since {}; see {RUNBOOK}",
-                words.profile,
-                words.server,
+                PrintedCommand::of(Verb::Remove, name),
                 self.recovery.suggested_restore_command_for(&[name]),
                 minute(entry.timestamp)
             )

@@ -4,35 +4,30 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::archive::Archive;
+use crate::commands::inventory::folder_of;
 use crate::commands::inventory::tenants::left_out;
-use crate::commands::inventory::{folder_of, quoted, quoted_path};
+use crate::printed::{self, Flag, PrintedCommand, Verb};
 
-/// The number of tenants after one `--tenant`. Linux limits the length of an argument.
-const IN_ONE_FLAG: usize = 1_000;
-
-/// The words after `col restore` that name the restore points of these archives, each with its collection. They lie in one
-/// folder. An archive that is named by its path alone would be restored without its holders.
-pub(in crate::commands) fn point_words(archives: &[(&str, &Path)]) -> String {
-    let Some((_, first)) = archives.first() else {
-        return String::new();
-    };
-    let folder = Some(folder_of(first)).filter(|it| !it.as_os_str().is_empty());
-    let mut words = "--latest".to_owned();
-    words.extend(archives.iter().map(|it| format!(" {}", it.0)));
-    words += &format!(" --from {}", quoted_path(folder.unwrap_or(Path::new("."))));
-    for (_, path) in archives {
-        let file = path.file_name().unwrap_or_default().to_string_lossy();
-        words += &format!(" --use-archive {}", quoted(&file));
-    }
-    words
+/// The restore of the restore points of these archives, each with its collection. They lie in one folder. An archive that is
+/// named by its path alone would be restored without its holders.
+pub(in crate::commands) fn restore_of_points(archives: &[(&str, &Path)]) -> PrintedCommand {
+    let folder = archives.first().map(|it| folder_of(it.1));
+    let folder = folder.filter(|it| !it.as_os_str().is_empty());
+    let files = archives.iter().flat_map(|it| it.1.file_name());
+    PrintedCommand::new(Verb::Restore)
+        .with([
+            Flag::Latest(archives.iter().map(|it| it.0.to_owned()).collect()),
+            Flag::From(printed::absolute(folder.unwrap_or(Path::new(".")))),
+        ])
+        .with(files.map(|it| Flag::UseArchive(it.to_string_lossy().into_owned())))
 }
 
-/// The words after `col restore` for all that this archive at `path` stands for.
-pub(in crate::commands) fn archive_words(archive: &Archive, path: &Path) -> String {
+/// The restore of all that this archive at `path` stands for.
+pub(in crate::commands) fn restore_of_archive(archive: &Archive, path: &Path) -> PrintedCommand {
     if !archive.is_ours() || left_out(archive).is_empty() && archive.holder_names().is_empty() {
-        return quoted(&path.to_string_lossy());
+        return PrintedCommand::of(Verb::Restore, path.display());
     }
-    point_words(&[(archive.header().collection.as_str(), path)])
+    restore_of_points(&[(archive.header().collection.as_str(), path)])
 }
 
 /// One collection in a command that restores some tenants.
@@ -50,13 +45,16 @@ pub(in crate::commands) struct TenantRestore {
 
 impl TenantRestore {
     /// The mode of a command that adds tenants and changes no object.
-    pub const ADDING: &'static str = " --merge --on-conflict skip --force-schema --verify";
+    pub fn adding() -> Vec<Flag> {
+        let skip = Flag::on_conflict("skip");
+        vec![Flag::Merge, skip, Flag::ForceSchema, Flag::Verify]
+    }
 
     /// The fewest commands for `all`, each with the collections that get tenants. `flags` end each command.
     ///
     /// Collections that refer to each other must get a tenant together. Others share a command only if they lack the same
     /// tenants, because a merge into a tenant that is there would bring back its deleted objects.
-    pub fn commands(all: &[TenantRestore], flags: &str) -> Vec<(Vec<String>, String)> {
+    pub fn commands(all: &[TenantRestore], flags: &[Flag]) -> Vec<(Vec<String>, String)> {
         let mut groups: Vec<Vec<&TenantRestore>> = Vec::new();
         for next in all {
             let is_joined = |group: &mut Vec<&TenantRestore>| group.iter().any(|it| it.joins(next));
@@ -87,23 +85,20 @@ impl TenantRestore {
 }
 
 /// The command between backticks.
-fn command(group: &[&TenantRestore], flags: &str) -> String {
+fn command(group: &[&TenantRestore], flags: &[Flag]) -> String {
     let archives = group
         .iter()
         .map(|it| (it.collection.as_str(), it.archive.as_path()));
-    let mut words = point_words(&Vec::from_iter(archives));
-    for it in group {
-        let renamed = it.new_name.iter();
-        words.extend(renamed.map(|name| format!(" --name {}={name}", it.collection)));
-    }
-    let tenants = group.iter().flat_map(|it| &it.tenants);
-    let tenants = Vec::from_iter(BTreeSet::from_iter(tenants.map(String::as_str)));
-    for some in tenants.chunks(IN_ONE_FLAG) {
-        // A name may begin with a hyphen.
-        let separator = if some[0].starts_with('-') { '=' } else { ' ' };
-        words += &format!(" --tenant{separator}{}", quoted(&some.join(",")));
-    }
-    format!("`elysiactl col restore {words}{flags}`")
+    let names = group.iter().filter_map(|it| {
+        let name = it.new_name.as_ref()?;
+        Some(Flag::Name(format!("{}={name}", it.collection)))
+    });
+    let tenants = BTreeSet::from_iter(group.iter().flat_map(|it| it.tenants.iter().cloned()));
+    let command = restore_of_points(&Vec::from_iter(archives))
+        .with(names)
+        .with([Flag::Tenants(Vec::from_iter(tenants))])
+        .with(flags.to_vec());
+    format!("`{command}`")
 }
 
 #[cfg(test)]
@@ -129,7 +124,7 @@ mod tests {
             lacking("D", "", "C"),
             lacking("E", "", "D"),
         ];
-        let commands = TenantRestore::commands(&all, " --merge");
+        let commands = TenantRestore::commands(&all, &[Flag::Merge]);
         assert_eq!(
             Vec::from_iter(commands.iter().map(|it| it.1.as_str())),
             [

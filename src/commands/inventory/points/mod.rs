@@ -12,7 +12,7 @@ mod search;
 pub(in crate::commands) use awaited::{
     AwaitedTenants, link_restored_tenants, note_restored_tenants,
 };
-pub(in crate::commands) use command::{TenantRestore, archive_words, point_words};
+pub(in crate::commands) use command::{TenantRestore, restore_of_archive, restore_of_points};
 pub(crate) use record::TenantSources;
 pub(in crate::commands) use record::{Gap, GapCause, HOLDERS};
 pub(in crate::commands) use search::{HolderCheck, HolderSearch};

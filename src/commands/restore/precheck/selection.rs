@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::archive::{Archive, Selection};
-use crate::commands::inventory::SAME_SERVER;
-use crate::commands::inventory::points::archive_words;
+use crate::commands::inventory::points::restore_of_archive;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{incompatible_error, warning_that_blob_hashes_stay_empty};
@@ -18,6 +17,7 @@ use crate::commands::restore::retry::check_found;
 use crate::count::{counted, grouped};
 use crate::error::{AdvisedOption, Result};
 use crate::model::{Definition, Tenant};
+use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::{TenantStatus, creatable, dropped_vectors};
 
 /// Up to this number of objects with wrong vector dimensions, a real run gives no warning in advance.
@@ -173,14 +173,21 @@ impl Precheck<'_> {
     /// The advice to clear before a replace. It names the archive, because the backup of the clear may become the latest.
     fn clear_first(&self) -> Result<String> {
         let name = self.name;
-        let path = archive_words(self.archive, &self.request.archive);
         let (tenant, between) = match self.definition.has_tenants()? {
-            true => (" --tenant <NAME>", " deactivate and activate that tenant,"),
-            false => ("", ""),
+            true => (
+                Some(Flag::Open("tenant", "NAME")),
+                " deactivate and activate that tenant,",
+            ),
+            false => (None, ""),
         };
-        Ok(format!(
-            "run `elysiactl col clear {name}{tenant} --backup-to <DEST>{SAME_SERVER}`,{between} and then `elysiactl col restore {path} --name {name}{tenant} --replace{SAME_SERVER}`"
-        ))
+        let clear = PrintedCommand::of(Verb::Clear, name)
+            .with(tenant.clone())
+            .with([Flag::Open("backup-to", "DEST")]);
+        let restore = restore_of_archive(self.archive, &self.request.archive)
+            .with([Flag::Name(name.to_string())])
+            .with(tenant)
+            .with([Flag::Replace]);
+        Ok(format!("run `{clear}`,{between} and then `{restore}`"))
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::commands::inventory::SAME_SERVER;
 use crate::commands::receiver::{version_supports_aliases, visible_aliases};
 use crate::commands::request::LeftOut;
 use crate::commands::restore::opening::OpenedArchives;
@@ -11,6 +10,7 @@ use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
 use crate::model::is_meant;
+use crate::printed::{PrintedCommand, Verb};
 
 impl OpenedArchives {
     /// Leaves out the collections that cannot be replaced. `excluded` are the patterns of `--exclude`. Changes nothing.
@@ -35,8 +35,8 @@ impl OpenedArchives {
                 referred.extend(found.referred_collections()?);
                 if !target.rules.force_schema {
                     let hint = format!(
-                        "pass --force-schema to add missing properties and keep the other settings; or, to get the archived schema, delete the collection with `elysiactl col rm {}{SAME_SERVER}` and run this command again",
-                        target.name
+                        "pass --force-schema to add missing properties and keep the other settings; or, to get the archived schema, delete the collection with `{}` and run this command again",
+                        PrintedCommand::of(Verb::Remove, &target.name)
                     );
                     checked = checked.and(
                         target

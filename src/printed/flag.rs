@@ -1,0 +1,169 @@
+//! The flags of a printed command, and how a shell gets them back unchanged.
+
+use std::fmt;
+use std::path::Path;
+
+/// The number of tenants after one `--tenant`. Linux limits the length of an argument.
+const TENANTS_IN_ONE_FLAG: usize = 1_000;
+
+/// A flag of a printed command, with its value. It is displayed with a space in front.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Flag {
+    AcceptLoss(String),
+    ActivateTenants,
+    All,
+    ClusterLabel(String),
+    DryRun,
+    Exclude(String),
+    ForceSchema,
+    From(String),
+    /// `--latest`, followed by these collections.
+    Latest(Vec<String>),
+    Merge,
+    Name(String),
+    NewKeysTo(String),
+    OnConflict(String),
+    Output(String),
+    Repair,
+    Replace,
+    ReplicationFactor(u64),
+    Restart,
+    Resume,
+    Retire,
+    Revectorize,
+    SkipData,
+    SkipInactive,
+    SkipReferences,
+    SkipVectors,
+    StateDir(String),
+    Sync,
+    TargetUrl(String),
+    TenantForAll(String),
+    /// `--tenant` with these names or patterns. Without any, nothing is displayed.
+    Tenants(Vec<String>),
+    Url(String),
+    UseArchive(String),
+    Verify,
+    WithAccess,
+    /// `--vectorizer none`.
+    WithoutVectorizers,
+    /// A flag that is repeated from the running command: its name without hyphens, and its value.
+    Repeated(String, String),
+    /// A flag whose value the user must fill in: its name without hyphens, and the name of the value.
+    Open(&'static str, &'static str),
+}
+
+impl Flag {
+    /// `--use-archive` with this path, for a command that may run in any folder.
+    pub fn use_archive(path: &Path) -> Self {
+        Flag::UseArchive(absolute(path))
+    }
+
+    /// `--on-conflict` with this policy.
+    pub fn on_conflict(policy: impl fmt::Display) -> Self {
+        Flag::OnConflict(policy.to_string())
+    }
+
+    /// The name of the flag without its hyphens.
+    pub fn name(&self) -> &str {
+        match self {
+            Flag::AcceptLoss(_) => "accept-loss",
+            Flag::ActivateTenants => "activate-tenants",
+            Flag::All => "all",
+            Flag::ClusterLabel(_) => "cluster-label",
+            Flag::DryRun => "dry-run",
+            Flag::Exclude(_) => "exclude",
+            Flag::ForceSchema => "force-schema",
+            Flag::From(_) => "from",
+            Flag::Latest(_) => "latest",
+            Flag::Merge => "merge",
+            Flag::Name(_) => "name",
+            Flag::NewKeysTo(_) => "new-keys-to",
+            Flag::OnConflict(_) => "on-conflict",
+            Flag::Output(_) => "output",
+            Flag::Repair => "repair",
+            Flag::Replace => "replace",
+            Flag::ReplicationFactor(_) => "replication-factor",
+            Flag::Restart => "restart",
+            Flag::Resume => "resume",
+            Flag::Retire => "retire",
+            Flag::Revectorize => "revectorize",
+            Flag::SkipData => "skip-data",
+            Flag::SkipInactive => "skip-inactive",
+            Flag::SkipReferences => "skip-references",
+            Flag::SkipVectors => "skip-vectors",
+            Flag::StateDir(_) => "state-dir",
+            Flag::Sync => "sync",
+            Flag::TargetUrl(_) => "target-url",
+            Flag::TenantForAll(_) => "tenant-for-all",
+            Flag::Tenants(_) => "tenant",
+            Flag::Url(_) => "url",
+            Flag::UseArchive(_) => "use-archive",
+            Flag::Verify => "verify",
+            Flag::WithAccess => "with-access",
+            Flag::WithoutVectorizers => "vectorizer",
+            Flag::Repeated(name, _) => name,
+            Flag::Open(name, _) => name,
+        }
+    }
+}
+
+impl fmt::Display for Flag {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = self.name();
+        match self {
+            Flag::AcceptLoss(value)
+            | Flag::ClusterLabel(value)
+            | Flag::Exclude(value)
+            | Flag::From(value)
+            | Flag::Name(value)
+            | Flag::NewKeysTo(value)
+            | Flag::OnConflict(value)
+            | Flag::Output(value)
+            | Flag::StateDir(value)
+            | Flag::TargetUrl(value)
+            | Flag::TenantForAll(value)
+            | Flag::Url(value)
+            | Flag::UseArchive(value)
+            | Flag::Repeated(_, value) => write_value(f, name, value),
+            Flag::Latest(names) => {
+                write!(f, " --{name}")?;
+                names.iter().try_for_each(|it| write!(f, " {}", quoted(it)))
+            }
+            Flag::Tenants(all) => all
+                .chunks(TENANTS_IN_ONE_FLAG)
+                .try_for_each(|some| write_value(f, name, &some.join(","))),
+            Flag::ReplicationFactor(factor) => write!(f, " --{name} {factor}"),
+            Flag::WithoutVectorizers => write!(f, " --{name} none"),
+            Flag::Open(_, value) => write!(f, " --{name} <{value}>"),
+            _ => write!(f, " --{name}"),
+        }
+    }
+}
+
+fn write_value(f: &mut fmt::Formatter<'_>, name: &str, value: &str) -> fmt::Result {
+    // A value that begins with a hyphen would be taken for a flag.
+    let separator = if value.starts_with('-') { '=' } else { ' ' };
+    // `OLD=NEW` needs no quotes as an argument, although it would as the first word of a command.
+    let parts = value.split_once('=').filter(|_| name == "name");
+    match parts {
+        Some((old, new)) => write!(f, " --{name}{separator}{}={}", quoted(old), quoted(new)),
+        None => write!(f, " --{name}{separator}{}", quoted(value)),
+    }
+}
+
+/// A word for a shell.
+pub(crate) fn quoted(word: &str) -> String {
+    shlex::try_quote(word).map_or_else(|_| word.to_owned(), Into::into)
+}
+
+/// A path for a command that may run in any folder. An address stays as it is.
+///
+/// Links are kept, because their targets may change: Kubernetes mounts a secret as a link into a folder of one pod.
+pub(crate) fn absolute(path: &Path) -> String {
+    let given = path.to_string_lossy();
+    match std::path::absolute(path) {
+        Ok(absolute) if !given.contains("://") => absolute.to_string_lossy().into_owned(),
+        _ => given.into_owned(),
+    }
+}
