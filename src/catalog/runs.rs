@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::entry::{Entry, is_over_an_hour_in_future, split_collection_from_archive_name};
+use super::saved_access::AccessSummary;
 use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
 use crate::storage::Storage;
@@ -52,6 +53,12 @@ pub(crate) struct RunRecord {
     /// The further files that the run has stored beside its record, such as roles and users, by their kind.
     #[serde(default)]
     attachments: BTreeMap<String, Attachment>,
+    /// The summary of the attached roles and users. `None` without them, and in the records of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<AccessSummary>,
+    /// The kinds of all files that the run had when the record was read. Later commands add some as marks.
+    #[serde(skip)]
+    file_kinds: BTreeSet<String>,
 }
 
 /// One collection that a backup run is to save, with the result of its job.
@@ -138,6 +145,8 @@ impl RunRecord {
             collections: Vec::new(),
             end: None,
             attachments: BTreeMap::new(),
+            access: None,
+            file_kinds: BTreeSet::new(),
         }
     }
 
@@ -229,6 +238,23 @@ impl RunRecord {
         self.check_attachments(storage)
     }
 
+    /// True if the run has stored further files beside its record.
+    pub fn has_attachments(&self) -> bool {
+        !self.attachments.is_empty()
+    }
+
+    /// True if the run had a mark of this kind when its record was read.
+    pub(super) fn has_mark(&self, kind: &str) -> bool {
+        self.file_kinds.contains(kind)
+    }
+
+    /// Adds a mark of this kind to the files of the run. It is deleted with them.
+    pub(super) fn write_mark(&self, storage: &dyn Storage, kind: &str) -> Result<()> {
+        let time = format!("{}\n", Timestamp::now());
+        self.write_next_numbered_run_file(storage, kind, time.as_bytes())
+            .map(drop)
+    }
+
     /// Reads all further files that the run has attached to its record, and fails if one is missing or does not match
     /// its checksum.
     pub fn check_attachments(&self, storage: &dyn Storage) -> Result<()> {
@@ -318,6 +344,7 @@ pub(crate) struct RunFiles {
 struct RunFile {
     number: u32,
     name: String,
+    kind: String,
     /// True for a `start.json` or an `end.json`, and false for an attached file.
     is_record: bool,
 }
@@ -331,6 +358,7 @@ impl RunFiles {
             let file = RunFile {
                 number: number.parse().ok()?,
                 name: name.to_owned(),
+                kind: kind.to_owned(),
                 is_record: [START, END].contains(&kind),
             };
             Some((stem.rsplit_once('_')?.1.to_owned(), file))
@@ -367,7 +395,8 @@ impl RunFiles {
                 continue;
             };
             match serde_json::from_slice::<RunRecord>(&bytes) {
-                Ok(record) if record.version == VERSION && record.id == self.id => {
+                Ok(mut record) if record.version == VERSION && record.id == self.id => {
+                    record.file_kinds = self.files.iter().map(|it| it.kind.clone()).collect();
                     return Ok(Some(record));
                 }
                 _ => ignore(&key),

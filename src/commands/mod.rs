@@ -30,6 +30,7 @@ pub(crate) mod session;
 mod status;
 
 pub(crate) use access::AccessDifferences;
+pub(crate) use access::losses::warning_of_omission;
 pub(crate) use backup::{check_destination_is_there, mark_destination};
 pub use backup::{kept_after, put_beside_archive};
 pub(crate) use check::{CheckReport, check_indexes};

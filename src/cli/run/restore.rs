@@ -107,6 +107,8 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
             opened.mark_emptied(&chosen);
         }
     }
+    run.warn_of_omitted_access(&session, args, &opened.requests)
+        .await?;
     let request = request_of(run, args, opened.requests, opened.left_out)?;
     run.carry_out(&session, &ends, request).await
 }

@@ -43,6 +43,8 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
         Box::pin(opened.share_tenant_words(&session, earlier.is_some())).await?;
         OpenedArchives { requests, left_out } = opened;
     }
+    run.warn_of_omitted_access(&session, args, &requests)
+        .await?;
     for request in &mut requests {
         request.everything = Some(everything.clone());
     }

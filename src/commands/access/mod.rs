@@ -4,6 +4,7 @@
 //! add what their target lacks before the first object, and again at every resume.
 
 mod key_file;
+pub(super) mod losses;
 pub(super) mod stored;
 mod transfer;
 mod verb;

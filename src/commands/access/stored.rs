@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::archive::Archive;
 use crate::archive::encryption::{Recipients, keyring};
-use crate::catalog::RunRecord;
+use crate::catalog::{AccessSummary, RunFiles, RunRecord};
 use crate::commands::inventory::outline_at;
 use crate::commands::inventory::runs::Runs;
 use crate::commands::request::EncryptTo;
@@ -31,6 +31,7 @@ pub(in crate::commands) fn write(
     rules: &AccessRules,
     encrypt_to: Option<&EncryptTo>,
 ) -> Result<()> {
+    run.access = Some(AccessSummary::of(rules));
     let document = Document {
         version: VERSION,
         access: rules,
@@ -58,9 +59,51 @@ pub(in crate::commands) fn write(
 /// The rules that belong to the newest of these archives: those of its run, or else of the last run before it that has
 /// any.
 pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRules> {
+    let newest = newest_of(archives)?;
+    let storage = &**newest.place().0;
+    let Some(run) = run_of_archives(session, archives)? else {
+        let path = newest.path();
+        let message = format!(
+            "no roles and users were backed up with `{}`",
+            path.display()
+        );
+        return Err(Error::new(Kind::NotFound, message)
+            .with_kept("nothing was changed")
+            .with_hint("leave --with-access out; only a backup with that flag stores them"));
+    };
+    let rules = rules_of(&run, storage)?;
+    if !archives
+        .iter()
+        .any(|it| run.has_archive_with_seal(it.hash()))
+    {
+        session.warn(&format!(
+            "roles and users are those of the earlier run {}, from {}",
+            run.id,
+            run.started.strftime("%Y-%m-%d %H:%M")
+        ));
+    }
+    Ok(rules)
+}
+
+/// The archive that decides which rules belong to these archives.
+pub(super) fn newest_of(archives: &[Archive]) -> Result<&Archive> {
     let newest = archives.iter().max_by_key(|it| it.header().started);
-    let newest = newest.ok_or_else(|| Error::new(Kind::Usage, "no archive was named"))?;
+    newest.ok_or_else(|| Error::new(Kind::Usage, "no archive was named"))
+}
+
+/// The run whose rules [`read`] takes for these archives.
+pub(super) fn run_of_archives(
+    session: &Session,
+    archives: &[Archive],
+) -> Result<Option<RunRecord>> {
+    let newest = newest_of(archives)?;
     let (header, (storage, _)) = (newest.header(), newest.place());
+    if !RunFiles::list_all(&**storage)?
+        .iter()
+        .any(RunFiles::may_have_attachments)
+    {
+        return Ok(None);
+    }
     let Runs(mut runs) = Runs::read(session, &**storage, Some(&header.options.cluster))?;
     let is_own = |run: &RunRecord| {
         archives
@@ -74,33 +117,25 @@ pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRule
         .take_while(|run| run.started <= header.started)
         .count();
     runs.truncate(before.max(last_own.map_or(0, |at| at + 1)));
-    for run in runs.iter().rev() {
-        let locked =
-            || keyring::locked().within(format_args!("the roles and users of run {}", run.id));
-        let bytes = match run.read_attachment(&**storage, ENCRYPTED)? {
-            Some(stored) => Some(keyring::open(&stored).ok_or_else(locked)?),
-            None => run.read_attachment(&**storage, FILE)?,
-        };
-        let Some(bytes) = bytes else {
-            continue;
-        };
-        if !is_own(run) {
-            session.warn(&format!(
-                "roles and users are those of the earlier run {}, from {}",
-                run.id,
-                run.started.strftime("%Y-%m-%d %H:%M")
-            ));
-        }
-        return parse(&bytes, &run.id);
-    }
-    let path = newest.path();
-    let message = format!(
-        "no roles and users were backed up with `{}`",
-        path.display()
-    );
-    Err(Error::new(Kind::NotFound, message)
-        .with_kept("nothing was changed")
-        .with_hint("leave --with-access out; only a backup with that flag stores them"))
+    Ok(runs.into_iter().rfind(RunRecord::has_attachments))
+}
+
+/// The summary of a run's rules. `None` if the run is of an earlier release, and its rules are damaged or need a missing key.
+pub(in crate::commands) fn summary(
+    run: &RunRecord,
+    storage: &dyn Storage,
+) -> Option<AccessSummary> {
+    let of_file = || Some(AccessSummary::of(&rules_of(run, storage).ok()?));
+    run.access.clone().or_else(of_file)
+}
+
+fn rules_of(run: &RunRecord, storage: &dyn Storage) -> Result<AccessRules> {
+    let locked = || keyring::locked().within(format_args!("the roles and users of run {}", run.id));
+    let bytes = match run.read_attachment(storage, ENCRYPTED)? {
+        Some(stored) => Some(keyring::open(&stored).ok_or_else(locked)?),
+        None => run.read_attachment(storage, FILE)?,
+    };
+    parse(&bytes.unwrap_or_default(), &run.id)
 }
 
 fn parse(bytes: &[u8], run: &str) -> Result<AccessRules> {

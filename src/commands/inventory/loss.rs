@@ -17,6 +17,7 @@ use crate::commands::inventory::stock::Stock;
 use crate::commands::session::Session;
 use crate::count::{counted, grouped};
 use crate::error::Result;
+use crate::event::Event;
 use crate::printed::Flag;
 use crate::storage::{self, Storage};
 
@@ -120,6 +121,21 @@ pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
     }
 }
 
+/// Accepts that the roles and users of the run `id` are gone. False if no run with roles and users has this id.
+fn accept_vanished_access(session: &Session, stock: &Stock, id: &str) -> Result<bool> {
+    let mut runs = stock.holdings.runs.iter();
+    let Some(run) = runs.find(|it| it.id == id && it.has_attachments()) else {
+        return Ok(false);
+    };
+    if !session.is_dry_run {
+        run.mark_access_settled(&*stock.storage)?;
+    }
+    let verb = if session.is_dry_run { "could" } else { "may" };
+    let note = format!("later prunes {verb} delete the roles and users of run {id}");
+    session.reporter.event(&Event::Note(&note));
+    Ok(true)
+}
+
 /// `backups prune --accept-loss`: leaves these archives to the policy of later prunes. Returns their names.
 pub(crate) fn accept_losses(
     session: &Session,
@@ -127,8 +143,17 @@ pub(crate) fn accept_losses(
     wanted: &[String],
 ) -> Result<Vec<String>> {
     let mut stock = Stock::read(session, from)?;
+    let mut archives = Vec::new();
+    for id in wanted {
+        if !accept_vanished_access(session, &stock, id)? {
+            archives.push(id);
+        }
+    }
     let find = |wanted: &String| Ok(stock.find(session, wanted)?.entry.file.clone());
-    let files = wanted.iter().map(find).collect::<Result<Vec<String>>>()?;
+    let files = archives
+        .into_iter()
+        .map(find)
+        .collect::<Result<Vec<String>>>()?;
     if session.is_dry_run {
         return Ok(files);
     }

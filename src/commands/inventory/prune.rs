@@ -122,7 +122,7 @@ pub(crate) fn plan_removal(
             .with_hint(hint));
     }
     let file = stock.find(session, wanted)?.entry.file.clone();
-    let needed = stock.needed(session)?;
+    let needed = needed_archives(session, &stock)?;
     let Stock {
         storage,
         mut listing,
@@ -184,7 +184,7 @@ fn plan(
     now: Timestamp,
 ) -> Result<PrunePlan> {
     let stock = Stock::read(session, &request.from)?;
-    let needed = stock.needed(session)?;
+    let needed = needed_archives(session, &stock)?;
     if let Some(others) = request
         .scope
         .cluster
@@ -222,6 +222,14 @@ fn plan(
         verdicts,
         leftovers,
     })
+}
+
+/// The archives that a restore of collections, or of roles and users, needs; each with the reason.
+fn needed_archives(session: &Session, stock: &Stock) -> Result<BTreeMap<String, String>> {
+    let mut needed =
+        BTreeMap::from_iter(catalog::archives_of_vanished_access(&stock.holdings.runs));
+    needed.extend(stock.needed(session)?);
+    Ok(needed)
 }
 
 /// Warns of tags to keep that no judged archive has. Fails if the policy has nothing else, because a misspelled tag would

@@ -6,7 +6,7 @@ use std::path::Path;
 use jiff::Timestamp;
 
 use crate::catalog::{RunEnd, RunMember, RunRecord};
-use crate::commands::access::stored;
+use crate::commands::access::{losses, stored};
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::request::{BackupOptions, Request, Work};
 use crate::commands::run::outcomes::{Outcomes, is_resumable};
@@ -144,6 +144,7 @@ impl<'a> Recorder<'a> {
             }
         }
         if let Some(rules) = rules {
+            losses::watch_earlier_runs(session, &*storage, &self.record, rules)?;
             let encrypt_to = self.options.encrypt_to.as_ref();
             stored::write(&mut self.record, &*storage, rules, encrypt_to)?;
         }

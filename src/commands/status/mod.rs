@@ -7,6 +7,7 @@
 //!
 //! `catalog` decides which archives a restore would take, and `cli` prints the findings and sets the exit code.
 
+mod access;
 mod archives;
 mod backup_trial;
 mod context;
@@ -229,6 +230,7 @@ pub(crate) async fn collect_status_findings(
                 .flat_map(|it| it.unloaded_collection_problems(&client, Some(&context))),
         );
         all.extend(context.destination_findings());
+        all.extend(context.vanished_access_findings(session, &client).await);
         all.extend(context.unmatched_patterns_problem(&all));
     } else if let Ok(server) = &server {
         all.extend(server.unloaded_collection_problems(&client, None));

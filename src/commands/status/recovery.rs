@@ -6,11 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::access::run_with_access;
 use super::finding::{Finding, join_first_names_and_count_rest};
 use super::server::ServerState;
 use super::{RemedyFlags, StatusRequest};
 use crate::archive::Archive;
 use crate::catalog::{Choice, CollectionChoice, TenantHash};
+use crate::commands::access::losses::restoring_flags;
 use crate::commands::inventory::listing::in_parallel;
 use crate::commands::inventory::points::{HolderCheck, TenantSources};
 use crate::commands::inventory::{Stock, left_out, shows_names};
@@ -81,6 +83,8 @@ pub(super) struct RestoreAllForecast<'a> {
     pub points: BTreeMap<String, CheckedRestorePoint>,
     /// True if the archives were made from another server than the one that `status` checks.
     is_of_another_server: bool,
+    /// The flags with which the recovery also brings the roles and users of the backup; none if it has none.
+    access_flags: Vec<Flag>,
 }
 
 impl<'a> RestoreAllForecast<'a> {
@@ -93,6 +97,7 @@ impl<'a> RestoreAllForecast<'a> {
             forecast: Forecast::default(),
             points: BTreeMap::new(),
             is_of_another_server: false,
+            access_flags: Vec::new(),
         }
     }
 
@@ -116,6 +121,9 @@ impl<'a> RestoreAllForecast<'a> {
     ) -> Result<()> {
         let choice = self.choice;
         let holdings = self.choice.holdings;
+        if let Some(run) = run_with_access(choice) {
+            self.access_flags = restoring_flags(run, &*stock.storage);
+        }
         let places = Vec::from_iter(choice.collections.values().filter_map(|it| it.archive));
         let mut forecaster = Forecaster::new(session, client, &server.version);
         for some in places.chunks(OPEN_AT_ONCE) {
@@ -162,9 +170,11 @@ impl<'a> RestoreAllForecast<'a> {
         has_cost.then_some(Flag::Revectorize)
     }
 
-    /// The `col restore --all` command, between backticks, that restores and verifies all archived collections.
+    /// The `col restore --all` command, between backticks, that restores and verifies all archived collections, with the
+    /// roles and users of the backup.
     pub fn suggested_restore_all_command(&self) -> String {
-        let flags = vec![Flag::All, Flag::Verify, Flag::Resume];
+        let mut flags = vec![Flag::All, Flag::Verify, Flag::Resume];
+        flags.extend(self.access_flags.clone());
         self.format_restore_command(flags, &self.collections_to_restore())
     }
 

@@ -1,11 +1,13 @@
 //! Ordinary slips of a new user: a command deletes only what was meant, and a printed command finishes the job.
 
 mod patterns;
+mod recovery;
 mod retention;
 
 use std::path::Path;
 
 use elysiactl::sandbox::Settings;
+use serde_json::Value;
 use support::program::{Ended, World};
 
 /// An empty server, and a folder with the files of `tests/data/shop`.
@@ -36,6 +38,26 @@ fn use_profile(world: &World, rule: &str) {
         .replace("\"n\"", "\"~/n\"");
     std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
     std::fs::write(world.at("config/elysiactl/config.toml"), text).unwrap();
+}
+
+/// The first command in a text, between backticks, that begins with these words after the name of the program.
+#[track_caller]
+fn printed(text: &str, start: &str) -> String {
+    let mut commands = text
+        .split('`')
+        .filter_map(|it| it.strip_prefix("elysiactl "));
+    let found = commands.find(|it| it.starts_with(start));
+    found
+        .unwrap_or_else(|| panic!("{start}: {text}"))
+        .to_owned()
+}
+
+/// Sends a request that must succeed.
+#[track_caller]
+fn send(world: &World, method: &str, path: &str, body: &Value) {
+    let path = format!("/v1/{path}");
+    let reply = support::send(world.sandbox.addr(), method, &path, &body.to_string());
+    assert!(reply.starts_with("HTTP/1.1 20"), "{reply}");
 }
 
 /// Requires the exit code, and the words on one of the two streams.
