@@ -1,4 +1,4 @@
-# Runs an ordinary week on the official image of each supported minor version, and two upgrades.
+# Runs an ordinary week on the official image of each supported minor version, and four upgrades.
 name: Versions
 
 on:
@@ -52,6 +52,8 @@ jobs:
           - 1.39.0
           - 1.27.27 1.39.0
           - 1.33.18 1.39.0
+          - 1.34.20 1.39.0
+          - 1.36.23 1.39.0
     steps:
       - uses: actions/checkout@v5
         with:

@@ -20,8 +20,8 @@ use crate::model::{CollectionName, DataType, Definition, PropertyType, Tenant, i
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::hurried;
 use crate::weaviate::{
-    Client, Collection, Connection, Role, TenantStatus, creatable_as_it_is, definition_holds,
-    with_name,
+    Client, Collection, Connection, Role, SettingDifference, TenantStatus, creatable_as_it_is,
+    definition_holds, with_name,
 };
 
 /// A collection in the list.
@@ -420,7 +420,10 @@ pub(crate) async fn create_defined(
     if let Some(update) = &creatable.then_update {
         session.server_handle(&client).update(&name, update).await?;
     }
-    let differences = definition_holds(&wanted, &made)?;
+    let mut differences = definition_holds(&wanted, &made)?;
+    if let Some(dropped) = SettingDifference::take_dropped_tuning(&mut differences) {
+        session.warn(&format!("collection `{name}`: {dropped}"));
+    }
     if !differences.is_empty() {
         let listed: Vec<String> = differences.iter().map(ToString::to_string).collect();
         return Err(Error::new(

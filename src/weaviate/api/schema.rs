@@ -229,13 +229,50 @@ impl SettingDifference {
         (self.one.is_null() && !path.contains('/')).then_some(path)
     }
 
+    /// True if the second definition lacks a setting that only tunes the speed of replication or of an index. Newer servers
+    /// drop such settings.
+    pub(crate) fn is_dropped_tuning(&self) -> bool {
+        self.two.is_null() && settings::only_tunes_speed(&self.path, &self.one)
+    }
+
+    /// Takes the settings out of `differences` that the server has dropped without harm, and returns the warning about them.
+    pub(crate) fn take_dropped_tuning(differences: &mut Vec<SettingDifference>) -> Option<String> {
+        let dropped = differences.extract_if(.., |it| it.is_dropped_tuning());
+        let dropped = Vec::from_iter(dropped.map(|it| format!("{} was {}", it.path, it.one)));
+        (!dropped.is_empty()).then(|| {
+            format!(
+                "the server has dropped settings that only tune its speed: {}",
+                dropped.join("; ")
+            )
+        })
+    }
+
+    /// The names on the path of the setting. Those of properties and vectors are left out, because users choose them.
+    fn setting_names(&self) -> Vec<&str> {
+        let (mut path, mut names) = (self.path.split('/').skip(1), Vec::new());
+        while let Some(name) = path.next() {
+            let is_list = match name {
+                "properties" | "vectorConfig" => names.is_empty(),
+                "nestedProperties" => names == ["properties"],
+                _ => false,
+            };
+            if is_list {
+                path.next();
+            }
+            if !is_list || names.is_empty() {
+                names.push(name);
+            }
+        }
+        names
+    }
+
     /// True if a collection with the second value takes the same objects and gives them the same meaning: it differs in
     /// replication, sharding, the tuning of an index, a description, or a module that only serves queries.
     pub(crate) fn is_operational(&self) -> bool {
-        let names = Vec::from_iter(self.path.split('/').skip(1));
+        let names = self.setting_names();
         let is_candidate = match names[..] {
             ["vectorIndexConfig", ref within @ ..]
-            | ["vectorConfig", _, "vectorIndexConfig", ref within @ ..] => !matches!(
+            | ["vectorConfig", "vectorIndexConfig", ref within @ ..] => !matches!(
                 within,
                 [] | ["multivector"] | ["multivector", "aggregation"]
             ),
@@ -247,7 +284,7 @@ impl SettingDifference {
             ["moduleConfig", module, ..] => {
                 module.starts_with("generative-") || module.starts_with("reranker-")
             }
-            ["properties", _, setting] => setting == "description" || setting.starts_with("index"),
+            ["properties", setting] => setting == "description" || setting.starts_with("index"),
             _ => false,
         };
         is_candidate && !self.changes_results_for_good()
@@ -274,7 +311,8 @@ impl SettingDifference {
         let is_serious =
             |name| MEANINGS.contains(&name) || INDEXES.contains(&name) && self.one == true;
         self.added_property().is_none()
-            && (self.path.ends_with("/multivector/enabled") || self.path.split('/').any(is_serious))
+            && (self.path.ends_with("/multivector/enabled")
+                || self.setting_names().into_iter().any(is_serious))
     }
 }
 
@@ -388,8 +426,9 @@ fn compare(
             }
         }
         _ if is_same_setting(one, two) || (is_void(one) && is_void(two)) => {}
-        (Value::Bool(false), Value::Null) | (Value::Null, Value::Bool(false))
-            if settings::is_false_if_absent(path) => {}
+        (zero, Value::Null) | (Value::Null, zero)
+            if (*zero == false || zero.as_f64() == Some(0.0))
+                && settings::is_zero_if_absent(path) => {}
         // A class with only named vectors has no member `vectorizer`, which means the same as no module.
         _ if path == "/vectorizer" && is_no_module(one) && is_no_module(two) => {}
         _ => differences.push(SettingDifference {

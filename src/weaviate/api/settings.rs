@@ -1,4 +1,5 @@
-//! The one table of the settings that are not sent to a server, or not compared like all others.
+//! The one table of the settings that are not sent to a server, that are not compared like all others, or that a server may
+//! drop without harm.
 //!
 //! Whatever is missing here is sent as it was read, and a difference in it is reported. The comparison reads this table and
 //! not the request that creates a collection, so it notices a setting that the request has lost.
@@ -22,8 +23,8 @@ enum Treatment {
     /// It is sent. It says nothing about the identity of a collection, and is compared only between servers that lack
     /// this capability.
     ComparedBefore(Capability),
-    /// It is sent and compared. The server leaves it out of a definition if it is false.
-    FalseIfAbsent,
+    /// It is sent and compared. The server leaves it out of a definition if it is false or 0.
+    ZeroIfAbsent,
 }
 
 /// Where a setting is in a definition.
@@ -38,9 +39,9 @@ enum SettingLocation {
 }
 
 use SettingLocation::{At, Named, WithTenants};
-use Treatment::{ComparedBefore, FalseIfAbsent, Internal, NotCompared};
+use Treatment::{ComparedBefore, Internal, NotCompared, ZeroIfAbsent};
 
-const SETTINGS: [(SettingLocation, Treatment); 13] = [
+const SETTINGS: [(SettingLocation, Treatment); 15] = [
     // From 1.38 on. It counts how often the server has built the indexes of a property again, and names their files.
     (Named("bucketGeneration"), Internal),
     // From 1.39 on. It records the layout of a keyword index on disk, and the server discards it in a request.
@@ -70,12 +71,58 @@ const SETTINGS: [(SettingLocation, Treatment); 13] = [
         ComparedBefore(Capability::DerivedRepairFlag),
     ),
     // All versions.
-    (Named("indexNullState"), FalseIfAbsent),
-    (Named("indexPropertyLength"), FalseIfAbsent),
-    (Named("indexTimestamps"), FalseIfAbsent),
+    (Named("indexNullState"), ZeroIfAbsent),
+    (Named("indexPropertyLength"), ZeroIfAbsent),
+    (Named("indexTimestamps"), ZeroIfAbsent),
     // From 1.37 on.
-    (Named("asciiFold"), FalseIfAbsent),
+    (Named("asciiFold"), ZeroIfAbsent),
+    // Up to 1.37, and from 1.39 on.
+    (At("/invertedIndexConfig/bm25/b"), ZeroIfAbsent),
+    (At("/invertedIndexConfig/bm25/k1"), ZeroIfAbsent),
 ];
+
+/// The members of a vector index, at any depth, that only tune its speed and its use of memory. A server that drops one still
+/// stores the same objects and answers the same queries. Whatever is not listed here may change results.
+const INDEX_TUNING: [&str; 21] = [
+    // HNSW, and the point at which a dynamic index becomes one.
+    "cleanupIntervalSeconds",
+    "dynamicEfFactor",
+    "dynamicEfMax",
+    "dynamicEfMin",
+    "ef",
+    "efConstruction",
+    "filterStrategy",
+    "flatSearchCutoff",
+    "maxConnections",
+    "threshold",
+    "vectorCacheMaxObjects",
+    // Quantizers.
+    "bitCompression",
+    "cache",
+    "rescoreLimit",
+    "trainingLimit",
+    // HFresh. 1.35 dropped the first of these, and 1.36 the next three.
+    "centroidsIndexType",
+    "maxPostingSize",
+    "minPostingSize",
+    "rngFactor",
+    "maxPostingSizeKB",
+    "searchProbe",
+];
+
+/// True if the setting with this `value` at this JSON pointer only tunes the speed of replication or of an index, or is a
+/// feature of a vector index that is turned off.
+pub(super) fn only_tunes_speed(pointer: &str, value: &Value) -> bool {
+    match Vec::from_iter(pointer.split('/').skip(1))[..] {
+        // 1.37 dropped `maxWorkers` and `aliveNodesCheckingFrequency`.
+        ["replicationConfig", "asyncConfig", ..]
+        | ["invertedIndexConfig", "cleanupIntervalSeconds"] => true,
+        ["vectorIndexConfig", .., name] | ["vectorConfig", _, "vectorIndexConfig", .., name] => {
+            INDEX_TUNING.contains(&name) || value["enabled"] == false
+        }
+        _ => false,
+    }
+}
 
 /// Removes the settings that a request to create a collection must not have.
 pub(super) fn remove_unsent(class: &mut Value) {
@@ -84,16 +131,18 @@ pub(super) fn remove_unsent(class: &mut Value) {
 
 /// Removes the settings that the comparison of two definitions leaves out.
 pub(super) fn remove_uncompared(class: &mut Value) {
-    remove(class, |it| it != FalseIfAbsent);
+    remove(class, |it| it != ZeroIfAbsent);
 }
 
-/// True if the setting at this JSON pointer is false when a definition lacks it.
-pub(super) fn is_false_if_absent(pointer: &str) -> bool {
-    let name = pointer.rsplit('/').next();
-    let is_it = |place: SettingLocation| matches!(place, Named(it) if Some(it) == name);
+/// True if the setting at this JSON pointer is false or 0 when a definition lacks it.
+pub(super) fn is_zero_if_absent(pointer: &str) -> bool {
+    let is_it = |place: SettingLocation| match place {
+        Named(name) => pointer.rsplit('/').next() == Some(name),
+        At(at) | WithTenants(at) => at == pointer,
+    };
     SETTINGS
         .iter()
-        .any(|it| it.1 == FalseIfAbsent && is_it(it.0))
+        .any(|it| it.1 == ZeroIfAbsent && is_it(it.0))
 }
 
 /// True if servers of all these releases store the setting at this JSON pointer as it was sent.

@@ -3,6 +3,7 @@
 mod patterns;
 mod recovery;
 mod retention;
+mod upgrades;
 
 use std::path::Path;
 

@@ -4,6 +4,7 @@ import re
 
 from cluster import call
 
+from . import optional_settings
 from .application import COLLECTIONS, Application, assert_equal
 from .commands import Machine
 from .one_version import BACKUP, RUNBOOK
@@ -11,6 +12,8 @@ from .servers import servers
 
 # Newer versions keep a property with this ending, but do not create one.
 WEATHER = {"class": "Weather", "properties": [{"name": "max_temp", "dataType": ["number"]}]}
+# The settings that a newer server chooses itself, whatever it is asked for.
+DERIVED = ("/asyncEnabled", "/usingBlockMaxWAND", "/skipDefaultQuantization")
 
 
 def copy(options, folder):
@@ -55,6 +58,41 @@ def upgrade(options, folder):
         assert_equal(expected, application.state(), is_newer=True)
 
 
+def settings(options, folder):
+    """With two servers: collections with every optional setting are restored and copied to the newer one."""
+    with (
+        servers(options.server, folder / "older", options.first_port) as older,
+        servers(options.newer, folder / "newer", options.first_port + 50) as newer,
+    ):
+        source, target = Application(older), Application(newer)
+        schemas = optional_settings.schemas(source.version)
+        names = [schema["class"] for schema in schemas]
+        for schema in schemas:
+            source.must("POST", "schema", schema)
+        source.must("POST", "schema/Shared/tenants", [{"name": "east"}])
+        source.must("POST", "batch/objects", {"objects": list(optional_settings.objects(source.version))})
+        old_machine, new_machine = (Machine(options.program, folder / "home", cluster) for cluster in (older, newer))
+        old_machine.run("col backup --all --verify")
+        to_newer = f"--to {newer.url(1)} --target-grpc-url {newer.grpc_url(1)}"
+        for machine, words in [
+            (new_machine, "col restore --all --from backups --verify"),
+            (old_machine, f"col copy {' '.join(names)} {to_newer} --verify"),
+        ]:
+            output = machine.run(words)
+            for name in names:
+                old, new = (server.must("GET", f"schema/{name}") for server in (source, target))
+                for path in optional_settings.changed_settings(old, new):
+                    assert path.endswith(DERIVED) or f"{path} was " in output, (name, path, output)
+                query = f"objects?class={name}&include=vector" + ("&tenant=east" if name == "Shared" else "")
+                old, new = (
+                    {it["id"]: (it["properties"], it.get("vector"), it.get("vectors")) for it in server.must("GET", query)["objects"]}
+                    for server in (source, target)
+                )
+                assert old == new and len(old) == 4, (old, new)
+                new_machine.run(f"col verify latest:{name} --from backups --live")
+                target.must("DELETE", f"schema/{name}")
+
+
 def restore_reserved_name(application, machine):
     """If the server no longer creates `Weather`, `status` and the dry run say so, with a patch that works. Deletes the collection."""
     machine.run(BACKUP)
@@ -74,4 +112,4 @@ def restore_reserved_name(application, machine):
     application.must("DELETE", "schema/Weather")
 
 
-STEPS = [copy, upgrade]
+STEPS = [copy, upgrade, settings]

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::end::{Scope, Seen};
 use crate::commands::compare::diff::report::{Change, Comparison, Difference};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::model::{Definition, Renames, Tenant};
 use crate::weaviate::{
     SettingDifference, creatable, definition_holds, definitions_match, with_names,
@@ -26,7 +26,7 @@ pub(super) fn compare(
             found.notes.push(note.to_owned());
             Vec::new()
         }
-        false => settings(one, two, names)?,
+        false => settings(one, two, names, &mut found.notes)?,
     };
     found.counts.settings += differences.len() as u64;
     let tenants = tenants(one, two, scope, found);
@@ -41,16 +41,24 @@ pub(super) fn compare(
 }
 
 /// Between ends of equal detail every setting must match. Otherwise a setting that only the more detailed definition
-/// has is a default: newer servers have more settings, and documents of other programs omit defaults.
-fn settings(one: &Seen, two: &Seen, names: &Renames) -> Result<Vec<Difference>> {
+/// has is a default: newer servers have more settings, and documents of other programs omit defaults. A
+/// setting that the newer server has dropped, and that only tunes its speed, is added to the `notes`.
+fn settings(
+    one: &Seen,
+    two: &Seen,
+    names: &Renames,
+    notes: &mut Vec<String>,
+) -> Result<Vec<Difference>> {
     let renamed = with_names(&one.definition, names)?;
     let (ours, theirs) = (&renamed, &two.definition);
+    let mut in_newer = |older: &Definition, newer: &Definition| {
+        let mut differences = definition_holds(older, newer)?;
+        notes.extend(SettingDifference::take_dropped_tuning(&mut differences));
+        Ok::<_, Error>(differences)
+    };
     let mut differences = match (is_less_detailed(one, two), is_less_detailed(two, one)) {
-        (true, false) => definition_holds(ours, theirs)?,
-        (false, true) => definition_holds(theirs, ours)?
-            .into_iter()
-            .map(swapped)
-            .collect(),
+        (true, false) => in_newer(ours, theirs)?,
+        (false, true) => in_newer(theirs, ours)?.into_iter().map(swapped).collect(),
         _ => definitions_match(ours, theirs)?,
     };
     differences.extend(automation(ours, theirs)?);

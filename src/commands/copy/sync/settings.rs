@@ -26,9 +26,9 @@ pub(super) fn changed_setting(
         &with_properties(&before, &common)?,
         &with_properties(source, &common)?,
     )?;
-    Ok(all
-        .into_iter()
-        .find(|it| it.added_property().is_none() && !it.path.contains("/dataType")))
+    Ok(all.into_iter().find(|it| {
+        it.added_property().is_none() && !it.path.contains("/dataType") && !it.is_dropped_tuning()
+    }))
 }
 
 #[cfg(test)]

@@ -149,17 +149,21 @@ pub(in crate::commands::receiver) fn describe_schema_differences_merge_allows(
 }
 
 /// Refuses the collection `name` if its schema has `differences` from the source's schema. With `--force-schema` it
-/// only warns of them.
+/// only warns of them, and so it always does of a dropped setting that only tunes the speed of the server.
 pub(in crate::commands::receiver) fn refuse_schema_differences_unless_forced(
     session: &Session,
     rules: TargetRules,
     name: &CollectionName,
     differences: &[SettingDifference],
 ) -> Result<()> {
+    let mut differences = differences.to_vec();
+    if let Some(dropped) = SettingDifference::take_dropped_tuning(&mut differences) {
+        session.warn(&format!("collection `{name}`: {dropped}"));
+    }
     if differences.is_empty() {
         return Ok(());
     }
-    let list = describe_first_few_schema_differences(differences);
+    let list = describe_first_few_schema_differences(&differences);
     let origin = rules.words.origin;
     if rules.force_schema {
         session.warn(&format!(
