@@ -67,7 +67,7 @@ impl Base {
 }
 
 /// What is known about a finished archive without a key, besides its header. The default describes version 1.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outline {
     pub features: Features,
     /// Set for a differential.

@@ -85,6 +85,11 @@ impl HeldTenants {
         Ok(())
     }
 
+    /// The number of objects in each of these tenants that has any.
+    pub fn counts(&self) -> impl Iterator<Item = (&Tenant, u64)> {
+        self.entries.iter().map(|it| (&it.tenant, it.count))
+    }
+
     fn tenants(&self) -> impl Iterator<Item = &Tenant> {
         self.shown.tenants.iter().flatten()
     }
@@ -189,6 +194,11 @@ fn describe_parts(trailer: &mut Trailer, parts: &mut [HeldTenants]) -> Vec<Store
     if parts.iter().all(|it| it.has_only_declared) {
         notes.insert(Trailer::ONLY_DECLARED.to_owned());
     }
+    let summary = trailer
+        .notes
+        .iter()
+        .find(|it| it.starts_with(Trailer::POINT_SUMMARY));
+    notes.extend(summary.cloned());
     trailer.notes = Vec::from_iter(notes);
     trailer.notes.extend(Training::of(training).notes());
     places

@@ -207,9 +207,29 @@ impl Trailer {
     pub(crate) const EDITED: &str = "edited and resealed";
     /// Begins the note with a hash of each tenant that the backup has not read. This text is part of the format.
     pub(crate) const LEFT_OUT: &str = "left-out tenants: ";
+    /// Begins the note with the summary of the archive's restore point. This text is part of the format.
+    pub(crate) const POINT_SUMMARY: &str = "restore point: ";
+    /// Begins the note with the record of the archive's restore point. This text is part of the format.
+    pub(crate) const POINT_RECORD: &str = "restore point by tenant: ";
 
     /// The note of an archive whose objects have only members that its definition declares. This text is part of the format.
     pub(crate) const ONLY_DECLARED: &str = "all members are declared";
+
+    /// True for a note that identifies tenants by their hashes, or names their holders. Even an encrypted archive shows
+    /// such a note, because backups and retention have no key.
+    pub(crate) fn is_about_holders(note: &str) -> bool {
+        let starts = [
+            Trailer::LEFT_OUT,
+            Trailer::POINT_SUMMARY,
+            Trailer::POINT_RECORD,
+        ];
+        starts.iter().any(|start| note.starts_with(start))
+    }
+
+    /// The rest of the note that begins with `start`.
+    pub(crate) fn note_after(&self, start: &str) -> Option<&str> {
+        self.notes.iter().find_map(|it| it.strip_prefix(start))
+    }
 
     /// True if the archive has got new checksums after an edit.
     pub(crate) fn is_edited(&self) -> bool {

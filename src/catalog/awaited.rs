@@ -1,8 +1,7 @@
-//! Records, in the hidden file `.ARCHIVE.awaited`, what restores have done about the tenants that an archive lacks.
+//! Records, in the hidden file `.ARCHIVE.awaited`, which tenants a restore of an archive has left missing.
 //!
-//! If a restore leaves tenants missing, the next backup does not list them, as if they had been deleted on purpose. If
-//! a restore brings deleted tenants back, the next backup may leave them out, as if they were new. Only this file tells
-//! `status` and retention that the older archives of these tenants are still needed.
+//! The next backup does not list such tenants, as if they had been deleted on purpose, or it reads what an application
+//! has created in their place. Only this file tells `status` and retention that their holders are still needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +15,8 @@ use crate::storage::small_file::{read_bytes, to_bytes};
 /// The largest size, in bytes, of an `.awaited` file that is read. It is enough for three million tenants.
 const MAX_FILE_BYTES: u64 = 64 << 20;
 
-/// The content of the file `.ARCHIVE.awaited`: the tenants that the archive lacks, and that a restore has either left
-/// missing on a server or brought back from older archives.
+/// The content of the file `.ARCHIVE.awaited`: the tenants of the archive's restore point that a restore has left
+/// missing on a server.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct AwaitedTenantsMark {
@@ -25,7 +24,7 @@ pub(crate) struct AwaitedTenantsMark {
     /// server.
     pub awaited: BTreeMap<String, BTreeSet<TenantHash>>,
     /// The tenants that the archive does not list, and that a restore brought back from older archives after it was
-    /// made.
+    /// made. Only release 0.1.5 wrote this list; a restore now sets a `RestoreMark`.
     pub restored: BTreeSet<TenantHash>,
 }
 

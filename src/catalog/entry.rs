@@ -124,8 +124,12 @@ impl Entry {
 
     /// True if this archive and `other` were made with the same selection, and have left out the same tenants.
     pub(crate) fn has_same_selection(&self, other: &Entry) -> bool {
+        self.selection_and_left_out() == other.selection_and_left_out()
+    }
+
+    /// The selection text with its remark about left-out tenants, spelled alike for the archives of all releases.
+    pub(crate) fn selection_and_left_out(&self) -> &str {
         self.selection.trim_end_matches(NOT_ACTIVE_SUFFIX)
-            == other.selection.trim_end_matches(NOT_ACTIVE_SUFFIX)
     }
 
     /// True if the archive still has the name that its backup gave it, which contains the start time of the backup.

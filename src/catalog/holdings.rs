@@ -11,9 +11,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use super::entry::Entry;
 use super::losses::{ArchiveInHistory, Losses};
+use super::point::{ArchiveRef, PointSize, PointSummary};
 use super::runs::RunRecord;
 use super::tenants::{TenantHash, TenantsOfArchive};
 use super::timeline::{DatedArchive, Timeline};
@@ -35,7 +37,7 @@ pub(crate) enum Condition {
 }
 
 /// The aliases of an archived collection, and the other collections that it refers to.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct AliasesAndReferences {
     /// The aliases that pointed to the collection at the time of the backup.
     pub aliases: Vec<String>,
@@ -57,7 +59,12 @@ pub(crate) struct CatalogArchive {
     pub is_accepted: bool,
     /// True if the last verification of the archive was successful.
     pub is_verified: bool,
+    /// The tenants of an archive that has no summary. Those of other archives are unknown here, and are read only when a
+    /// rule needs them.
     pub tenants: Arc<TenantsOfArchive>,
+    /// The summary of the archive's restore point. Archives of earlier releases have none, and neither have those of a
+    /// collection without tenants.
+    pub summary: Option<Arc<PointSummary>>,
     /// The tenants that this archive does not list, and that a restore brought back from older archives after it was
     /// made.
     pub restored: BTreeSet<TenantHash>,
@@ -77,6 +84,7 @@ impl CatalogArchive {
             is_accepted: false,
             is_verified: false,
             tenants: Arc::default(),
+            summary: None,
             restored: BTreeSet::new(),
             links: None,
         }
@@ -135,8 +143,8 @@ pub(crate) struct Holdings {
     /// The unaccepted losses that show if each archive counts only the tenants that it has read itself, without those
     /// in its holders. There are none if no archive has left out a tenant.
     pub losses_in_read_tenants: Losses,
-    /// For each archive, the number of objects in its restore point. It is `None` if a holder hides its counts.
-    point_objects: Vec<Option<u64>>,
+    /// The size of each archive's restore point.
+    sizes: Vec<PointSize>,
     now: Timestamp,
 }
 
@@ -155,24 +163,21 @@ impl Holdings {
         let mut places = Vec::from_iter(0..archives.len());
         places.retain(|at| archives[*at].could_be_opened() && !timeline.is_dated_in_future(*at));
         places.sort_by_key(|at| timeline.chronological_sort_key_of_archive(*at));
-        let point_objects = histories::count_objects_in_restore_points(&archives, &timeline);
-        let step = |&place: &usize| ArchiveInHistory {
+        let sizes = histories::measure_restore_points(&archives, &timeline);
+        let steps = places.iter().map(|&place| ArchiveInHistory {
             place,
-            entry: &archives[place].entry,
-            traits: &archives[place].traits,
-            tenants: &archives[place].tenants,
-            point_objects: point_objects[place],
-            is_good: archives[place].condition == Condition::Good,
-            is_accepted: archives[place].is_accepted,
-        };
-        let losses = Losses::find_in_archives(places.iter().map(step));
+            archive: &archives[place],
+            size: sizes[place],
+        });
+        let losses = Losses::find_in_archives(steps.clone(), ArchiveInHistory::is_point_halved);
         let mut losses_in_read_tenants = Losses::default();
         if archives.iter().any(|it| it.entry.has_left_out_tenants()) {
+            let own = steps.map(|step| ArchiveInHistory {
+                size: PointSize::exactly(step.archive.entry.object_count),
+                ..step
+            });
             losses_in_read_tenants =
-                Losses::find_in_archives(places.iter().map(|place| ArchiveInHistory {
-                    point_objects: None,
-                    ..step(place)
-                }));
+                Losses::find_in_archives(own, ArchiveInHistory::is_read_halved);
         }
         Holdings {
             archives,
@@ -180,7 +185,7 @@ impl Holdings {
             timeline,
             losses,
             losses_in_read_tenants,
-            point_objects,
+            sizes,
             now,
         }
     }
@@ -204,22 +209,29 @@ impl Holdings {
         &self.archives[place].entry
     }
 
-    /// The number of objects in the restore point of the archive with the index `place`. If its holders hide their
-    /// counts, only the archive's own objects are counted.
-    pub fn object_count_of_restore_point(&self, place: usize) -> u64 {
-        self.point_objects[place].unwrap_or(self.entry_of_archive(place).object_count)
+    /// The index of the archive that `named` refers to, if it is at the destination. Of several copies, a good one with
+    /// its given name is preferred.
+    pub fn find_named(&self, named: &ArchiveRef) -> Option<usize> {
+        let copies = (0..self.archives.len()).filter(|at| named.names(self.entry_of_archive(*at)));
+        copies.max_by_key(|at| {
+            let copy = &self.archives[*at];
+            (
+                copy.condition == Condition::Good,
+                copy.entry.has_given_name(),
+            )
+        })
     }
 
-    /// True if the number of objects in the whole restore point of an archive is known. If not,
-    /// `object_count_of_restore_point` lacks the objects in the archive's holders.
-    pub fn is_restore_point_count_known(&self, place: usize) -> bool {
-        self.point_objects[place].is_some()
+    /// The size of the restore point of the archive with the index `place`.
+    pub fn point_size(&self, place: usize) -> PointSize {
+        self.sizes[place]
     }
 
-    /// A copy of the entry of an archive, whose object count is that of the archive's whole restore point.
+    /// A copy of the entry of an archive, whose object count is that of the archive's whole restore point, as far as
+    /// that is known.
     pub fn entry_with_restore_point_object_count(&self, place: usize) -> Entry {
         Entry {
-            object_count: self.object_count_of_restore_point(place),
+            object_count: self.point_size(place).at_least,
             ..self.entry_of_archive(place).clone()
         }
     }

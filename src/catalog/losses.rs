@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::entry::Entry;
+use super::holdings::{CatalogArchive, Condition};
+use super::point::PointSize;
 use super::sources::ArchivesBySource;
-use super::tenants::TenantsOfArchive;
 
 /// True if a drop from `before` objects to `after` objects is a loss: half of the objects are gone, or more.
 pub(crate) fn is_half_or_more_lost(before: u64, after: u64) -> bool {
@@ -20,32 +20,46 @@ pub(crate) fn is_half_or_more_lost(before: u64, after: u64) -> bool {
 pub(super) struct ArchiveInHistory<'a> {
     /// The index of the archive in `Holdings::archives`.
     pub place: usize,
-    pub entry: &'a Entry,
-    /// The shard names or hashes that tell apart different collections of the same name.
-    pub traits: &'a [String],
-    pub tenants: &'a TenantsOfArchive,
-    /// The number of objects in the archive's restore point, if that is known.
-    pub point_objects: Option<u64>,
-    pub is_good: bool,
-    pub is_accepted: bool,
+    pub archive: &'a CatalogArchive,
+    /// The size by which the archive is compared with others.
+    pub size: PointSize,
 }
 
+/// Says whether a loss lies between an archive and a later one.
+type LossRule<'a> = fn(&ArchiveInHistory<'a>, &ArchiveInHistory<'a>) -> bool;
+
 impl ArchiveInHistory<'_> {
-    /// True if at least half of this archive's objects are gone in the `later` archive. The two restore points are
-    /// compared. If their counts are unknown, a tenant that `later` has left out is taken to have kept its objects.
-    fn is_half_lost_in_later_archive(&self, later: &ArchiveInHistory<'_>) -> bool {
-        if let Some((before, after)) = self.point_objects.zip(later.point_objects) {
-            return is_half_or_more_lost(before, after);
+    /// True if the restore point of the `later` archive has lost half of this archive's restore point, or more.
+    pub fn is_point_halved(&self, later: &Self) -> bool {
+        self.size.halving(&later.size).is_some()
+    }
+
+    /// True if half of the objects that this archive has read itself are gone in the restore point of the `later` one.
+    pub fn is_read_halved(&self, later: &Self) -> bool {
+        let (entry, later) = (&self.archive.entry, later.archive);
+        let is_gone = |left_out: u64| {
+            let left = later.entry.object_count.saturating_add(left_out);
+            is_half_or_more_lost(entry.object_count, left)
+        };
+        let mut noticed = later.summary.iter().flat_map(|it| &it.backup.halved);
+        noticed.any(|it| *it == entry.id)
+            || is_gone(0)
+                && (!later.entry.has_left_out_tenants()
+                    || entry.has_same_selection(&later.entry)
+                    || later.left_out_objects_of(self.archive).is_some_and(is_gone))
+    }
+}
+
+impl CatalogArchive {
+    /// At most how many of the objects that the `earlier` archive has read are in tenants that this archive has left
+    /// out. Returns `None` if the archives hide that.
+    pub(super) fn left_out_objects_of(&self, earlier: &CatalogArchive) -> Option<u64> {
+        match &self.summary {
+            Some(summary) => summary.objects_held_since(&earlier.entry),
+            None => earlier
+                .tenants
+                .objects_in_tenants_left_out_later(&self.tenants),
         }
-        let (before, after) = (self.entry.object_count, later.entry.object_count);
-        let is_gone = |left_out: u64| is_half_or_more_lost(before, after.saturating_add(left_out));
-        is_gone(0)
-            && (!later.entry.has_left_out_tenants()
-                || self.entry.has_same_selection(later.entry)
-                || self
-                    .tenants
-                    .objects_in_tenants_left_out_later(later.tenants)
-                    .is_some_and(is_gone))
     }
 }
 
@@ -64,8 +78,8 @@ pub(crate) struct OpenLoss {
 struct LossHistory {
     /// The index of each archive in `Holdings::archives`.
     places: Vec<usize>,
-    /// The number of objects in the restore point of each archive, or in the archive alone if that is unknown.
-    counts: Vec<u64>,
+    /// The size of each archive.
+    sizes: Vec<PointSize>,
     /// The losses that nobody has accepted, oldest first.
     open: Vec<Loss>,
 }
@@ -73,18 +87,20 @@ struct LossHistory {
 impl LossHistory {
     /// Finds the unaccepted losses among these archives of one collection, which must be oldest first. Archives that
     /// are not in good condition are ignored.
-    fn from_archives(steps: &[ArchiveInHistory<'_>]) -> Self {
-        let good = Vec::from_iter(steps.iter().filter(|it| it.is_good));
-        let count = |it: &&ArchiveInHistory<'_>| it.point_objects.unwrap_or(it.entry.object_count);
-        let counts = Vec::from_iter(good.iter().map(count));
+    fn from_archives<'a>(steps: &[ArchiveInHistory<'a>], is_loss: LossRule<'a>) -> Self {
+        let good = Vec::from_iter(
+            steps
+                .iter()
+                .filter(|it| it.archive.condition == Condition::Good),
+        );
         // An accepted archive can still be the one that shows an earlier loss.
         let mut open = find_losses(good.len(), |before, after| {
-            good[before].is_half_lost_in_later_archive(good[after])
+            is_loss(good[before], good[after])
         });
-        open.retain(|it| !good[it.before].is_accepted);
+        open.retain(|it| !good[it.before].archive.is_accepted);
         LossHistory {
             places: good.iter().map(|it| it.place).collect(),
-            counts,
+            sizes: good.iter().map(|it| it.size).collect(),
             open,
         }
     }
@@ -93,7 +109,7 @@ impl LossHistory {
     /// most objects, and the last one. Keeping all would be too much, since a collection may be emptied every other
     /// day.
     fn first_largest_and_last_loss(&self, open: &[Loss]) -> Vec<OpenLoss> {
-        let largest = open.iter().max_by_key(|it| self.counts[it.before]);
+        let largest = open.iter().max_by_key(|it| self.sizes[it.before].estimate);
         let mut all = Vec::from_iter([open.first(), largest, open.last()].into_iter().flatten());
         all.dedup();
         let named = |it: &Loss| OpenLoss {
@@ -124,10 +140,16 @@ pub(crate) struct Losses {
 impl Losses {
     /// Finds the unaccepted losses among the archives of a destination, which `steps` must yield oldest first. Renamed
     /// and schema-only archives are ignored.
-    pub(super) fn find_in_archives<'a>(steps: impl Iterator<Item = ArchiveInHistory<'a>>) -> Self {
+    pub(super) fn find_in_archives<'a>(
+        steps: impl Iterator<Item = ArchiveInHistory<'a>>,
+        is_loss: LossRule<'a>,
+    ) -> Self {
         let mut groups: BTreeMap<[&str; 3], Vec<ArchiveInHistory<'a>>> = BTreeMap::new();
-        for step in steps.filter(|it| it.entry.contents == "full" && it.entry.has_given_name()) {
-            let entry = step.entry;
+        for step in steps {
+            let entry = &step.archive.entry;
+            if entry.contents != "full" || !entry.has_given_name() {
+                continue;
+            }
             for name in [entry.collection.as_str()]
                 .into_iter()
                 .chain(entry.alias_used_for_backup())
@@ -140,19 +162,24 @@ impl Losses {
         for steps in groups.values() {
             let sources = ArchivesBySource::group_by_shared_shard_names(
                 steps.iter().enumerate().map(|(at, it)| {
-                    let traits = if it.is_accepted { &[] } else { it.traits };
+                    let traits = if it.archive.is_accepted {
+                        &[]
+                    } else {
+                        &it.archive.traits[..]
+                    };
                     (at, traits)
                 }),
             );
             let by_alias = |at: usize| {
-                let entry = steps[at].entry;
+                let entry = &steps[at].archive.entry;
                 entry
                     .alias_used_for_backup()
                     .map(|_| entry.collection.as_str())
             };
             for own in sources.lists_of_interchangeable_archives(by_alias) {
+                let own = Vec::from_iter(own.iter().map(|at| steps[*at]));
                 found.add_history_if_it_has_unaccepted_loss(LossHistory::from_archives(
-                    &Vec::from_iter(own.iter().map(|at| steps[*at])),
+                    &own, is_loss,
                 ));
             }
         }
@@ -209,12 +236,15 @@ impl Losses {
                 .map(|it| it.before);
             let mut last = earlier.next()?;
             for before in earlier {
-                if !is_half_or_more_lost(history.counts[before], history.counts[last]) {
+                if history.sizes[before]
+                    .halving(&history.sizes[last])
+                    .is_none()
+                {
                     break;
                 }
                 last = before;
             }
-            Some((history.counts[last], history.places[last]))
+            Some((history.sizes[last].estimate, history.places[last]))
         };
         self.histories_containing_archive(place)
             .filter_map(intact)

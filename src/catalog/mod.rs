@@ -9,7 +9,10 @@
 //! | `.NAME.drilled.json` | when an archive was drilled (restored as a test), and the result |
 //! | `.NAME.accepted` | that somebody has accepted the loss of what only this archive holds |
 //! | `.NAME.repeated` | that the backup run of an archive had already saved the same collection |
-//! | `.NAME.awaited` | which tenants a restore of this archive has left missing or brought back |
+//! | `.NAME.awaited` | which tenants a restore of this archive has left missing |
+//! | `.NAME.summary.json` | what a listing needs of an archive with many tenants; only a cache |
+//! | `.COLLECTION_ID.restored` | which tenants a restore has changed |
+//! | `.COLLECTION_CLUSTER.dropped` | that a backup which was to activate tenants was replaced |
 //! | `.readers/NAME/READER` | that a run reads an archive, which must not be deleted |
 //! | `.readers/NAME/prune-…` | that a prune is about to delete an archive, which must not be read |
 //! | `.runs/…` | which collections a run was to save, and its archives |
@@ -26,14 +29,17 @@ mod cache;
 mod choice;
 mod deletion_mark;
 mod drill;
+mod dropped_backup;
 mod entry;
 #[cfg(test)]
 mod fuzz_tests;
 mod holdings;
 mod losses;
 mod naming;
+mod point;
 mod readers;
 mod removal;
+mod restore_mark;
 mod restore_point;
 mod retention;
 mod runs;
@@ -52,22 +58,27 @@ pub(crate) use choice::{
 pub(crate) use deletion_mark::archive_exists;
 pub use deletion_mark::leftovers;
 pub(crate) use drill::DrillMark;
+pub(crate) use dropped_backup::DroppedBackup;
 pub(crate) use entry::{
     ALIAS_TAG, HALF_FILLED_TAG, describe_left_out_tenants, is_differential_archive_name,
     is_over_an_hour_in_future, split_collection_from_archive_name, swap_full_and_diff_in_name,
 };
 pub use entry::{Entry, Group};
-pub(crate) use holdings::histories::TenantCounts;
 pub(crate) use holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};
 pub(crate) use losses::{OpenLoss, is_half_or_more_lost};
 pub use naming::select;
 pub(crate) use naming::{find_archive_named_by_user, find_latest_archive};
+pub(crate) use point::{
+    ArchiveRef, BackupContext, Halving, LastCopy, Outdated, PointRecord, PointSize, PointSummary,
+    ReadTenant, RecordedTenant, SchemaShape,
+};
 pub use readers::{Reading, reader_of, used};
 pub(crate) use removal::{
     REPEATED_SUFFIX, accepted_loss_file_name, archive_object_lock_expiry,
-    mark_unfinished_archive_for_deletion,
+    mark_unfinished_archive_for_deletion, summary_file_name,
 };
 pub use removal::{Removal, remove, remove_rest};
+pub(crate) use restore_mark::{RestoreMark, TenantsFromArchive};
 pub(crate) use restore_point::RestorePointRole;
 pub use retention::{Candidate, Policy, Reason};
 pub(crate) use runs::{RunEnd, RunFiles, RunMember, RunRecord, runs_not_superseded};

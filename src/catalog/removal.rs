@@ -203,6 +203,11 @@ pub(crate) fn accepted_loss_file_name(archive: &str) -> String {
     format!(".{archive}.accepted")
 }
 
+/// The name of the hidden file that describes `archive` to a listing, so that a large archive need not be opened.
+pub(crate) fn summary_file_name(archive: &str) -> String {
+    format!(".{archive}.summary.json")
+}
+
 /// Deletes all files of an archive and the hidden files beside it, except the result of a drill. The deletion mark goes
 /// last, so that after a crash the next prune finds what remains.
 fn remove_archive_and_side_files(storage: &dyn Storage, archive: &str) -> Result<()> {
@@ -220,6 +225,7 @@ fn remove_archive_and_side_files(storage: &dyn Storage, archive: &str) -> Result
     }
     storage.remove_file(&Verification::key(archive))?;
     storage.remove_file(&accepted_loss_file_name(archive))?;
+    storage.remove_file(&summary_file_name(archive))?;
     storage.remove_file(&AwaitedTenantsMark::file_name(archive))?;
     remove_readers_folder_of_archive(storage, archive)?;
     storage.remove_file(&DeletionMark::file_name(archive))

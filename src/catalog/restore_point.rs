@@ -1,23 +1,36 @@
-//! Finds the archives that together hold the state of one backup, so that retention keeps them and a restore reads
-//! them.
+//! Finds the older archives that restore points need, so that retention keeps them.
 //!
-//! A backup leaves out offloaded tenants, and with `--skip-inactive` all inactive ones. The *holder* of such a tenant
-//! is the newest earlier good archive of the same collection, cluster and selection that has read it. An archive and
-//! its holders are a *restore point*.
-//!
-//! The search for a holder ends at an archive that does not list the tenant, because older archives can only have a
-//! deleted tenant of that name. It continues if a restore has brought that tenant back.
+//! An archive with a summary names its holders. They are searched for only if the archive has no summary, or if a named
+//! holder may have to be replaced. The search takes the newest earlier good archive of the same collection, cluster and
+//! selection that has read the tenant. It ends at an archive that does not list the tenant, because older archives can
+//! only have a deleted tenant of that name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::entry::Entry;
 use super::holdings::histories::{
-    History, TenantCounts, TenantObjectCounter, histories_with_left_out_tenants,
-    is_candidate_for_tenant_holder,
+    History, histories_with_left_out_tenants, is_candidate_for_tenant_holder,
 };
 use super::holdings::{CatalogArchive, Condition, Holdings};
 use super::losses::is_half_or_more_lost;
+use super::point::{ArchiveRef, LastCopy};
 use super::sources::ArchivesBySource;
-use super::tenants::{TenantHash, TenantSearch};
+use super::tenants::{TenantHash, TenantLists, TenantSearch};
+use crate::error::Result;
+
+/// Says whether an archive counts as a holder in one of the searches of retention.
+type HolderRule = fn(&CatalogArchive) -> bool;
+
+/// A renamed holder may be deleted as a mere copy, and an unverified one may be damaged. So retention also keeps the
+/// holder that would take the place of each.
+const HOLDER_RULES: [HolderRule; 3] = [
+    |_| true,
+    |it| it.entry.has_given_name(),
+    |it| it.entry.has_given_name() && it.is_verified,
+];
+
+/// Tenants whose search begins below the holder that a record names for them.
+type DeferredSearch = (ArchiveRef, Vec<TenantHash>);
 
 /// The reason why the restore point of a kept archive needs an older archive, which retention must therefore keep too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,16 +57,28 @@ impl Holdings {
         all
     }
 
-    /// The indexes of the later archives that a search for a holder may visit before it reaches the archive `place`,
-    /// oldest first.
-    pub fn later_archives_that_may_hold_tenants(&self, place: usize) -> Vec<usize> {
+    /// The indexes of the archives with objects of one collection, cluster and selection, newest first. Archives of
+    /// early releases name no cluster, and belong to each.
+    pub fn history_of(&self, collection: &str, cluster: &str, selection: &str) -> Vec<usize> {
         let mut all = Vec::from_iter(0..self.archives.len());
         all.retain(|at| {
-            is_candidate_for_tenant_holder(&self.archives[*at])
-                && self.is_older_archive_of_same_collection(place, *at)
+            let entry = self.entry_of_archive(*at);
+            self.archives[*at].could_be_opened()
+                && (&*entry.collection, &*entry.contents) == (collection, "full")
+                && entry.selection_by_user() == selection
+                && ["", cluster].contains(&entry.cluster.as_str())
         });
-        all.sort_by_key(|at| self.timeline.chronological_sort_key_of_archive(*at));
+        all.sort_by_key(|at| {
+            std::cmp::Reverse(self.timeline.chronological_sort_key_of_archive(*at))
+        });
         all
+    }
+
+    /// The history of the archive `place` from that archive back, newest first.
+    pub fn history_until(&self, place: usize) -> Vec<usize> {
+        let entry = self.entry_of_archive(place);
+        let all = self.history_of(&entry.collection, &entry.cluster, entry.selection_by_user());
+        all.into_iter().skip_while(|at| *at != place).collect()
     }
 
     /// True if the archive `earlier` is older than the archive `later`, and has the same collection, cluster and
@@ -68,80 +93,131 @@ impl Holdings {
     }
 
     /// The older archives that the restore points of the `kept` archives need, each with the reason. Tenants that a
-    /// holder has left out itself are not followed up.
-    ///
-    /// A renamed holder may be deleted as a mere copy, and an unverified one may be damaged. So the holder that would
-    /// take the place of each is needed, too.
+    /// holder has left out itself are not followed up. `lists` is asked only where a search is necessary.
     pub fn archives_needed_by_restore_points(
         &self,
         kept: &BTreeSet<usize>,
-    ) -> BTreeMap<usize, RestorePointRole> {
-        let filters: [fn(&CatalogArchive) -> bool; 3] = [
-            |_| true,
-            |it| it.entry.has_given_name(),
-            |it| it.entry.has_given_name() && it.is_verified,
-        ];
-        let mut parts = BTreeMap::new();
-        for history in self.per_source_histories_lacking_tenants() {
-            for counts in filters {
+        lists: TenantLists<'_>,
+    ) -> Result<BTreeMap<usize, RestorePointRole>> {
+        let summaries = kept.iter().flat_map(|at| &self.archives[*at].summary);
+        let named = BTreeSet::from_iter(summaries.flat_map(|it| it.named_archives()));
+        let named = named.into_iter().filter_map(|it| self.find_named(it));
+        let mut parts = BTreeMap::from_iter(named.map(|at| (at, RestorePointRole::Holder)));
+        for (history, is_one_source) in self.per_source_histories_lacking_tenants() {
+            let mut unnamed = BTreeMap::new();
+            // The record of such an archive may follow one of the other cluster, and so name the wrong holders.
+            for &place in history
+                .iter()
+                .filter(|at| is_one_source && kept.contains(at))
+            {
+                unnamed.insert(place, lists(place)?.left_out.clone().unwrap_or_default());
+            }
+            for counts in HOLDER_RULES {
                 for (place, role) in
-                    self.archives_needed_for_left_out_tenants(&history, kept, counts)
+                    self.search_history(&history, (kept, &unnamed), counts, lists)?
                 {
                     let known = parts.entry(place).or_insert(role);
                     *known = role.max(*known);
                 }
             }
         }
-        parts
+        Ok(parts)
     }
 
-    /// The archives of one history that the restore points of its `kept` archives need. The left-out tenants of all
-    /// kept archives are searched in one walk from newest to oldest. Only archives that `counts` accepts can be
-    /// returned.
-    fn archives_needed_for_left_out_tenants(
+    /// Searches one history for the holders that its `kept` archives do not name, and for those that would replace
+    /// named ones. All tenants are searched in one walk from newest to oldest. Only archives that `counts` accepts can
+    /// be returned. `unnamed` has further tenants to search for some of the kept archives.
+    fn search_history(
         &self,
         history: &[usize],
-        kept: &BTreeSet<usize>,
-        counts: fn(&CatalogArchive) -> bool,
-    ) -> Vec<(usize, RestorePointRole)> {
+        (kept, unnamed): (&BTreeSet<usize>, &BTreeMap<usize, BTreeSet<TenantHash>>),
+        counts: HolderRule,
+        lists: TenantLists<'_>,
+    ) -> Result<Vec<(usize, RestorePointRole)>> {
         let mut parts = Vec::new();
         let mut search = TenantSearch::default();
+        let mut deferred: BTreeMap<ArchiveRef, BTreeSet<TenantHash>> = BTreeMap::new();
         let mut ended_by: BTreeMap<TenantHash, Vec<usize>> = BTreeMap::new();
+        let may_hold = |at: &usize| {
+            is_candidate_for_tenant_holder(&self.archives[*at]) && counts(&self.archives[*at])
+        };
+        let possible = Vec::from_iter(history.iter().copied().filter(may_hold));
+        let possible = Vec::from_iter(possible.iter().map(|at| self.entry_of_archive(*at)));
         for &place in history {
             let archive = &self.archives[place];
-            if is_candidate_for_tenant_holder(archive) && counts(archive) {
-                let shadowed = ended_by.extract_if(.., |it, _| archive.tenants.may_hold_tenant(it));
+            for (_, tenants) in deferred.extract_if(.., |it, _| it.is_newer_than(&archive.entry)) {
+                search.add_wanted_tenants(tenants);
+            }
+            if may_hold(&place) && !(search.is_over() && ended_by.is_empty()) {
+                let shown = lists(place)?;
+                let shadowed = ended_by.extract_if(.., |it, _| shown.may_hold_tenant(it));
                 let ends = shadowed.flat_map(|it| it.1);
                 parts.extend(ends.map(|end| (end, RestorePointRole::EndsSearch)));
-                let met =
-                    search.look_for_wanted_tenants_in_archive(&archive.tenants, &archive.restored);
+                let met = search.look_for_wanted_tenants_in_archive(&shown, &archive.restored);
                 for tenant in met.unlisted {
                     ended_by.entry(tenant).or_default().push(place);
                 }
                 parts.extend((!met.held.is_empty()).then_some((place, RestorePointRole::Holder)));
-                if archive.condition == Condition::Good && archive.tenants.left_out.is_some() {
+                if archive.condition == Condition::Good && shown.left_out.is_some() {
                     search.stop_searching_for(&met.held);
                 }
             }
-            if kept.contains(&place) {
-                search.add_wanted_tenants(archive.tenants.left_out.iter().flatten().copied());
+            if !kept.contains(&place) {
+                continue;
+            }
+            let left_out = archive.tenants.left_out.as_ref().or(unnamed.get(&place));
+            search.add_wanted_tenants(left_out.into_iter().flatten().copied());
+            match self.searches_behind_holders(place, &possible, counts, lists)? {
+                Some(searches) => {
+                    for (holder, tenants) in searches {
+                        deferred.entry(holder).or_default().extend(tenants);
+                    }
+                }
+                // A record that cannot be read never means that there are no holders.
+                None => {
+                    let older = history.iter().skip_while(|at| **at != place).skip(1);
+                    parts.extend(older.map(|at| (*at, RestorePointRole::Holder)));
+                }
             }
         }
-        parts
+        Ok(parts)
     }
 
-    /// For each tenant that the archive `place` has left out, the number of objects in its holder. A tenant without a
-    /// holder is omitted. Returns `None` if the archive hides these tenants, or a holder may hide one of the counts.
-    pub fn object_counts_of_left_out_tenants(&self, place: usize) -> Option<TenantCounts> {
-        let mut counter = TenantObjectCounter::default();
-        for earlier in self
-            .earlier_archives_that_may_hold_tenants(place)
-            .into_iter()
-            .rev()
-        {
-            counter.take_tenant_counts_from_archive(&self.archives[earlier]);
+    /// The tenants of the archive `place` whose named holders are missing, are not good, or fail the rule `counts`,
+    /// if one of the `possible` archives could replace them. Returns `None` if the tenants cannot be read.
+    fn searches_behind_holders(
+        &self,
+        place: usize,
+        possible: &[&Entry],
+        counts: HolderRule,
+        lists: TenantLists<'_>,
+    ) -> Result<Option<Vec<DeferredSearch>>> {
+        let is_sure = |named: &ArchiveRef| {
+            let found = self.find_named(named).map(|at| &self.archives[at]);
+            found.is_some_and(|it| it.condition == Condition::Good && counts(it))
+        };
+        let named = self.archives[place]
+            .summary
+            .iter()
+            .flat_map(|it| it.named_archives());
+        let mut doubtful = Vec::from_iter(named.filter(|it| !is_sure(it)));
+        doubtful.retain(|named| possible.iter().any(|it| named.is_newer_than(it)));
+        if doubtful.is_empty() {
+            return Ok(Some(Vec::new()));
         }
-        counter.counts_of_left_out_tenants(&self.archives[place])
+        let shown = lists(place)?;
+        let search_below = |named: &ArchiveRef| {
+            let tenants = match &shown.record {
+                Some(record) => Vec::from_iter(record.tenants_where(|it| match &it.copy {
+                    LastCopy::In(holder) => **holder == *named,
+                    LastCopy::Unknown => record.candidates.contains(named),
+                    LastCopy::Own | LastCopy::None => false,
+                })),
+                None => shown.left_out.as_ref()?.iter().copied().collect(),
+            };
+            Some((named.clone(), tenants))
+        };
+        Ok(doubtful.into_iter().map(search_below).collect())
     }
 
     /// The archives after which half of the objects that they have read themselves are gone, or may be. Either the
@@ -153,7 +229,7 @@ impl Holdings {
             .losses_whose_archives_prune_must_keep()
             .into_iter();
         let mut kept = BTreeSet::from_iter(of_read_tenants.map(|it| it.before));
-        for history in self.per_source_histories_lacking_tenants() {
+        for history in self.per_source_histories_lacking_tenants().into_keys() {
             let archives = history.iter().map(|at| (*at, &self.archives[*at]));
             let mut archives = archives.filter(|it| is_good_and_not_renamed(it.1));
             let Some((_, mut later)) = archives.next() else {
@@ -161,10 +237,7 @@ impl Holdings {
             };
             for (place, it) in archives {
                 if is_half_or_more_lost(it.entry.object_count, later.entry.object_count) {
-                    let is_unknown = it
-                        .tenants
-                        .objects_in_tenants_left_out_later(&later.tenants)
-                        .is_none();
+                    let is_unknown = later.left_out_objects_of(it).is_none();
                     kept.extend((is_unknown && !it.is_accepted).then_some(place));
                     later = it;
                 }
@@ -174,9 +247,9 @@ impl Holdings {
     }
 
     /// The histories in which some archive has left tenants out. If two clusters seem to share a name, the archives of
-    /// each cluster form a further history.
-    fn per_source_histories_lacking_tenants(&self) -> BTreeSet<History> {
-        let mut histories = BTreeSet::new();
+    /// each cluster form a further history, which comes with true.
+    fn per_source_histories_lacking_tenants(&self) -> BTreeMap<History, bool> {
+        let mut histories = BTreeMap::new();
         for whole in histories_with_left_out_tenants(&self.archives, &self.timeline) {
             let mut regular = Vec::from_iter(whole.iter().rev().copied());
             regular.retain(|at| is_good_and_not_renamed(&self.archives[*at]));
@@ -184,9 +257,12 @@ impl Holdings {
             let sources = ArchivesBySource::group_by_shared_shard_names(traits.enumerate())
                 .lists_of_interchangeable_archives(|_| None);
             for own in sources.iter().filter(|_| sources.len() > 1) {
-                histories.insert(Vec::from_iter(own.iter().rev().map(|nth| regular[*nth])));
+                histories.insert(
+                    Vec::from_iter(own.iter().rev().map(|nth| regular[*nth])),
+                    true,
+                );
             }
-            histories.insert(whole);
+            histories.insert(whole, false);
         }
         histories
     }

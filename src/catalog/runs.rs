@@ -150,6 +150,19 @@ impl RunRecord {
         }
     }
 
+    /// A copy of the record without its selection and its files, and with only those collections whose archives have names that `is_kept` accepts.
+    pub fn with_archives(&self, is_kept: impl Fn(&str) -> bool) -> Self {
+        let all = self.collections.iter();
+        let kept = all.filter(|it| it.archive.as_ref().is_some_and(|it| is_kept(&it.file)));
+        RunRecord {
+            order: self.order,
+            is_partial: self.is_partial,
+            collections: kept.cloned().collect(),
+            end: self.end,
+            ..RunRecord::new(&self.id, self.started, &self.cluster, Selector::default())
+        }
+    }
+
     /// The run's entry for the collection or alias that it selected by this name.
     pub fn find_collection(&self, collection: &str) -> Option<&RunMember> {
         self.collections.iter().find(|it| it.name == collection)

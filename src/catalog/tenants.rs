@@ -6,8 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::point::{LastCopy, PointRecord};
+use crate::error::Result;
 
 /// Identifies a tenant by the first eight bytes of the hash of its name, because an encrypted archive shows no names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,6 +22,23 @@ impl TenantHash {
         let hash = blake3::hash(name.as_bytes());
         let start = hash.as_bytes().iter().take(8);
         TenantHash(start.fold(0, |all, byte| (all << 8) | u64::from(*byte)))
+    }
+
+    pub fn from_bytes(bytes: [u8; 8]) -> Self {
+        TenantHash(u64::from_be_bytes(bytes))
+    }
+
+    pub fn to_bytes(self) -> [u8; 8] {
+        self.0.to_be_bytes()
+    }
+
+    /// One hash for a set of tenants, whatever their order.
+    pub fn checksum(tenants: impl IntoIterator<Item = TenantHash>) -> Self {
+        TenantHash(
+            tenants
+                .into_iter()
+                .fold(0, |sum, it| sum.wrapping_add(it.0)),
+        )
     }
 
     /// Parses the hexadecimal form of a tenant's hash, as it is displayed and stored.
@@ -57,9 +78,44 @@ pub(crate) struct TenantsOfArchive {
     pub held: Option<BTreeMap<TenantHash, Option<u64>>>,
     /// True if the archive lacks offloaded tenants that its backup was not told to skip.
     pub lacks_offloaded: bool,
+    /// The record of the archive's restore point. It is `None` if the archive has none, or none that can be read.
+    pub record: Option<PointRecord>,
 }
 
+/// Reads the tenants of the archive with this index in `Holdings::archives`. The holdings do not keep the tenants of an
+/// archive that has a summary, so a rule that needs them asks for one archive at a time.
+pub(crate) type TenantLists<'a> = &'a dyn Fn(usize) -> Result<Arc<TenantsOfArchive>>;
+
 impl TenantsOfArchive {
+    /// The tenants of an archive as its `record` shows them to a reader without the key.
+    pub fn of_record(record: PointRecord) -> Self {
+        let own = record
+            .tenants
+            .iter()
+            .filter(|it| it.1.copy == LastCopy::Own);
+        TenantsOfArchive {
+            left_out: Some(
+                record
+                    .tenants_where(|it| it.copy != LastCopy::Own)
+                    .collect(),
+            ),
+            held: Some(own.map(|(tenant, it)| (*tenant, it.objects)).collect()),
+            lacks_offloaded: false,
+            record: Some(record),
+        }
+    }
+
+    /// The number of objects that the archive has read of this tenant, if it shows that.
+    pub fn objects_of(&self, tenant: &TenantHash) -> Option<u64> {
+        *self.held.as_ref()?.get(tenant)?
+    }
+
+    /// The tenants that are known to have existed at the time of the archive.
+    pub fn listed(&self) -> impl Iterator<Item = TenantHash> {
+        let held = self.held.iter().flat_map(BTreeMap::keys);
+        held.chain(self.left_out.iter().flatten()).copied()
+    }
+
     /// True if the archive has read this tenant, or may have. False only if it is known not to have read it.
     pub fn may_hold_tenant(&self, tenant: &TenantHash) -> bool {
         match &self.held {
@@ -121,6 +177,15 @@ impl TenantSearch {
     /// Adds tenants whose holders are to be searched.
     pub fn add_wanted_tenants(&mut self, tenants: impl IntoIterator<Item = TenantHash>) {
         self.0.extend(tenants);
+    }
+
+    /// The tenants that are still wanted.
+    pub fn wanted(&self) -> impl Iterator<Item = TenantHash> {
+        self.0.iter().copied()
+    }
+
+    pub fn is_over(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// True if the search can skip this archive, because it is known to have left out every tenant that is still

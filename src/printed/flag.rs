@@ -10,6 +10,7 @@ const TENANTS_IN_ONE_FLAG: usize = 1_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Flag {
     AcceptLoss(String),
+    ActivateEvery(String),
     ActivateTenants,
     All,
     ClusterLabel(String),
@@ -68,6 +69,7 @@ impl Flag {
     pub fn name(&self) -> &str {
         match self {
             Flag::AcceptLoss(_) => "accept-loss",
+            Flag::ActivateEvery(_) => "activate-every",
             Flag::ActivateTenants => "activate-tenants",
             Flag::All => "all",
             Flag::ClusterLabel(_) => "cluster-label",
@@ -113,6 +115,7 @@ impl fmt::Display for Flag {
         let name = self.name();
         match self {
             Flag::AcceptLoss(value)
+            | Flag::ActivateEvery(value)
             | Flag::ClusterLabel(value)
             | Flag::Exclude(value)
             | Flag::From(value)

@@ -74,7 +74,7 @@ impl Choice<'_> {
         for chosen in self.collections.values_mut() {
             let has_objects = chosen
                 .archive
-                .is_some_and(|at| holdings.object_count_of_restore_point(at) > 0);
+                .is_some_and(|at| holdings.point_size(at).estimate > 0);
             if let Some(Absence::Deleted { run, is_loss }) = &mut chosen.absence {
                 *is_loss = has_objects && lost.contains_key(run);
             }
@@ -128,7 +128,7 @@ impl Choice<'_> {
                 .filter(|at| holdings.timeline.is_archive_older_than_run(*at, rank));
             let saved = member.archive.as_ref().map(|it| it.objects);
             saved
-                .max(intact.map(|at| holdings.object_count_of_restore_point(at)))?
+                .max(intact.map(|at| holdings.point_size(at).estimate))?
                 .checked_sub(left)
         });
         lost.fold(0, u64::saturating_add)
@@ -143,14 +143,14 @@ impl Choice<'_> {
     }
 
     /// The number of objects in the restore point of the archive that is chosen for this collection, or 0 if none is
-    /// chosen.
+    /// chosen. It is an estimate if the archives are encrypted.
     pub(super) fn object_count_of_chosen_restore_point(
         &self,
         chosen: &CollectionChoice<'_>,
     ) -> u64 {
         chosen
             .archive
-            .map_or(0, |at| self.holdings.object_count_of_restore_point(at))
+            .map_or(0, |at| self.holdings.point_size(at).estimate)
     }
 
     /// Estimates the number of objects on the server at the time of the run with the index `rank`: those that the run

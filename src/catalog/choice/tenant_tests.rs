@@ -53,10 +53,17 @@ fn archive(
                     .collect(),
             ),
             held: (!is_encrypted).then(|| held.collect()),
-            lacks_offloaded: false,
+            ..TenantsOfArchive::default()
         }),
         ..CatalogArchive::new(made, Condition::Good)
     }
+}
+
+/// The archives that the restore points of the `kept` ones need.
+fn needed_by(holdings: &Holdings, kept: &BTreeSet<usize>) -> Vec<usize> {
+    let lists = |at: usize| Ok(holdings.archives[at].tenants.clone());
+    let needed = holdings.archives_needed_by_restore_points(kept, &lists);
+    needed.unwrap().into_keys().collect()
 }
 
 /// For each tenant that a restore brings back, the seal of the archive that its objects come from.
@@ -136,11 +143,7 @@ impl History {
         let by_policy = Vec::from_iter(by_policy.map(|it| *it.0));
         let mut kept = BTreeSet::from_iter(by_policy.iter().copied().chain(others));
         kept.extend(choose_archives_to_restore(&holdings, "x").archives_that_prune_must_keep());
-        kept.extend(
-            holdings
-                .archives_needed_by_restore_points(&kept)
-                .into_keys(),
-        );
+        kept.extend(needed_by(&holdings, &kept));
         self.archives = kept.iter().map(|at| self.archives[*at].clone()).collect();
         by_policy
             .iter()
@@ -232,11 +235,7 @@ fn the_archive_that_ends_a_search_stays_while_an_older_one_has_the_tenant() {
     ];
     let parts = |archives: &[CatalogArchive]| {
         let holdings = Holdings::new(archives.to_vec(), Vec::new(), Timestamp::MAX);
-        Vec::from_iter(
-            holdings
-                .archives_needed_by_restore_points(&[archives.len() - 1].into())
-                .into_keys(),
-        )
+        needed_by(&holdings, &[archives.len() - 1].into())
     };
     assert_eq!(parts(&archives), [1]);
     assert_eq!(parts(&archives[1..]), [0; 0]);
@@ -250,8 +249,7 @@ fn a_damaged_holder_stays_with_the_one_that_takes_its_place() {
     archives[2].condition = Condition::Damaged;
     archives.push(night(4, &[], &["a"]));
     let holdings = Holdings::new(archives, Vec::new(), Timestamp::MAX);
-    let parts = holdings.archives_needed_by_restore_points(&[3].into());
-    assert_eq!(Vec::from_iter(parts.into_keys()), [1, 2]);
+    assert_eq!(needed_by(&holdings, &[3].into()), [1, 2]);
 }
 
 #[test]
@@ -283,7 +281,7 @@ fn a_loss_compares_restore_points_or_else_its_archive_is_kept() {
             "{case}"
         );
         assert_eq!(
-            holdings.object_count_of_restore_point(1),
+            holdings.point_size(1).at_least,
             if is_encrypted { 100 } else { 300 }
         );
     }

@@ -1,17 +1,18 @@
-//! Counts the objects of restore points, including the tenants that a backup has left out.
+//! Measures restore points, including the tenants that a backup has left out.
 //!
-//! The objects of such a tenant are in its holder, the last earlier archive that has read it. To find the holders, this
-//! module sorts the archives of one collection, cluster and selection by time, which gives a *history*.
+//! An archive with a summary gives its own totals. For older archives, this module sorts the archives of one
+//! collection, cluster and selection by time, which gives a *history*, and follows each tenant through it.
 //! `restore_point.rs` uses the same histories to decide which holders retention must keep.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{CatalogArchive, Condition};
+use crate::catalog::point::PointSize;
 use crate::catalog::tenants::TenantHash;
 use crate::catalog::timeline::Timeline;
 
 /// A map from the hash of a tenant's name to the number of objects in that tenant.
-pub type TenantCounts = BTreeMap<TenantHash, u64>;
+type TenantCounts = BTreeMap<TenantHash, u64>;
 
 /// The indexes of the archives of one collection, cluster and selection, newest first.
 pub type History = Vec<usize>;
@@ -52,34 +53,58 @@ pub fn histories_with_left_out_tenants(
     histories
 }
 
-/// For each archive, the number of objects in its restore point: its own, and those that its holders have of the
-/// tenants which it has left out. The number is `None` where a holder hides its counts.
-pub fn count_objects_in_restore_points(
-    archives: &[CatalogArchive],
-    timeline: &Timeline,
-) -> Vec<Option<u64>> {
-    let own =
-        |it: &CatalogArchive| (!it.entry.has_left_out_tenants()).then_some(it.entry.object_count);
-    let mut objects = Vec::from_iter(archives.iter().map(own));
+/// The size of each archive's restore point: its own objects, and those that its holders have of the tenants which it
+/// has left out.
+pub fn measure_restore_points(archives: &[CatalogArchive], timeline: &Timeline) -> Vec<PointSize> {
+    let mut sizes = Vec::from_iter(archives.iter().map(size_shown_by_archive));
     for history in histories_with_left_out_tenants(archives, timeline) {
         let mut counter = TenantObjectCounter::default();
         for place in history.into_iter().rev() {
             let archive = &archives[place];
-            let older = counter
-                .counts_of_left_out_tenants(archive)
-                .map(BTreeMap::into_values);
-            objects[place] =
-                older.map(|it| it.fold(archive.entry.object_count, u64::saturating_add));
+            if let Some(older) = counter.counts_of_left_out_tenants(archive) {
+                let own = archive.entry.object_count;
+                let objects = older.into_values().fold(own, u64::saturating_add);
+                sizes[place] = PointSize {
+                    tenants: sizes[place].tenants,
+                    counted: sizes[place].counted,
+                    ..PointSize::exactly(objects)
+                };
+            }
             counter.take_tenant_counts_from_archive(archive);
         }
     }
-    objects
+    sizes
+}
+
+/// What one archive shows by itself about the size of its restore point.
+fn size_shown_by_archive(archive: &CatalogArchive) -> PointSize {
+    let (entry, tenants) = (&archive.entry, &archive.tenants);
+    if let Some(summary) = &archive.summary {
+        return PointSize::of_summary(entry, summary);
+    }
+    let read = match &tenants.held {
+        Some(held) => TenantHash::checksum(held.keys().copied()),
+        // Two archives that hide their tenants count as having read the same ones if they have left the same ones out.
+        None => TenantHash::from_name(entry.selection_and_left_out()),
+    };
+    let mut size = PointSize {
+        tenants: tenants
+            .held
+            .as_ref()
+            .map(|_| tenants.listed().count() as u64),
+        counted: Some((read, entry.object_count)),
+        ..PointSize::exactly(entry.object_count)
+    };
+    if entry.has_left_out_tenants() {
+        size.at_most = u64::MAX;
+    }
+    size
 }
 
 /// Tracks how many objects each tenant had in the last archive that has read it. The archives of one history are fed to
 /// the counter oldest first.
 #[derive(Default)]
-pub struct TenantObjectCounter {
+struct TenantObjectCounter {
     /// For each tenant, its number of objects in the last archive that has read it, or `None` if that archive hides its
     /// counts.
     last: BTreeMap<TenantHash, Option<u64>>,
@@ -90,7 +115,7 @@ pub struct TenantObjectCounter {
 impl TenantObjectCounter {
     /// Takes the counts of the tenants that the next archive of the history has read, and forgets the tenants that were
     /// deleted before it. An archive that cannot be a holder, or is not in good condition, changes nothing.
-    pub fn take_tenant_counts_from_archive(&mut self, archive: &CatalogArchive) {
+    fn take_tenant_counts_from_archive(&mut self, archive: &CatalogArchive) {
         if !is_candidate_for_tenant_holder(archive) || archive.condition != Condition::Good {
             return;
         }
@@ -107,7 +132,7 @@ impl TenantObjectCounter {
 
     /// The object counts, from earlier archives, of the tenants that `archive` has left out. A tenant without a holder
     /// is omitted. Returns `None` if `archive` hides these tenants, or a holder may hide one of the counts.
-    pub fn counts_of_left_out_tenants(&self, archive: &CatalogArchive) -> Option<TenantCounts> {
+    fn counts_of_left_out_tenants(&self, archive: &CatalogArchive) -> Option<TenantCounts> {
         let mut counts = TenantCounts::new();
         for tenant in archive.tenants.left_out.as_ref()? {
             match self.last.get(tenant) {

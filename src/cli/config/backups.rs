@@ -21,7 +21,7 @@ pub(super) enum Shape {
     Format,
 }
 
-pub(super) const KEYS: [(&str, Shape); 25] = [
+pub(super) const KEYS: [(&str, Shape); 26] = [
     ("output", Shape::Place),
     ("collections", Shape::List),
     ("exclude", Shape::List),
@@ -30,6 +30,7 @@ pub(super) const KEYS: [(&str, Shape); 25] = [
     ("differential", Shape::Switch),
     ("full_every", Shape::Time),
     ("activate_tenants", Shape::Switch),
+    ("activate_every", Shape::Time),
     ("skip_inactive", Shape::Switch),
     ("with_access", Shape::Switch),
     ("verify", Shape::Switch),

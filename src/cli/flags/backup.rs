@@ -89,6 +89,9 @@ pub(crate) struct BackupArgs {
     /// Activate inactive tenants, eight at a time, and deactivate them afterwards
     #[arg(long, help_heading = "Inactive tenants")]
     pub activate_tenants: bool,
+    /// Activate only the inactive tenants that may have changed, and each one at least this often; leave out offloaded ones
+    #[arg(long, value_name = "TIME", value_parser = values::positive_duration, conflicts_with = "block_writes", help_heading = "Inactive tenants")]
+    pub activate_every: Option<Duration>,
     /// Leave out inactive and offloaded tenants, or with --activate-tenants only offloaded ones; the archive names them
     #[arg(long, help_heading = "Inactive tenants")]
     pub skip_inactive: bool,

@@ -83,6 +83,11 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     {
         archive.cluster_label.get_or_insert(address.clone());
     }
+    // The two older flags win over --activate-every.
+    let activate_every = args
+        .activate_every
+        .filter(|_| !args.activate_tenants && !args.skip_inactive);
+    let activates = args.activate_tenants || activate_every.is_some();
     let options = |name| BackupOptions {
         format: format(&archive),
         codec: codec(&archive),
@@ -90,8 +95,9 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         verify: args.verify,
         skip_vectors: args.selection.skip_vectors,
         tenants: args.selection.tenants.clone(),
-        inactive: inactive(args.activate_tenants, args.skip_inactive),
-        skips_offloaded: args.activate_tenants && args.skip_inactive,
+        inactive: inactive(activates, args.skip_inactive),
+        skips_offloaded: activates && (args.skip_inactive || args.activate_every.is_some()),
+        activate_every,
         subset: args.selection.subset.subset(),
         is_group_readable: archive.group_readable,
         is_append_only,

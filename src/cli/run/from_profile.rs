@@ -8,6 +8,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
+use super::Run;
 use crate::cli::config::address::Address;
 use crate::cli::config::backups::{BackupTable, RULES, flag_of};
 use crate::cli::config::profile::ProfileSettings;
@@ -142,14 +143,11 @@ impl FromProfile {
     ) -> Result<()> {
         self.is_output_implied = self.table.is_some() && !draft.is_typed("output");
         let is_whole = !OF_A_PART.split(' ').any(|flag| draft.has(flag));
-        // Who asks to skip inactive tenants does not want the profile to activate them.
-        if !draft.has("skip-inactive") || table.is_on("skip_inactive") {
-            add(draft, table, "activate_tenants");
-        }
+        add_tenant_treatment(draft, table);
         add(
             draft,
             table,
-            "output cluster_label format skip_inactive verify resume resume_within",
+            "output cluster_label format verify resume resume_within",
         );
         if draft.names().is_empty() {
             add(draft, table, "exclude");
@@ -202,6 +200,31 @@ impl FromProfile {
         ));
         Ok(())
     }
+}
+
+impl Run {
+    /// The backup table of the profile, if that profile is for the server of `connection`.
+    pub(super) fn backups_of(&self, connection: &Connection) -> Option<BackupTable> {
+        let profile = self.profile().ok()?;
+        let used = Address::parse(&connection.address().ok()?).ok()?;
+        let is_own = |url: &str| Address::parse(url).is_ok_and(|it| it.is_same_server(&used));
+        profile
+            .backup
+            .filter(|_| profile.url.as_deref().is_none_or(is_own))
+    }
+}
+
+/// Adds how a backup treats inactive tenants. In the table, `activate_every` wins over the two older keys.
+fn add_tenant_treatment(draft: &mut Draft<'_>, table: &BackupTable) {
+    add(draft, table, "activate_every");
+    if draft.value("activate-every").is_some() || table.text("activate_every").is_some() {
+        return;
+    }
+    // Who asks to skip inactive tenants does not want the profile to activate them.
+    if !draft.has("skip-inactive") || table.is_on("skip_inactive") {
+        add(draft, table, "activate_tenants");
+    }
+    add(draft, table, "skip_inactive");
 }
 
 /// Completes a command that looks for archives.

@@ -158,6 +158,7 @@ pub(super) fn requests_for(
         Some(file) => commands::definitions_in(session, file)?,
         None => Vec::new(),
     };
+    let backups = run.backups_of(&ends.main.connection).unwrap_or_default();
     let options = RestoreOptions {
         reading: reading(args, definitions)?,
         columns: args.columns()?,
@@ -176,6 +177,8 @@ pub(super) fn requests_for(
         backup_to: first.backup_to,
         encrypt_to: first.encrypt_to,
         is_append_only: first.is_append_only,
+        backups_at: backups.text("output").and_then(|it| destination(it).ok()),
+        backup_label: backups.text("cluster_label").map(str::to_owned),
         ..RestoreOptions::new("")
     };
     let protect = &ends.main.protect;

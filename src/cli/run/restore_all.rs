@@ -132,12 +132,16 @@ async fn archives_of(
         let id = &earlier.job.job;
         error.with_hint(format!("job {id} is unfinished; finish it with `elysiactl jobs resume {id}`, then run this command again"))
     })?;
+    let lost = paths.iter().zip(&earlier.options);
+    let lost = lost.filter_map(|(path, it)| Some((path.clone(), it.superseded_by.clone()?)));
+    let superseded = BTreeMap::from_iter(lost);
     let moved = earlier.options.iter().map(|it| it.moved_aliases.clone());
     let moved_aliases: BTreeMap<PathBuf, Vec<String>> = paths.iter().cloned().zip(moved).collect();
     Ok(ChosenArchives {
         points: paths.iter().cloned().collect(),
         paths,
         moved_aliases,
+        superseded,
         ..ChosenArchives::default()
     })
 }

@@ -77,6 +77,10 @@ pub(super) async fn archives_of_job(
         chosen
             .moved_aliases
             .insert(path.clone(), options.moved_aliases.clone());
+        let lost = options.superseded_by.clone();
+        chosen
+            .superseded
+            .extend(lost.map(|why| (path.clone(), why)));
     }
     Ok(Some((chosen, earlier.left_out.clone())))
 }

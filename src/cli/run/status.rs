@@ -8,7 +8,7 @@ use super::{Done, Run};
 use crate::cli::config::Purpose;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::setup::StatusArgs;
-use crate::cli::flags::values::expand_list;
+use crate::cli::flags::values::{self, expand_list};
 use crate::cli::render::clean;
 use crate::commands::{self, Finding, RemedyFlags, StatusRequest};
 use crate::count::{counted, grouped};
@@ -30,13 +30,17 @@ pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
         exclude: expand_list(&args.exclude)?,
         with_references: false,
     };
+    let table = run.from_profile.table.clone().unwrap_or_default();
+    let activate_every = table
+        .text("activate_every")
+        .and_then(|it| values::duration(it).ok());
     let request = StatusRequest {
         remedy_flags: remedy_flags(run, args, &selector, &from),
         from: from.into(),
         label: args.scope.cluster_label.clone(),
         is_of_profile: run.from_profile.table.is_some(),
-        skips_inactive: (run.from_profile.table.as_ref())
-            .is_some_and(|it| it.is_on("skip_inactive")),
+        skips_inactive: table.is_on("skip_inactive") && activate_every.is_none(),
+        activate_every,
         is_narrowed: is_narrowed(run, &selector),
         selector,
         max_age: args.max_age,
@@ -75,7 +79,8 @@ fn remedy_flags(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -
     if !selector.exclude.is_empty() && selector.exclude != table.words("exclude") {
         backup = backup.with([Flag::Exclude(selector.exclude.join(","))]);
     }
-    let has_tenant_rule = table.is_on("activate_tenants") || table.is_on("skip_inactive");
+    let skips_offloaded = table.is_on("skip_inactive") || table.text("activate_every").is_some();
+    let has_tenant_rule = table.is_on("activate_tenants") || skips_offloaded;
     let output = [
         (!has_tenant_rule).then_some(Flag::ActivateTenants),
         (!table.is_on("verify")).then_some(Flag::Verify),
@@ -84,7 +89,7 @@ fn remedy_flags(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -
     ];
     let output = output.into_iter().flatten();
     let label = args.scope.cluster_label.clone();
-    let offloaded = if table.is_on("skip_inactive") {
+    let offloaded = if skips_offloaded {
         Vec::new()
     } else if table.is_on("activate_tenants") {
         // A typed --skip-inactive overrules the profile's setting.
@@ -112,7 +117,7 @@ impl Run {
                 .entry((finding.topic, finding.is_problem))
                 .or_insert(0);
             *count += 1;
-            if *count > MOST_SHOWN && !shows_all {
+            if *count > MOST_SHOWN && !shows_all && !finding.is_always_shown {
                 *hidden.entry(finding.topic).or_insert(0) += 1;
                 continue;
             }

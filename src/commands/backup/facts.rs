@@ -116,6 +116,9 @@ pub(super) struct Census {
 pub(super) struct ArchivedTenants {
     pub states: Vec<TenantState>,
     pub notes: Vec<String>,
+    /// The tenants that the job has left out, and that were active at its end.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub woken: Vec<String>,
     /// Why some of them may be incomplete.
     pub doubt: Option<String>,
 }

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use crate::archive::encryption::Encryption;
 use crate::archive::{
-    Contents, Ending, Entries, Features, Format, Header, Opening, SinkOptions, Training,
+    Contents, Ending, Entries, Features, Format, Header, Opening, Options, SinkOptions, Training,
     UnfinishedArchive,
 };
 use crate::catalog::{HALF_FILLED_TAG, swap_full_and_diff_in_name};
@@ -16,7 +16,7 @@ use crate::commands::backup::facts::{BackupFacts, Census, Created};
 use crate::commands::backup::job::{Backup, SEALED_STATE};
 use crate::commands::backup::source_fingerprint::TRAITS;
 use crate::commands::backup::stream::Stream;
-use crate::commands::backup::{ARCHIVE_KEY, CLUSTER, FILLER, SERVER_VERSION};
+use crate::commands::backup::{ARCHIVE_KEY, BackupOptions, CLUSTER, FILLER, SERVER_VERSION};
 use crate::commands::inventory::note_of_left_out;
 use crate::commands::live::quantizers;
 use crate::commands::session::notes::{ARCHIVE, PUBLISHED};
@@ -44,6 +44,17 @@ pub(super) fn check_passphrase(folder: &JobFolder) -> Result<()> {
     Err(Error::new(Kind::Mismatch, message)
         .with_kept("nothing was changed")
         .with_restart_hint(Restart::start_over().preceded_by("pass that passphrase, or ")))
+}
+
+impl BackupOptions {
+    /// Adds what the user has selected to the `options` of an archive.
+    pub(super) fn write_selection(&self, options: &mut Options) {
+        options.tenants.clone_from(&self.tenants);
+        options.filter.clone_from(&self.subset.filter);
+        options.ids = self.subset.ids_count_and_hash();
+        options.properties.clone_from(&self.subset.properties);
+        options.vectors = !self.skip_vectors;
+    }
 }
 
 impl Backup<'_> {
@@ -154,13 +165,9 @@ impl Backup<'_> {
         if self.request.schema_only {
             header.object_count = self.seen.count;
         }
-        header.options.tenants = self.request.tenants.clone();
+        self.request.write_selection(&mut header.options);
         header.options.tenants_hash = self.seen.hash_of_selected_tenant_names();
         header.options.skipped_tenants = self.seen.skipped.clone();
-        header.options.filter = self.request.subset.filter.clone();
-        header.options.ids = self.request.subset.ids_count_and_hash();
-        header.options.properties = self.request.subset.properties.clone();
-        header.options.vectors = !self.request.skip_vectors;
         header.options.group = self
             .request
             .group
@@ -238,6 +245,7 @@ impl Backup<'_> {
             .recorded_read_assurance()?
             .map(|it| it.to_string());
         let doubts = census.map_or(Ok(Vec::new()), |_| self.doubts(facts))?;
+        let is_final = census.is_some();
         let census = census.unwrap_or_default();
         let mut notes = notes(job, facts, census, !self.selection.filters.is_empty());
         let states = quantizers::recorded_training_states(
@@ -254,6 +262,14 @@ impl Backup<'_> {
             .unwrap_or_else(|| self.tenants_at_start());
         if !self.request.schema_only {
             notes.extend(note_of_left_out(&self.seen.skipped, &tenants.states));
+        }
+        if is_final && facts.tenants.is_some() {
+            let definition = at_end
+                .definition
+                .clone()
+                .map_or_else(|| self.definition_at_start(), Ok)?;
+            let is_complete = doubts.is_empty() && census.lost + job.tally.rejected == 0;
+            notes.extend(self.point_notes(job, &tenants, &definition, is_complete)?);
         }
         Ok(Ending {
             // The clock may have been set back during the backup.

@@ -1,5 +1,6 @@
 //! The state of a running backup, and the source that reads its collection.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
@@ -42,6 +43,8 @@ pub(super) struct Backup<'a> {
     pub(super) request: BackupOptions,
     pub(super) client: Arc<Client>,
     pub(super) seen: InspectedSource,
+    /// With `--activate-every`: the inactive tenants that the job is to read.
+    pub(super) due: Option<BTreeSet<String>>,
     pub(super) lineage: Lineage,
     pub(super) selection: Selection,
     /// The number of objects in active tenants that this run read and that are not selected.
@@ -161,6 +164,7 @@ impl FinishedBackup<'_> {
                 Verdict::Different if is_verified => record::differs(&archive)?,
                 _ => {}
             }
+            record::summarise(&archive)?;
             if let Some(new) = self.new_archives {
                 new.add(&archive);
             }

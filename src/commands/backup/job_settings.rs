@@ -50,6 +50,7 @@ pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity>
         skip_vectors,
         tenants,
         inactive,
+        activate_every,
         subset,
         is_group_readable,
         is_append_only,
@@ -81,6 +82,8 @@ pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity>
         compression: codec.name().to_owned(),
         settings: inactive
             .as_setting_in_job_identity()
+            // The job records which tenants are due, so a later attempt may have another time.
+            .map(|(name, word)| (name, word + activate_every.map_or("", |_| " when due")))
             .into_iter()
             .chain(readers)
             .chain(is_append_only.then_some(append_only))

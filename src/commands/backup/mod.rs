@@ -16,6 +16,7 @@ mod late_writes;
 mod lease;
 mod next_backup;
 mod plan;
+mod point;
 mod replicas;
 pub(super) mod safety_backup;
 mod second_attempt;
@@ -55,7 +56,7 @@ use super::session::{
 };
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
-use crate::job::{Bounds, Identity, JobKind};
+use crate::job::{Bounds, Identity, JobKind, Summary, Verdict};
 use crate::journal::{Flag, JobFolder, Note, Obligation, State};
 use crate::model::matches_glob;
 use crate::pipe::Selection;
@@ -66,12 +67,13 @@ pub(crate) use destination::{check_destination_is_there, mark_destination};
 use discard::discard;
 pub(super) use discard::{cancel, discard_orphan};
 pub(super) use job::complete_if_killed;
-use job::{Backup, FinishedBackup};
+use job::{Backup, FinishedBackup, SEALED_STATE};
 pub use job_settings::put_beside_archive;
 pub(super) use job_settings::{identity, is_piped, with_noted_wishes};
 use lease::{Lease, LeaseRequest};
 pub(super) use next_backup::{Follow, is_recent};
 use plan::{describe_size, plan};
+use point::{EarlierArchives, PointStart};
 use second_attempt::READ_AGAIN;
 use tenants::Roster;
 
@@ -225,6 +227,8 @@ struct BackupPlan {
     /// True if the job replaces one that missed some objects.
     reads_again: bool,
     lineage: Lineage,
+    /// `None` if the archive records no restore point.
+    point: Option<PointStart>,
     filler: Option<JobId>,
 }
 
@@ -251,34 +255,77 @@ impl BackupOperation<'_> {
         }))
     }
 
-    /// A server in read-only mode activates no tenant. A new job then archives the active ones, and ends incomplete.
-    async fn inspect(
+    fn earlier_archives(&self) -> EarlierArchives<'_> {
+        EarlierArchives {
+            session: self.session,
+            request: self.request,
+            storage: &self.storage,
+            address: self.client.address(),
+            shared: self.new_archives,
+        }
+    }
+
+    /// Inspects the collection of a job that continues with the tenants in its `roster`. Also returns which are due.
+    async fn inspect_again(
         &self,
         found: &LiveCollection,
         mut reads: ReadScope<'_>,
         activated: &BTreeSet<String>,
-        roster: Option<Roster>,
-    ) -> Result<InspectedSource> {
-        let (session, client) = (self.session, &self.client);
-        if let Some(roster) = roster {
-            if roster.skips_inactive && reads.inactive == Inactive::Activate {
-                reads.inactive = Inactive::Skip;
-            }
-            let at_start = Some(roster.tenants);
-            return InspectedSource::inspect_with_recorded_tenants(
-                session, client, found, reads, activated, at_start,
-            )
-            .await;
+        roster: Roster,
+    ) -> Result<(InspectedSource, Option<PointStart>)> {
+        if roster.skips_inactive && reads.inactive == Inactive::Activate {
+            reads.inactive = Inactive::Skip;
         }
-        let seen = InspectedSource::inspect(session, client, found, reads, activated).await?;
-        if seen.to_activate.is_empty()
-            || !reads.with_data
-            || !session.server_handle(client).is_in_read_only_mode().await?
+        let (session, client, at_start) = (self.session, &self.client, Some(roster.tenants));
+        let seen = InspectedSource::inspect_with_recorded_tenants(
+            session, client, found, reads, activated, at_start,
+        );
+        Ok((seen.await?, roster.point))
+    }
+
+    /// True if the job would have to activate tenants, and the server is in read-only mode, in which it activates none.
+    async fn is_activation_refused(&self, seen: &InspectedSource) -> Result<bool> {
+        let server = self.session.server_handle(&self.client);
+        Ok(!seen.to_activate.is_empty()
+            && !self.request.schema_only
+            && server.is_in_read_only_mode().await?)
+    }
+
+    /// Decides what a new archive builds on, or reads that from the job that is `continued`.
+    fn lineage(
+        &self,
+        continued: Option<&Earlier>,
+        seen: &InspectedSource,
+        reads_again: bool,
+    ) -> Result<Lineage> {
+        if let Some(earlier) = continued {
+            return Lineage::of(&earlier.folder);
+        }
+        let origin = Origin {
+            cluster: self.request.labels.cluster_at(self.client.address()),
+            shards: &seen.incarnation.shards,
+            reads_again,
+        };
+        Lineage::decide(self.session, (self.request, &self.storage), &origin)
+    }
+
+    /// Drops what a finished job no longer needs, here and at the destination. A failure costs only space, or a false
+    /// alarm that names its fix.
+    fn tidy_up(&self, folder: &JobFolder, summary: &Summary, had_marks: bool) {
+        let _ = Roster::clear(folder);
+        let _ = SEALED_STATE.in_folder(folder).clear();
+        if had_marks && let Err(error) = self.earlier_archives().remove_spent_marks() {
+            self.session
+                .warn(&format!("the marks of old restores are kept: {error}"));
+        }
+        if summary.verdict == Verdict::Complete
+            && self.request.inactive == Inactive::Activate
+            && let Some(dropped) = self.dropped_backup()
+            && let Err(error) = dropped.clear(&*self.storage)
         {
-            return Ok(seen);
+            self.session
+                .warn(&format!("cannot remove `{}`: {error}", dropped.file_name()));
         }
-        reads.inactive = Inactive::Skip;
-        InspectedSource::inspect(session, client, found, reads, activated).await
     }
 }
 
@@ -291,6 +338,10 @@ impl Operation for BackupOperation<'_> {
 
     fn check_same_servers(&self, job: &State) -> Result<()> {
         check_server_address_unchanged(self.session, job, &self.client)
+    }
+
+    fn reason_to_replace(&self, job: &State) -> Option<String> {
+        self.other_tenant_treatment(job)
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
@@ -319,26 +370,47 @@ impl Operation for BackupOperation<'_> {
         }
         let ranges = earlier.map(ranges_of_share).transpose()?.flatten();
         let reads = request.reads(ranges.as_deref());
-        let seen = Box::pin(self.inspect(&found, reads, &activated, roster)).await?;
-        let is_spared = filler.is_some() && Box::pin(self.is_spared_by_writers(&seen)).await?;
-        let lineage = match earlier.filter(|it| it.continues() && !session.is_dry_run) {
-            Some(earlier) => Lineage::of(&earlier.folder)?,
-            None => {
-                let origin = Origin {
-                    cluster: request.labels.cluster_at(client.address()),
-                    shards: &seen.incarnation.shards,
-                    reads_again,
-                };
-                Lineage::decide(session, (request, &self.storage), &origin)?
-            }
+        let continued = earlier.filter(|it| it.continues() && !session.is_dry_run);
+        let definition =
+            (request.subset).schema_with_only_selected_properties(found.definition.clone())?;
+        let is_first_look = roster.is_none();
+        let mut marks = None;
+        if is_first_look && request.records_point(&definition)? {
+            let read = self.earlier_archives().read_marks();
+            marks = Some(check_destination(read, self.destination_flag)?);
+        }
+        let inspect = |reads| {
+            Box::pin(InspectedSource::inspect(
+                session, client, &found, reads, &activated,
+            ))
         };
+        let (mut seen, mut point) = match roster {
+            Some(roster) => Box::pin(self.inspect_again(&found, reads, &activated, roster)).await?,
+            None => (inspect(reads).await?, None),
+        };
+        let lineage = self.lineage(continued, &seen, reads_again)?;
+        if let Some(marks) = &marks {
+            point =
+                Some(
+                    self.earlier_archives()
+                        .start_point(&seen, marks, &lineage, &definition)?,
+                );
+        }
+        if let Some(due) = point.as_ref().and_then(|it| it.due.as_ref()) {
+            seen.activate_only(due);
+        }
+        // A new job then archives the active tenants, and ends incomplete.
+        if is_first_look && self.is_activation_refused(&seen).await? {
+            let inactive = Inactive::Skip;
+            seen = inspect(ReadScope { inactive, ..reads }).await?;
+        }
+        let is_spared = filler.is_some() && Box::pin(self.is_spared_by_writers(&seen)).await?;
         Ok(BackupPlan {
             seen,
             lineage,
+            point,
             found: LiveCollection {
-                definition: request
-                    .subset
-                    .schema_with_only_selected_properties(found.definition)?,
+                definition,
                 ..found
             },
             selection,
@@ -435,7 +507,11 @@ impl Operation for BackupOperation<'_> {
         _: &mut BackupPlan,
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Obligation>> {
-        earlier.map_or(Ok(Vec::new()), |it| it.folder.obligations())
+        let Some(earlier) = earlier else {
+            return Ok(Vec::new());
+        };
+        self.record_if_dropped(earlier)?;
+        earlier.folder.obligations()
     }
 
     fn delete_earlier_job(&self, folder: JobFolder, state: &State) -> Result<()> {
@@ -459,7 +535,7 @@ impl Operation for BackupOperation<'_> {
         let fill = |folder: &JobFolder| {
             marks.save(folder)?;
             lineage.save(folder)?;
-            Roster::save(seen, folder)?;
+            Roster::save(seen, plan.point.as_ref(), folder)?;
             // Every run must create the same header, even if the server's answers change.
             folder.save_definition(found.definition.text())
         };
@@ -507,7 +583,12 @@ impl Operation for BackupOperation<'_> {
         guard.mark_as_just_checked()?;
         let base = plan.lineage.base.iter().map(|base| base.name.as_str());
         let mut in_use = ArchivesInUse::of_backup(&self.identity, storage, base);
+        let had_marks = plan
+            .point
+            .as_ref()
+            .is_some_and(|it| !it.seen_marks.is_empty());
         let verb = Backup {
+            due: plan.point.and_then(|it| it.due),
             lineage: plan.lineage,
             guard: Arc::new(guard.with_tenant_presence(&plan.seen.presence)),
             is_before_clear: self.is_before_clear,
@@ -577,6 +658,7 @@ impl Operation for BackupOperation<'_> {
             }
         };
         ended?;
+        self.tidy_up(&folder, &summary, had_marks);
         next_backup::say(session, &before, is_followed);
         let outcome = Outcome {
             archive: Some(storage.path(&archive_name(&folder)?)),

@@ -29,6 +29,21 @@ pub(super) fn note(
     if seen.tenants.is_empty() {
         return;
     }
+    let objects = marks.witnesses.iter();
+    let objects = objects.map(|it| format!("{} {}", it.key, it.created));
+    let traits = [
+        traits_of_tenants(session, address, seen),
+        lowest_hashes(objects),
+    ];
+    TRAITS.set(state, &traits.concat().join(" "));
+}
+
+/// The traits that come from the names of the tenants, as the writer at this address sees them.
+pub(super) fn traits_of_tenants(
+    session: &Session,
+    address: &str,
+    seen: &InspectedSource,
+) -> Vec<String> {
     // Any other address means the same server for every writer.
     let is_local = ["://localhost", "://127.", "://[::1]"]
         .iter()
@@ -42,16 +57,7 @@ pub(super) fn note(
         .tenants
         .iter()
         .map(|it| format!("{writer} {}", it.name));
-    let objects = marks
-        .witnesses
-        .iter()
-        .map(|it| format!("{} {}", it.key, it.created));
-    TRAITS.set(
-        state,
-        &[lowest_hashes(tenants), lowest_hashes(objects)]
-            .concat()
-            .join(" "),
-    );
+    lowest_hashes(tenants)
 }
 
 fn lowest_hashes(texts: impl Iterator<Item = String>) -> Vec<String> {

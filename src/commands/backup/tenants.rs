@@ -1,13 +1,14 @@
 //! The tenants of an archive. A backup reads those that existed at its start, in all of its runs. What the archive says
 //! about them is decided at its end.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{self, SKIPPED};
 use crate::commands::backup::facts::ArchivedTenants;
 use crate::commands::backup::job::Backup;
+use crate::commands::backup::point::PointStart;
 use crate::commands::live::identity::witnesses_across_tenants;
 use crate::commands::live::source::{Inactive, InspectedSource};
 use crate::commands::live::tenants::activation::TENANT_CUT_SHORT;
@@ -37,10 +38,17 @@ pub(super) struct Roster {
     /// True if inactive tenants are left out of the archive, whatever the request says.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_inactive: bool,
+    /// The start of the record of the restore point; `None` if the archive gets no record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<PointStart>,
 }
 
 impl Roster {
-    pub fn save(seen: &InspectedSource, folder: &JobFolder) -> Result<()> {
+    pub fn save(
+        seen: &InspectedSource,
+        point: Option<&PointStart>,
+        folder: &JobFolder,
+    ) -> Result<()> {
         let counts = seen
             .counts
             .iter()
@@ -48,7 +56,10 @@ impl Roster {
         let roster = Roster {
             tenants: seen.tenants.clone(),
             counts: counts.collect(),
-            skips_inactive: !seen.skipped.is_empty(),
+            skips_inactive: skipped_although_due(seen, point.and_then(|it| it.due.as_ref()))
+                .next()
+                .is_some(),
+            point: point.cloned(),
         };
         ROSTER.in_folder(folder).save(&roster)
     }
@@ -57,9 +68,24 @@ impl Roster {
         ROSTER.in_folder(folder).read()
     }
 
+    /// Empties the record of a finished job, because it grows with the tenants.
+    pub fn clear(folder: &JobFolder) -> Result<()> {
+        ROSTER.in_folder(folder).clear()
+    }
+
     pub fn count(&self, tenant: &Tenant) -> Option<u64> {
         self.counts.get(tenant.as_str()).copied()
     }
+}
+
+/// The inactive tenants that a job leaves out, except those that `--activate-every` need not read because they are not
+/// among the `due` ones.
+fn skipped_although_due<'a>(
+    seen: &'a InspectedSource,
+    due: Option<&'a BTreeSet<String>>,
+) -> impl Iterator<Item = &'a str> {
+    let skipped = seen.skipped.iter().map(String::as_str);
+    skipped.filter(move |name| due.is_none_or(|it| it.contains(*name)))
 }
 
 impl Backup<'_> {
@@ -129,6 +155,7 @@ impl Backup<'_> {
         );
         let (mut states, mut deleted, mut changed, mut unfinished) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut woken = Vec::new();
         for TenantState { name, status } in self.seen.tenants_for_archive_and_count_of_others().0 {
             let (tenant, now) = (Tenant::named(name), now.remove(name).unwrap_or(*status));
             let objects = held.remove(&tenant).unwrap_or(0);
@@ -152,6 +179,7 @@ impl Backup<'_> {
             );
             match self.seen.presence.obstacle_to_reading_tenant(&tenant) {
                 _ if self.seen.chosen.binary_search(&tenant).is_err() => {
+                    woken.extend((now == TenantStatus::Hot).then(|| name.clone()));
                     state = self.unread(name, *status)
                 }
                 Some(TenantObstacle::Deleted) => {
@@ -202,6 +230,7 @@ impl Backup<'_> {
         ];
         Ok(Some(ArchivedTenants {
             states,
+            woken,
             notes: notes.into_iter().flatten().collect(),
             doubt: sentence(
                 &unfinished,
@@ -245,7 +274,7 @@ impl Backup<'_> {
     }
 
     /// The number of objects that the archive restores in each tenant that has any.
-    fn archived_objects(&self, job: &Job) -> Result<BTreeMap<Tenant, u64>> {
+    pub(super) fn archived_objects(&self, job: &Job) -> Result<BTreeMap<Tenant, u64>> {
         let mut counts = BTreeMap::<Tenant, u64>::new();
         if self.differences()?.is_some() {
             for entry in self.index(job)? {
@@ -286,11 +315,12 @@ impl Backup<'_> {
         let mut missing = Vec::new();
         let mut skipped = self.seen.skipped.len();
         if self.request.inactive == Inactive::Activate {
+            let refused = Vec::from_iter(skipped_although_due(&self.seen, self.due.as_ref()));
             missing.extend(sentence(
-                &Vec::from_iter(self.seen.skipped.iter().map(String::as_str)),
+                &refused,
                 "inactive and not in the archive, because the server's OPERATIONAL_MODE refuses to activate tenants",
             ));
-            skipped = 0;
+            skipped -= refused.len();
         }
         skipped += tenants
             .states
@@ -315,7 +345,7 @@ impl Backup<'_> {
             };
             missing.push(format!(
                 "not in the archive: {count}, which cannot be read: {}{hint}",
-                offloaded.join(", ")
+                some_of(&offloaded)
             ));
         }
         if self.is_before_clear {

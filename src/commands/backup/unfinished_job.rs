@@ -1,6 +1,7 @@
 //! Decides whether an unfinished backup continues, before the collection is inspected.
 
-use crate::catalog::is_differential_archive_name;
+use crate::archive::short_name;
+use crate::catalog::{DroppedBackup, is_differential_archive_name};
 use crate::commands::backup::base_and_keys::{Lineage, open_base};
 use crate::commands::backup::blocked_writes::{is_still_blocked, needs_block};
 use crate::commands::backup::discard::DISCARDED;
@@ -15,7 +16,7 @@ use crate::commands::live::identity::{
 };
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::mark_blocks_as_temporary;
-use crate::commands::live::source::Inactive;
+use crate::commands::live::source::{INACTIVE_SETTING, Inactive};
 use crate::commands::session::has_archive_got_its_final_name;
 use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST, time_since};
 use crate::commands::session::shares::PLANNED;
@@ -105,6 +106,41 @@ impl BackupOperation<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Says that this backup replaces the stopped `job`, if the two differ only in how they treat inactive tenants. A
+    /// nightly and a weekly backup would otherwise block each other.
+    pub(super) fn other_tenant_treatment(&self, job: &State) -> Option<String> {
+        let differences = job.spec.identity.differences(&self.identity);
+        let is_only = matches!(&differences[..], [(name, ..)] if name == INACTIVE_SETTING);
+        (is_only && !self.is_before_clear).then(|| {
+            format!(
+                "job {} treats inactive tenants in another way; this backup replaces it, and the \
+                 tenants that it has activated are deactivated again",
+                job.job
+            )
+        })
+    }
+
+    /// The file that says that an activating backup of this collection was dropped. A backup of a part has none.
+    pub(super) fn dropped_backup(&self) -> Option<DroppedBackup> {
+        let request = self.request;
+        let cluster = request.labels.cluster_at(self.client.address());
+        let is_whole = !request.schema_only
+            && request.delivery.is_none()
+            && request.selection_text().is_empty();
+        is_whole.then(|| DroppedBackup::of(&short_name(request.collection.as_str()), cluster))
+    }
+
+    /// Tells `status` if this backup takes the place of an `earlier` one that was to activate tenants, and activates none.
+    pub(super) fn record_if_dropped(&self, earlier: &Earlier) -> Result<()> {
+        let is_dropped = earlier.fate != Fate::Restarts
+            && Inactive::is_activating(&earlier.state.spec.identity)
+            && self.request.inactive != Inactive::Activate;
+        match self.dropped_backup().filter(|_| is_dropped) {
+            Some(dropped) => dropped.save(&*self.storage, earlier.state.job.as_str()),
+            None => Ok(()),
+        }
     }
 
     fn why_outdated(&self, earlier: &Earlier) -> Result<Option<String>> {

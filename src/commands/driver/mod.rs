@@ -58,6 +58,12 @@ pub(super) trait Operation {
         Ok(false)
     }
 
+    /// Why a repeated command replaces the stopped `job` although its settings differ; `None` if it must resume or
+    /// refuse that job.
+    fn reason_to_replace(&self, _job: &State) -> Option<String> {
+        None
+    }
+
     /// The questions that the user must confirm before `--restart` undoes the earlier, unfinished job.
     async fn questions_before_restart(&self, _: &Earlier) -> Result<Vec<Question>> {
         Ok(Vec::new())
@@ -260,6 +266,11 @@ impl<'a> Driver<'a> {
         let session = self.session;
         if let Some(earlier) = earlier.as_mut().filter(|it| !it.is_refused()) {
             operation.check_same_servers(&earlier.state)?;
+            if earlier.continues()
+                && let Some(why) = operation.reason_to_replace(&earlier.state)
+            {
+                earlier.fate = Fate::Replaced(Some(why));
+            }
             if earlier.continues()
                 && !self.is_resumed_by_id
                 && Box::pin(operation.are_written_targets_gone(&earlier.state)).await?

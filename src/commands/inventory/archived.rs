@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::archive::{Archive, Assurance, Contents, short_name, tenants_hash};
+use crate::archive::{Archive, Assurance, Contents, Options, Trailer, short_name, tenants_hash};
 use crate::catalog::{
     AliasesAndReferences, Entry, HALF_FILLED_TAG, Verification, describe_left_out_tenants,
 };
-use crate::commands::inventory::tenants::{left_out, noted};
+use crate::commands::inventory::tenants::left_out;
 use crate::error::{Error, Kind, Result};
 use crate::storage::Storage;
 
@@ -158,8 +158,7 @@ pub(super) fn links(archive: &Archive) -> Option<AliasesAndReferences> {
 }
 
 /// What the user has limited the backup to.
-fn chosen_parts(archive: &Archive) -> Vec<String> {
-    let options = &archive.header().options;
+fn chosen_parts(options: &Options) -> Vec<String> {
     let mut parts = Vec::new();
     if !options.tenants.is_empty() {
         parts.push(format!("tenants {}", options.tenants.join(", ")));
@@ -179,16 +178,23 @@ fn chosen_parts(archive: &Archive) -> Vec<String> {
     parts
 }
 
+/// The selection by which the entry of an archive with these options will belong to a history.
+pub(in crate::commands) fn selection_by_user(options: &Options) -> String {
+    chosen_parts(options).join("; ")
+}
+
 /// What the archive is limited to. Two archives with the same text can replace each other.
 fn selection(archive: &Archive) -> String {
-    let (mut parts, left_out) = (chosen_parts(archive), left_out(archive));
+    let (mut parts, left_out) = (chosen_parts(&archive.header().options), left_out(archive));
     if !left_out.is_empty() {
         // The names may be very many, and an archive that lacks other tenants holds other data.
         let hash = tenants_hash(left_out.iter().copied());
         parts.push(describe_left_out_tenants(
             left_out.len(),
             &hash,
-            noted(archive).is_some(),
+            archive
+                .trailer()
+                .is_some_and(|it| it.note_after(Trailer::LEFT_OUT).is_some()),
         ));
     }
     parts.join("; ")

@@ -108,6 +108,12 @@ pub(crate) fn choose_archives(
     }
     let is_everything = matches!(wanted.point, WantedState::Everything(_));
     chooser.remark_on(&mut chosen, is_everything);
+    if !matches!(
+        wanted.point,
+        WantedState::Latest | WantedState::Everything(None)
+    ) {
+        chosen.superseded.clear();
+    }
     chosen.points.extend(chosen.paths.iter().cloned());
     Ok(chosen)
 }

@@ -56,6 +56,8 @@ pub(crate) struct ChosenArchives {
     pub points: BTreeSet<PathBuf>,
     /// The archives without objects that come after a loss.
     pub emptied: Vec<Shrinkage>,
+    /// The archives whose restore is incomplete because a later one is lost, each with the fate of that one.
+    pub superseded: BTreeMap<PathBuf, String>,
     /// The collections that wait for a decision.
     pub held: Vec<(String, Error)>,
     /// The warnings about collections that are not restored.

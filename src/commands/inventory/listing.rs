@@ -5,14 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use jiff::Timestamp;
-
-use crate::archive::{Archive, Outline, short_name};
-use crate::catalog::{
-    self, AliasesAndReferences, DrillMark, Entry, TenantsOfArchive, Verification,
-};
-use crate::commands::inventory::archived::{Archived, entry, links};
-use crate::commands::inventory::tenants::tenants;
+use crate::archive::{Outline, short_name};
+use crate::catalog::{self, DrillMark, Entry, Verification, summary_file_name};
+use crate::commands::inventory::archived::Archived;
+use crate::commands::inventory::description::{Description, Origin};
 use crate::commands::inventory::{Scope, open};
 use crate::commands::session::Session;
 use crate::count::some_of;
@@ -45,36 +41,6 @@ pub struct Listing {
     pub(super) origins: BTreeMap<String, Origin>,
 }
 
-/// What the header of an archive says beyond its entry.
-pub(super) struct Origin {
-    /// Its own collection, also after it was filed under an alias.
-    pub collection: String,
-    pub traits: Vec<String>,
-    pub largest_part: Option<String>,
-    pub finished: Option<Timestamp>,
-    pub tenants: Arc<TenantsOfArchive>,
-    /// True if it was made together with those of other collections.
-    pub is_of_run: bool,
-    pub links: Option<AliasesAndReferences>,
-    /// The last archive of each collection in a store stays open, because that saves several requests.
-    pub opened: Option<Archive>,
-}
-
-impl Origin {
-    fn of(archive: &Archive, stays_open: bool) -> Self {
-        Origin {
-            opened: stays_open.then(|| archive.clone()),
-            traits: archive.header().options.incarnation.clone(),
-            largest_part: largest_part(archive),
-            finished: archive.header().finished,
-            collection: archive.header().collection.to_string(),
-            tenants: Arc::new(tenants(archive)),
-            is_of_run: !archive.header().options.group.is_empty(),
-            links: links(archive),
-        }
-    }
-}
-
 /// The outlines of the archives of version 2.0, by their names.
 pub(super) type Outlines = BTreeMap<String, Outline>;
 
@@ -84,10 +50,20 @@ impl Listing {
         Listing::with(storage, &[], |_| true)
     }
 
-    /// Opens the archives that have the names which backups of this collection give.
+    /// Lists the archives that have the names which backups of this collection give. Opens only those that the catalogue
+    /// file lacks.
     pub(in crate::commands) fn of_collection(
         storage: &Arc<dyn Storage>,
         collection: &str,
+    ) -> Result<Self> {
+        Listing::of_collection_besides(storage, collection, &catalog::cached(&**storage)?)
+    }
+
+    /// Opens the archives that have the names which backups of this collection give, except the `known` ones.
+    pub(super) fn of_collection_besides(
+        storage: &Arc<dyn Storage>,
+        collection: &str,
+        known: &[Entry],
     ) -> Result<Self> {
         let start = short_name(collection);
         let is_wanted = |name: &str| {
@@ -96,7 +72,7 @@ impl Listing {
         };
         let mut names = BTreeMap::from_iter(storage.list_starting(&format!("{start}_"))?);
         names.extend(storage.list_starting(&format!(".{start}_"))?);
-        let mut listing = Listing::among(storage, names, &catalog::cached(&**storage)?, is_wanted)?;
+        let mut listing = Listing::among(storage, names, known, is_wanted)?;
         listing
             .archives
             .retain(|it| it.entry.collection == collection);
@@ -128,66 +104,22 @@ impl Listing {
             .filter(|(name, _)| !name.starts_with('.') && is_wanted(name))
             .map(|(name, length)| (name.as_str(), *length))
             .collect();
-        let known: BTreeMap<&str, &Entry> = known.iter().map(|it| (it.file.as_str(), it)).collect();
-        let is_deleted: BTreeSet<String> = catalog::leftovers(names.keys().map(String::as_str))
-            .into_iter()
-            .collect();
-        let stamps = BTreeSet::from_iter(
-            shown
-                .iter()
-                .filter_map(|it| catalog::split_collection_from_archive_name(it.0)),
-        );
-        let (last, is_store) = (BTreeMap::from_iter(stamps), !storage.can_rename());
-        let stays_open = |name: &str| {
-            is_store
-                && catalog::split_collection_from_archive_name(name)
-                    .is_some_and(|it| last.get(it.0) == Some(&it.1))
+        let reader = ArchiveReader {
+            storage,
+            names: &names,
+            known: known.iter().map(|it| (it.file.as_str(), it)).collect(),
+            deleted: BTreeSet::from_iter(catalog::leftovers(names.keys().map(String::as_str))),
         };
-        let look =
-            |(name, length): (&str, u64)| -> Result<Option<(Archived, Outline, Option<Origin>)>> {
-                let known = known.get(name).filter(|entry| is_as_known(entry, length));
-                let entry = match known.filter(|_| !is_deleted.contains(name)) {
-                    Some(entry) => Some(((*entry).clone(), Outline::default(), None)),
-                    None => Archive::find_ours(storage, name)?.map(|it| {
-                        (
-                            entry(&it),
-                            it.outline(),
-                            Some(Origin::of(&it, stays_open(name))),
-                        )
-                    }),
-                };
-                let Some((entry, outline, origin)) = entry else {
-                    let reports = Staging::of(&**storage, name).reports();
-                    let was_finished = reports.iter().any(|key| names.contains_key(key));
-                    return match !is_deleted.contains(name)
-                        && (was_finished || is_cut_short(&**storage, name, length)?)
-                    {
-                        true => Err(unrecognisable(&storage.path(name))),
-                        false => Ok(None),
-                    };
-                };
-                let is_verified = names.contains_key(&Verification::key(name));
-                let verification = match is_verified {
-                    true => Verification::of(&**storage, name, &entry.seal)?,
-                    false => None,
-                };
-                let archived = Archived {
-                    entry,
-                    verification,
-                };
-                Ok(Some((archived, outline, origin)))
-            };
         let mut listing = Listing::default();
-        for (place, outcome) in in_parallel(&**storage, &shown, look) {
+        for (name, outcome) in reader.read_all(&shown) {
             match outcome {
                 Ok(None) => {}
                 Ok(Some((archived, outline, origin))) => {
-                    let file = &archived.entry.file;
-                    listing.origins.extend(origin.map(|it| (file.clone(), it)));
+                    listing
+                        .origins
+                        .extend(origin.map(|it| (name.to_owned(), it)));
                     if outline != Outline::default() {
-                        listing
-                            .outlines
-                            .insert(archived.entry.file.clone(), outline);
+                        listing.outlines.insert(name.to_owned(), outline);
                     }
                     listing.archives.push(archived);
                 }
@@ -196,7 +128,7 @@ impl Listing {
                     Kind::NotFound => {}
                     // The storage cannot be reached, so nothing is known about any archive.
                     Kind::Exhausted | Kind::Interrupted => return Err(error),
-                    _ => listing.unreadable.push((shown[place].0.to_owned(), error)),
+                    _ => listing.unreadable.push((name.to_owned(), error)),
                 },
             }
         }
@@ -316,6 +248,95 @@ impl Listing {
     }
 }
 
+/// What a listing learns about one name: the archive, its outline, and its origin unless the catalogue file had it.
+/// `None` stands for anything that is no finished archive of ours.
+type Listed = Option<(Archived, Outline, Option<Origin>)>;
+
+/// Reads the archives of one listing.
+struct ArchiveReader<'a> {
+    storage: &'a Arc<dyn Storage>,
+    /// All names at the destination, with their lengths.
+    names: &'a BTreeMap<String, u64>,
+    /// The entries of the archives that need not be opened, by their names.
+    known: BTreeMap<&'a str, &'a Entry>,
+    /// The names of the archives whose deletion has begun.
+    deleted: BTreeSet<String>,
+}
+
+impl ArchiveReader<'_> {
+    /// Reads the archives with these names and lengths, and returns the results sorted by name. The last archive of each
+    /// collection comes first. If it is large, the older ones that must be opened are opened one by one.
+    fn read_all<'n>(&self, shown: &[(&'n str, u64)]) -> BTreeMap<&'n str, Result<Listed>> {
+        let split = catalog::split_collection_from_archive_name;
+        let stamps = BTreeSet::from_iter(shown.iter().filter_map(|it| split(it.0)));
+        let last = BTreeMap::from_iter(stamps);
+        let is_older = |name| split(name).is_some_and(|it| last.get(it.0) != Some(&it.1));
+        let (older, first): (Vec<(&str, u64)>, Vec<_>) =
+            shown.iter().partition(|it| is_older(it.0));
+        let read_together = |some: &[(&'n str, u64)], stays_open: bool| {
+            let read = |(name, length): (&'n str, u64)| (name, self.read(name, length, stays_open));
+            Vec::from_iter(
+                in_parallel(&**self.storage, some, read)
+                    .into_iter()
+                    .map(|it| it.1),
+            )
+        };
+        let mut all = BTreeMap::from_iter(read_together(&first, !self.storage.can_rename()));
+        let large = all.iter().filter_map(|(name, listed)| {
+            let origin = listed.as_ref().ok()?.as_ref()?.2.as_ref()?;
+            Some(split(name).filter(|_| origin.is_large)?.0)
+        });
+        let large = BTreeSet::from_iter(large);
+        let is_costly = |name| {
+            split(name).is_some_and(|it| large.contains(it.0)) && !self.has_summary_file(name)
+        };
+        let (costly, cheap): (Vec<(&str, u64)>, Vec<_>) =
+            older.iter().partition(|it| is_costly(it.0));
+        all.extend(read_together(&cheap, false));
+        for one in costly.chunks(1) {
+            all.extend(read_together(one, false));
+        }
+        all
+    }
+
+    fn has_summary_file(&self, name: &str) -> bool {
+        self.names.contains_key(&summary_file_name(name)) && !self.deleted.contains(name)
+    }
+
+    /// Reads one archive and the result of its last verification.
+    fn read(&self, name: &str, length: u64, stays_open: bool) -> Result<Listed> {
+        let (storage, is_deleted) = (self.storage, self.deleted.contains(name));
+        let known = self
+            .known
+            .get(name)
+            .filter(|it| is_as_known(it, length) && !is_deleted);
+        let found = match known {
+            Some(entry) => Some(((*entry).clone(), Outline::default(), None)),
+            None => Description::read(storage, name, self.has_summary_file(name))?.map(|mut it| {
+                it.origin.opened.take_if(|_| !stays_open);
+                (it.entry, it.outline, Some(it.origin))
+            }),
+        };
+        let Some((entry, outline, origin)) = found else {
+            let reports = Staging::of(&**storage, name).reports();
+            let was_finished = reports.iter().any(|key| self.names.contains_key(key));
+            if !is_deleted && (was_finished || is_cut_short(&**storage, name, length)?) {
+                return Err(unrecognisable(&storage.path(name)));
+            }
+            return Ok(None);
+        };
+        let mut verification = None;
+        if self.names.contains_key(&Verification::key(name)) {
+            verification = Verification::of(&**storage, name, &entry.seal)?;
+        }
+        let archived = Archived {
+            entry,
+            verification,
+        };
+        Ok(Some((archived, outline, origin)))
+    }
+}
+
 /// True for what a copy leaves of an archive if it stops. A backup that is unfinished has a hidden name or a marker file,
 /// except at an append-only destination.
 fn is_cut_short(storage: &dyn Storage, name: &str, length: u64) -> Result<bool> {
@@ -347,16 +368,6 @@ fn unrecognisable(path: &Path) -> Error {
 /// A document that was written again has another length. The length of a folder says nothing.
 fn is_as_known(entry: &Entry, length: u64) -> bool {
     entry.format != "json" || entry.size == length
-}
-
-/// The path of the largest file in a folder archive.
-fn largest_part(archive: &Archive) -> Option<String> {
-    let files = match archive.envelope() {
-        Some(envelope) => envelope.files(),
-        None => &archive.trailer()?.integrity.frames,
-    };
-    let largest = files.iter().max_by_key(|it| (it.count > 0, it.length))?;
-    Some(largest.path.clone()).filter(|it| !it.is_empty())
 }
 
 /// Applies `look` to all items by several threads; returns the results with the places of their items, in order.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 use crate::catalog::{
-    self, Entry, Holdings, OpenLoss, accepted_loss_file_name, is_half_or_more_lost,
+    self, Entry, Halving, Holdings, OpenLoss, accepted_loss_file_name,
     split_collection_from_archive_name,
 };
 use crate::commands::inventory::folder_of;
@@ -21,27 +21,34 @@ use crate::event::Event;
 use crate::printed::Flag;
 use crate::storage::{self, Storage};
 
-/// An archive with at most half of the objects of an earlier one. The entries count the objects of their restore points.
+/// An archive whose restore point has at most half the size of an earlier one. The entries count the objects of their
+/// restore points, as far as those are known.
 #[derive(Clone, Debug)]
 pub(crate) struct Shrinkage {
     pub later: Entry,
     pub earlier: Entry,
+    /// The numbers that show the loss.
+    pub halving: Halving,
 }
 
 impl Shrinkage {
     pub(in crate::commands) fn of(holdings: &Holdings, loss: OpenLoss) -> Self {
+        let [before, after] = [loss.before, loss.proof].map(|at| holdings.point_size(at));
         Shrinkage {
             later: holdings.entry_with_restore_point_object_count(loss.proof),
             earlier: holdings.entry_with_restore_point_object_count(loss.before),
+            halving: before.halving(&after).unwrap_or(Halving {
+                noun: "object",
+                before: before.at_least,
+                after: after.at_least,
+            }),
         }
     }
 
     /// Shown by the archive `taken`, unless the collection has grown again.
     pub(super) fn before(holdings: &Holdings, mut loss: OpenLoss, taken: usize) -> Self {
-        if is_half_or_more_lost(
-            holdings.object_count_of_restore_point(loss.before),
-            holdings.object_count_of_restore_point(taken),
-        ) {
+        let before = holdings.point_size(loss.before);
+        if before.halving(&holdings.point_size(taken)).is_some() {
             loss.proof = taken;
         }
         Shrinkage::of(holdings, loss)
@@ -50,15 +57,19 @@ impl Shrinkage {
 
 impl fmt::Display for Shrinkage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Shrinkage { later, earlier } = self;
+        let Shrinkage {
+            later,
+            earlier,
+            halving,
+        } = self;
         write!(
             f,
             "`{}` has shrunk: `{}` holds {}, and the earlier `{}` holds {}",
             later.alias_used_for_backup().unwrap_or(&later.collection),
             later.file,
-            counted(later.object_count, "object"),
+            counted(halving.after, halving.noun),
             earlier.file,
-            grouped(earlier.object_count)
+            grouped(halving.before)
         )
     }
 }

@@ -1,13 +1,14 @@
 //! `backups ls|show|check|prune`, and the archives that a user names by id.
 //!
-//! Every decision lists the destination and opens the header and the table of contents of each archive. Only `ls` uses
-//! the catalogue file instead.
+//! Every decision lists the destination and opens the header and the table of contents of each archive, or reads the
+//! summary file of a large one. Only `ls` uses the catalogue file instead.
 
 mod archived;
 mod archives_of_run;
 mod choice;
 mod chooser;
 mod cold_storage;
+mod description;
 mod details;
 mod freshness;
 pub(super) mod listing;
@@ -41,6 +42,7 @@ use crate::printed::{self, Flag, PrintedCommand, Verb};
 use crate::retry::Policy;
 use crate::storage::{self, Storage};
 
+pub(super) use archived::selection_by_user;
 pub use archived::{Archived, Status};
 pub(crate) use choice::choose_archives;
 pub use choice::latest_archives;
@@ -61,7 +63,9 @@ pub(crate) use replacement::replace_archives;
 pub(crate) use runs::{ListedRun, Remains, list_runs};
 pub(super) use stock::Stock;
 pub use stock::{find_archives, find_exactly, show_archive};
-pub(super) use tenants::{left_out, note_of_left_out, shows_names};
+pub(super) use tenants::{
+    left_out, note_of_left_out, notes_of_point, point_summary, shows_names, unread,
+};
 
 /// Stands for the server of the running command, where an address may name another one.
 pub(crate) const SAME_SERVER: &str = "";

@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::archive::Archive;
-use crate::catalog::{self, Entry};
+use crate::catalog::{self, Entry, RunRecord};
 use crate::commands::inventory::archived::{entry, entry_at};
+use crate::commands::inventory::runs::Runs;
+use crate::commands::session::Session;
 use crate::error::Result;
 use crate::storage::{MANIFEST, Places, Storage};
 use crate::sync::Mutex;
@@ -18,6 +20,8 @@ pub(crate) struct NewArchives {
     pub places: Places,
     /// By their paths. Only those that a catalogue can describe.
     entries: Mutex<BTreeMap<PathBuf, Entry>>,
+    /// The records of the runs at each destination, as the first job that needed them has read them.
+    runs: Mutex<BTreeMap<PathBuf, Arc<Vec<RunRecord>>>>,
 }
 
 impl NewArchives {
@@ -25,6 +29,16 @@ impl NewArchives {
         if archive.envelope().is_none() {
             self.entries.lock().insert(archive.path(), entry(archive));
         }
+    }
+
+    /// The runs at a destination, oldest first. They are read once for all collections of the command.
+    pub fn runs_at(&self, session: &Session, storage: &dyn Storage) -> Result<Arc<Vec<RunRecord>>> {
+        if let Some(known) = self.runs.lock().get(&storage.path("")) {
+            return Ok(known.clone());
+        }
+        let runs = Arc::new(Runs::read(session, storage, None)?.0);
+        self.runs.lock().insert(storage.path(""), runs.clone());
+        Ok(runs)
     }
 
     pub fn known(&self, path: &Path) -> Option<Entry> {

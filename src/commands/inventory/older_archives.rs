@@ -9,9 +9,11 @@ use std::sync::Arc;
 
 use crate::archive::{Archive, short_name};
 use crate::catalog::{
-    self, Entry, Verification, is_half_or_more_lost, split_collection_from_archive_name,
+    self, Entry, PointSize, Verification, is_half_or_more_lost, split_collection_from_archive_name,
+    summary_file_name,
 };
-use crate::commands::inventory::archived::{Archived, entry, entry_at, stamp, stamp_of};
+use crate::commands::inventory::archived::{Archived, stamp, stamp_of};
+use crate::commands::inventory::description::Description;
 use crate::commands::inventory::folder_of;
 use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::new_archives::NewArchives;
@@ -66,7 +68,8 @@ impl Folder {
             .filter(|name| **name != later.file && stamp_of(name, &later.collection).is_some());
         others.any(|name| {
             let count = self.counts.get_or_init(read).get(name);
-            count.is_none_or(|it| is_half_or_more_lost(*it, later.object_count))
+            later.has_left_out_tenants()
+                || count.is_none_or(|it| is_half_or_more_lost(*it, later.object_count))
         })
     }
 
@@ -76,28 +79,35 @@ impl Folder {
         collection: &str,
         stamp: &str,
         most: usize,
-    ) -> impl Iterator<Item = Entry> + use<'_> {
+    ) -> impl Iterator<Item = Description> + use<'_> {
         let stamped = self.names_of(collection);
         let stamped = stamped.filter_map(|name| Some((stamp_of(name, collection)?, name)));
         let mut names: Vec<(&str, &String)> = stamped.filter(|it| it.0 < stamp).collect();
         names.sort_unstable();
         names.into_iter().rev().take(most).filter_map(|(_, name)| {
-            let archive = Archive::find_ours(&self.storage, name).ok()??;
-            if let Some(base) = archive.base().ok()? {
-                self.good_entry(&base)?;
+            let archive = self.describe_good(name)?;
+            if let Some(base) = &archive.outline.features.base {
+                self.describe_good(&base.name)
+                    .filter(|it| it.entry.seal == base.seal)?;
             }
-            self.good_entry(&archive)
+            Some(archive)
         })
     }
 
-    fn good_entry(&self, archive: &Archive) -> Option<Entry> {
-        let entry = entry(archive);
-        let verification = Verification::of(&*self.storage, &entry.file, &entry.seal).ok()?;
+    /// Describes the archive `name`, unless it is missing or cannot be read.
+    fn describe(&self, name: &str) -> Option<Description> {
+        let has_summary_file = self.names.contains(&summary_file_name(name));
+        Description::read(&self.storage, name, has_summary_file).ok()?
+    }
+
+    /// Describes the archive `name` if it is complete, and no damage is known.
+    fn describe_good(&self, name: &str) -> Option<Description> {
+        let found = self.describe(name)?;
         let archived = Archived {
-            entry,
-            verification,
+            verification: Verification::of(&*self.storage, name, &found.entry.seal).ok()?,
+            entry: found.entry.clone(),
         };
-        archived.status().is_good().then_some(archived.entry)
+        archived.status().is_good().then_some(found)
     }
 
     fn is_encrypted(&self, entry: &Entry) -> bool {
@@ -110,11 +120,11 @@ impl Folder {
         &self,
         later: &Entry,
         most: usize,
-    ) -> impl Iterator<Item = Entry> + use<'_> {
+    ) -> impl Iterator<Item = Description> + use<'_> {
         let (start, later) = (stamp(later.timestamp), later.clone());
         let own = stamp_of(&later.file, &later.collection).unwrap_or(&start);
         let earlier = self.before(&later.collection, own, most);
-        earlier.filter(move |entry| {
+        earlier.filter(move |Description { entry, .. }| {
             (&entry.collection, &entry.cluster, &entry.contents)
                 == (&later.collection, &later.cluster, &later.contents)
                 && entry.selection_by_user() == later.selection_by_user()
@@ -136,33 +146,69 @@ pub(in crate::commands) fn compare_with_previous(
             && new
                 .known(path)
                 .is_none_or(|later| folder.may_warn_of(&later))
-            && let Ok(later) = new.entry_at(&folder.storage, path)
-            && let Some(earlier) = (folder.of_history_before(&later, MOST_OPENED))
-                .find(|it| it.has_same_selection(&later))
+            && let Some(later) = path
+                .file_name()
+                .and_then(|it| folder.describe(it.to_str()?))
+            && let Some(earlier) = (folder.of_history_before(&later.entry, MOST_OPENED))
+                .find(|it| comparable_sizes(it, &later).is_some())
         {
+            let sizes = comparable_sizes(&earlier, &later);
+            let (earlier, later) = (earlier.entry, later.entry);
             if folder.is_encrypted(&earlier) && !folder.is_encrypted(&later) {
                 session.warn(&format!(
                     "`{}` is not encrypted, and `{}` is; was --encrypt-to or --passphrase-file left out?",
                     later.file, earlier.file
                 ));
             }
-            if is_half_or_more_lost(earlier.object_count, later.object_count) {
-                session.warn(&Shrinkage { later, earlier }.to_string());
+            if let Some(halving) = sizes.and_then(|[before, after]| before.halving(&after)) {
+                session.warn(
+                    &Shrinkage {
+                        later,
+                        earlier,
+                        halving,
+                    }
+                    .to_string(),
+                );
             }
         }
     }
 }
 
+/// The sizes by which two archives of one history are compared: those of their restore points, or else their own if
+/// both have left out the same tenants. Returns `None` if they cannot be compared.
+fn comparable_sizes(earlier: &Description, later: &Description) -> Option<[PointSize; 2]> {
+    let of_point = |it: &Description| {
+        Some(PointSize::of_summary(
+            &it.entry,
+            it.origin.summary.as_ref()?,
+        ))
+    };
+    let own = [earlier, later].map(|it| PointSize::exactly(it.entry.object_count));
+    let points = of_point(earlier)
+        .zip(of_point(later))
+        .map(<[PointSize; 2]>::from);
+    points.or(earlier
+        .entry
+        .has_same_selection(&later.entry)
+        .then_some(own))
+}
+
 /// The next older good archive that can replace this one, with its path.
 pub(in crate::commands) fn next_older(session: &Session, path: &Path) -> Option<(Entry, PathBuf)> {
     let folder = Folder::read(session, folder_of(path)).ok()?;
-    let older = match entry_at(&folder.storage, path) {
-        Ok(later) => folder.of_history_before(&later, usize::MAX).next()?,
+    let name = path.file_name()?.to_str()?;
+    let older = match folder.describe(name) {
+        Some(later) => {
+            folder
+                .of_history_before(&later.entry, usize::MAX)
+                .next()?
+                .entry
+        }
         // Only its name tells what it has held, and perhaps its header where that came from.
-        Err(_) => {
-            let name = path.file_name()?.to_str()?;
+        None => {
             let (collection, _) = split_collection_from_archive_name(name)?;
             let earlier = folder.before(collection, stamp_of(name, collection)?, usize::MAX);
+            let earlier = earlier.map(|it| it.entry);
             let mut earlier =
                 earlier.filter(|it| it.contents == "full" && it.selection_by_user().is_empty());
             match Archive::cluster_of_damaged(&folder.storage, name) {

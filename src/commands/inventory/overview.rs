@@ -1,11 +1,12 @@
 //! What `status` reads from a destination.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::catalog::{self, DrillMark};
+use crate::catalog::{self, DrillMark, DroppedBackup, RestoreMark};
 use crate::commands::inventory::freshness::{CheckedCollection, judge_collections};
 use crate::commands::inventory::points::AwaitedTenants;
 use crate::commands::inventory::stock::Stock;
@@ -20,6 +21,9 @@ pub(in crate::commands) struct Overview {
     /// Oldest first.
     pub drills: Vec<DrillMark>,
     pub awaited: Vec<AwaitedTenants>,
+    pub marks: Vec<RestoreMark>,
+    /// The names of the files that say that an activating backup was dropped.
+    pub dropped: BTreeSet<String>,
 }
 
 impl Overview {
@@ -49,6 +53,8 @@ impl Overview {
         Ok(Some(Overview {
             collections: judge_collections(session, &stock, &choice, &selected, max_age, now)?,
             awaited: stock.awaited_tenants(&session.state)?,
+            marks: stock.marks()?,
+            dropped: DroppedBackup::present_among(&*stock.storage, stock.listing.names.keys())?,
             stock,
             drills,
         }))

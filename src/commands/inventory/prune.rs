@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use crate::catalog::{self, Candidate, Group, Holdings, Policy, Reason, Removal, RestorePointRole};
+use crate::catalog::{self, Candidate, Group, Policy, Reason, Removal, RestorePointRole};
 use crate::commands::inventory::archived::{Archived, Status};
 use crate::commands::inventory::listing::{Listing, in_parallel};
+use crate::commands::inventory::points::remove_spent_marks;
 use crate::commands::inventory::runs::prune_runs;
 use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::Stock;
@@ -102,7 +103,7 @@ pub(crate) fn plan_removal(
     wanted: &str,
     now: Timestamp,
 ) -> Result<PrunePlan> {
-    let stock = Stock::read(session, &request.from)?;
+    let mut stock = Stock::read(session, &request.from)?;
     stock.listing.warn(session);
     if stock
         .listing
@@ -123,11 +124,7 @@ pub(crate) fn plan_removal(
     }
     let file = stock.find(session, wanted)?.entry.file.clone();
     let needed = needed_archives(session, &stock)?;
-    let Stock {
-        storage,
-        mut listing,
-        holdings,
-    } = stock;
+    let (storage, mut listing) = (stock.storage.clone(), stock.take_archives());
     listing.file_under_aliases(&[]);
     let named = listing
         .archives
@@ -154,7 +151,7 @@ pub(crate) fn plan_removal(
             *fate = Fate::Deleted;
         }
     }
-    keep_restore_points(&holdings, &listing, &mut fates);
+    keep_restore_points(&stock, &listing, &mut fates)?;
     let verdicts = keep_needed(session, &*storage, request, fates, listing, now)?;
     let why = match verdicts
         .iter()
@@ -183,7 +180,7 @@ fn plan(
     policy: Option<&Policy>,
     now: Timestamp,
 ) -> Result<PrunePlan> {
-    let stock = Stock::read(session, &request.from)?;
+    let mut stock = Stock::read(session, &request.from)?;
     let needed = needed_archives(session, &stock)?;
     if let Some(others) = request
         .scope
@@ -193,11 +190,7 @@ fn plan(
     {
         session.reporter.event(&Event::Note(&others));
     }
-    let Stock {
-        storage,
-        mut listing,
-        holdings,
-    } = stock;
+    let (storage, mut listing) = (stock.storage.clone(), stock.take_archives());
     listing.warn(session);
     listing.warn_if_empty(session, &*storage);
     listing.file_under_aliases(&request.scope.collections);
@@ -213,7 +206,7 @@ fn plan(
     let leftovers = catalog::leftovers(listing.names.keys().map(String::as_str));
     check_kept_tags(session, request, &listing)?;
     let mut fates = by_policy(session, &*storage, policy, (&listing, &needed), now);
-    keep_restore_points(&holdings, &listing, &mut fates);
+    keep_restore_points(&stock, &listing, &mut fates)?;
     let verdicts = keep_needed(session, &*storage, request, fates, listing, now)?;
     if verdicts.iter().any(|verdict| verdict.fate == Fate::Deleted) {
         storage.check_permitted()?;
@@ -305,13 +298,14 @@ fn by_policy(
 }
 
 /// Keeps the holders of the archives that stay so far. Those that are not in the `listing` are not judged, and so they stay.
-fn keep_restore_points(holdings: &Holdings, listing: &Listing, fates: &mut [Fate]) {
+fn keep_restore_points(stock: &Stock, listing: &Listing, fates: &mut [Fate]) -> Result<()> {
+    let (holdings, lists) = (&stock.holdings, |at| stock.tenants_of(at));
     let judged = listing.archives.iter().zip(fates);
     let deleted = judged.filter(|it| *it.1 == Fate::Deleted);
     let mut deleted = BTreeMap::from_iter(deleted.map(|(it, fate)| (&it.entry.file, fate)));
     let all = 0..holdings.archives.len();
     let kept = all.filter(|at| !deleted.contains_key(&holdings.entry_of_archive(*at).file));
-    for (place, role) in holdings.archives_needed_by_restore_points(&kept.collect()) {
+    for (place, role) in holdings.archives_needed_by_restore_points(&kept.collect(), &lists)? {
         let why = match role {
             RestorePointRole::Holder => "newer archives have left out some of its tenants",
             RestorePointRole::EndsSearch => {
@@ -322,6 +316,7 @@ fn keep_restore_points(holdings: &Holdings, listing: &Listing, fates: &mut [Fate
             **fate = Fate::Needed(why.to_owned());
         }
     }
+    Ok(())
 }
 
 /// Also keeps what is in use, locked, or the base of an archive that stays.
@@ -563,6 +558,11 @@ pub fn prune(
         && let Err(error) = prune_runs(session, &*storage)
     {
         session.warn(&format!("the records of old runs are kept: {error}"));
+    }
+    if outcome.is_ok()
+        && let Err(error) = remove_spent_marks(&storage)
+    {
+        session.warn(&format!("the marks of old restores are kept: {error}"));
     }
     if outcome.is_ok()
         && let Err(error) = remove_old_revisions(session, request, &*storage)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use crate::catalog::{Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS};
+use crate::catalog::{Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS, OpenLoss};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives};
 use crate::commands::inventory::loss::{Shrinkage, warn_before};
 use crate::commands::inventory::minute;
@@ -48,12 +48,19 @@ impl Chooser<'_> {
             if let Some(intact) = holdings
                 .losses
                 .last_archive_before_loss(place)
-                .filter(|_| holdings.object_count_of_restore_point(place) == 0)
+                .filter(|_| holdings.point_size(place).at_most == 0)
             {
-                result.emptied.push(Shrinkage {
-                    later: entry.clone(),
-                    earlier: holdings.entry_with_restore_point_object_count(intact),
-                });
+                let loss = OpenLoss {
+                    before: intact,
+                    proof: place,
+                };
+                result.emptied.push(Shrinkage::of(holdings, loss));
+            }
+            if !is_typed && chosen.newest == Some(place) {
+                let broken = self.stock.broken_promise(choice, chosen);
+                result
+                    .superseded
+                    .extend(broken.map(|why| (path.clone(), why)));
             }
             let mut moved = choice.aliases_moved_since_archive(place);
             let is_outdated = !is_typed && (is_everything || chosen.absence.is_some());
@@ -149,7 +156,7 @@ impl Chooser<'_> {
     ) -> Option<String> {
         let all = Vec::from_iter(all.iter().filter_map(|it| Some((*it, it.archive?))));
         let described = Vec::from_iter(all.iter().map(|(chosen, at)| {
-            let objects = counted(self.holdings.object_count_of_restore_point(*at), "object");
+            let objects = self.holdings.point_size(*at);
             format!("`{}` ({objects})", chosen.collection)
         }));
         let is_latest = |(chosen, at): &(&CollectionChoice<'_>, usize)| {

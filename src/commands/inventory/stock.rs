@@ -60,6 +60,23 @@ impl Stock {
         Stock::of(storage, listing, runs)
     }
 
+    /// Reads only the archives and the hidden files of one collection. `runs` are those of the destination, oldest first.
+    pub fn of_collection(
+        storage: &Arc<dyn Storage>,
+        collection: &str,
+        runs: &[RunRecord],
+    ) -> Result<Self> {
+        let listing = Listing::of_collection_besides(storage, collection, &[])?;
+        let is_own = |file: &str| stamp_of(file, collection).is_some();
+        let runs = runs.iter().map(|run| run.with_archives(is_own));
+        Stock::of(storage.clone(), listing, runs.collect())
+    }
+
+    /// Moves the listing out, for a caller that narrows it. The holdings stay, and their tenants can still be read.
+    pub(super) fn take_archives(&mut self) -> Listing {
+        std::mem::take(&mut self.listing)
+    }
+
     /// The place of an archive in the holdings, if it lies at this destination.
     pub fn place_of(&self, archive: &Archive) -> Option<usize> {
         let mut all = self.holdings.archives.iter();
@@ -124,12 +141,15 @@ impl Stock {
             let look = |at: usize| {
                 let archive =
                     Archive::open_in(self.storage.clone(), &holdings.entry_of_archive(at).file);
-                archive.ok().map(|it| (links(&it), Arc::new(tenants(&it))))
+                let has_summary = holdings.archives[at].summary.is_some();
+                let listed = |it: &Archive| (!has_summary).then(|| Arc::new(tenants(it)));
+                archive.ok().map(|it| (links(&it), listed(&it)))
             };
             for (nth, found) in in_parallel(&*self.storage, &places, look) {
                 let holding = &mut self.holdings.archives[places[nth]];
-                if let Some(found) = found {
-                    (holding.links, holding.tenants) = found;
+                if let Some((links, tenants)) = found {
+                    holding.links = links;
+                    holding.tenants = tenants.unwrap_or(holding.tenants.clone());
                 }
             }
         }
@@ -161,15 +181,52 @@ impl Stock {
         chosen: &CollectionChoice<'_>,
         taken: usize,
     ) -> Option<String> {
-        let recorded = choice
-            .newer_archive_recorded_but_missing(chosen)
-            .filter(|it| !self.listing.names.contains_key(*it));
-        let missing = recorded
-            .or_else(|| self.reported_after(choice.holdings.entry_of_archive(chosen.newest?)))?;
+        let missing = self.missing_newer(choice, chosen)?;
         let file = &choice.holdings.entry_of_archive(taken).file;
         Some(format!(
             "`{file}` is used, because the newer `{missing}` is missing"
         ))
+    }
+
+    /// The name of an archive that is known to be newer than the newest usable one, and is not at the destination.
+    fn missing_newer<'a>(
+        &'a self,
+        choice: &Choice<'a>,
+        chosen: &CollectionChoice<'_>,
+    ) -> Option<&'a str> {
+        let recorded = choice
+            .newer_archive_recorded_but_missing(chosen)
+            .filter(|it| !self.listing.names.contains_key(*it));
+        recorded.or_else(|| self.reported_after(choice.holdings.entry_of_archive(chosen.newest?)))
+    }
+
+    /// Says which later archive is lost, if the newest usable archive of a collection was made with `--activate-every`.
+    /// Such backups promise a recovery of all that the last one has seen, so a restore of that archive is incomplete.
+    pub fn broken_promise(
+        &self,
+        choice: &Choice<'_>,
+        chosen: &CollectionChoice<'_>,
+    ) -> Option<String> {
+        let archives = &choice.holdings.archives;
+        archives[chosen.newest?]
+            .summary
+            .as_ref()?
+            .backup
+            .activate_every?;
+        let newer = choice
+            .newer_archives_passed_over(chosen, chosen.newest)
+            .into_iter();
+        let damaged = newer.map(|at| &archives[at]).find(|it| {
+            matches!(it.condition, Condition::Damaged | Condition::Unreadable)
+                && it.is_unfiltered_backup()
+        });
+        let damaged = damaged.map(|it| format!("`{}` is damaged", it.entry.file));
+        damaged.or_else(|| {
+            Some(format!(
+                "`{}` is missing",
+                self.missing_newer(choice, chosen)?
+            ))
+        })
     }
 
     /// The last archive after this one of which only the report is left. A backup of one collection leaves no other trace.
@@ -201,8 +258,8 @@ impl Stock {
         })
     }
 
-    /// The archives that a restore needs, each with the reason: what it would take, what shows a loss, and what has tenants
-    /// that a server still awaits. Their restore points are not included.
+    /// The archives that a restore needs, each with the reason: what it would take, what shows a loss, and what has
+    /// tenants that a server still awaits or has just got back. Their restore points are not included.
     pub(super) fn needed(&self, session: &Session) -> Result<BTreeMap<String, String>> {
         let (holdings, mut needed) = (&self.holdings, BTreeMap::new());
         let file = |at: usize| holdings.entry_of_archive(at).file.clone();
@@ -226,6 +283,12 @@ impl Stock {
             let why = "a restore has left some of its tenants missing";
             needed.extend([until_accepted(awaited.place, why)]);
         }
+        let why = "tenants were restored from it, and no backup has read them since";
+        needed.extend(
+            self.sources_of_marks()?
+                .into_iter()
+                .map(|at| (file(at), why.to_owned())),
+        );
         let losses = holdings.losses.losses_whose_archives_prune_must_keep();
         for loss in &losses {
             let why = format!("it shows the loss since `{}`", file(loss.before));
@@ -365,6 +428,7 @@ fn holding(listing: &Listing, archived: &Archived) -> CatalogArchive {
         holding.finished = origin.finished.unwrap_or(holding.finished);
         holding.traits.clone_from(&origin.traits);
         holding.tenants = origin.tenants.clone();
+        holding.summary.clone_from(&origin.summary);
         holding.links.clone_from(&origin.links);
     }
     holding

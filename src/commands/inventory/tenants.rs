@@ -1,18 +1,24 @@
-//! Reads from an archive which tenants it holds and which it has left out.
+//! Reads from an archive which tenants it holds, which it has left out, and what it records about their holders.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::archive::{Archive, Contents, SKIPPED, TenantState, Trailer};
-use crate::catalog::{TenantHash, TenantsOfArchive};
-use crate::weaviate::TenantStatus;
+use crate::catalog::{PointRecord, PointSummary, TenantHash, TenantsOfArchive};
+use crate::error::Result;
+use crate::storage::small_file::to_bytes;
 
 fn was_readable(tenant: &TenantState) -> bool {
-    let status = serde_json::from_value(tenant.status.as_str().into());
-    matches!(status, Ok(TenantStatus::Hot | TenantStatus::Cold))
+    matches!(
+        tenant.status.as_str(),
+        "HOT" | "COLD" | "ACTIVE" | "INACTIVE"
+    )
 }
 
 /// `skipped` is the list in the header, and `states` that in the table of contents.
-fn unread<'a>(skipped: &'a [String], states: &'a [TenantState]) -> Vec<&'a str> {
+pub(in crate::commands) fn unread<'a>(
+    skipped: &'a [String],
+    states: &'a [TenantState],
+) -> Vec<&'a str> {
     let others = states.iter().filter(|it| !was_readable(it));
     let all = skipped.iter().chain(others.map(|it| &it.name));
     all.map(String::as_str).collect()
@@ -42,17 +48,61 @@ pub(in crate::commands) fn note_of_left_out(
 }
 
 /// The tenants in that note. Archives of earlier releases have none.
-pub(super) fn noted(archive: &Archive) -> Option<BTreeSet<TenantHash>> {
-    let mut notes = archive.trailer()?.notes.iter();
-    let words = notes.find_map(|it| it.strip_prefix(Trailer::LEFT_OUT))?;
+fn noted(archive: &Archive) -> Option<BTreeSet<TenantHash>> {
+    let words = archive.trailer()?.note_after(Trailer::LEFT_OUT)?;
     words.split(' ').map(TenantHash::parse).collect()
+}
+
+/// The notes in which a new archive stores the summary and the record of its restore point.
+pub(in crate::commands) fn notes_of_point(
+    summary: &PointSummary,
+    record: &PointRecord,
+) -> Result<[String; 2]> {
+    let note = |start: &str, json: Vec<u8>| start.to_owned() + &String::from_utf8_lossy(&json);
+    Ok([
+        note(Trailer::POINT_SUMMARY, to_bytes(summary)?),
+        note(Trailer::POINT_RECORD, to_bytes(record)?),
+    ])
+}
+
+/// The summary of the archive's restore point. Returns `None` if it has none that this release can read.
+pub(in crate::commands) fn point_summary(archive: &Archive) -> Option<PointSummary> {
+    PointSummary::parse(archive.trailer()?.note_after(Trailer::POINT_SUMMARY)?)
+}
+
+/// The record of the archive's restore point. Returns `None` if it has none that this release can read.
+pub(super) fn point_record(archive: &Archive) -> Option<PointRecord> {
+    serde_json::from_str(archive.trailer()?.note_after(Trailer::POINT_RECORD)?).ok()
+}
+
+/// True if the archive lacks offloaded tenants that its backup was not told to skip.
+pub(super) fn lacks_offloaded(archive: &Archive) -> bool {
+    let mut states = archive.tenants().iter();
+    archive.header().contents == Contents::Full
+        && states.any(|it| it.status != SKIPPED && !was_readable(it))
 }
 
 pub(in crate::commands) fn shows_names(archive: &Archive) -> bool {
     archive.is_readable() || !archive.is_encrypted()
 }
 
+/// The tenants of an archive, as far as it shows them. Without its key, only the record does.
 pub(super) fn tenants(archive: &Archive) -> TenantsOfArchive {
+    let shown = match point_record(archive) {
+        Some(record) if !shows_names(archive) => TenantsOfArchive::of_record(record),
+        record => TenantsOfArchive {
+            record,
+            ..listed_tenants(archive)
+        },
+    };
+    TenantsOfArchive {
+        lacks_offloaded: lacks_offloaded(archive),
+        ..shown
+    }
+}
+
+/// The tenants of an archive according to its header and its table of contents.
+fn listed_tenants(archive: &Archive) -> TenantsOfArchive {
     let (names, states) = (BTreeSet::from_iter(left_out(archive)), archive.tenants());
     let entries = archive
         .trailer()
@@ -77,9 +127,6 @@ pub(super) fn tenants(archive: &Archive) -> TenantsOfArchive {
             noted(archive)
         },
         held: shows_names(archive).then(|| held.collect()),
-        lacks_offloaded: !names.is_empty()
-            && states
-                .iter()
-                .any(|it| it.status != SKIPPED && !was_readable(it)),
+        ..TenantsOfArchive::default()
     }
 }

@@ -184,7 +184,7 @@ impl<'a> Chooser<'a> {
                     let entry = holdings.entry_of_archive(at);
                     format!(
                         "the {} of {}",
-                        counted(holdings.object_count_of_restore_point(at), "object"),
+                        holdings.point_size(at),
                         minute(entry.timestamp)
                     )
                 });

@@ -14,6 +14,7 @@ use crate::weaviate::{Client, Collection, Meta, ShardIndexes, ShardState, Tenant
 
 /// A client for a Weaviate server together with a retry policy. Its methods send the client's request of the same name,
 /// and retry it.
+#[derive(Clone)]
 pub(crate) struct ServerHandle<'a> {
     pub client: &'a Client,
     pub policy: Policy,

@@ -43,6 +43,9 @@ pub struct BackupOptions {
     /// True to leave offloaded tenants out although inactive ones are activated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) skips_offloaded: bool,
+    /// With [`Inactive::Activate`]: read an inactive tenant only if it is due, which it is at the latest after this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) activate_every: Option<Duration>,
     /// The selected objects and properties.
     pub subset: Subset,
     /// Whether the group of the archive's files may read them.
@@ -125,6 +128,7 @@ impl BackupOptions {
             tenants: Vec::new(),
             inactive: Inactive::Refuse,
             skips_offloaded: false,
+            activate_every: None,
             subset: Subset::default(),
             is_group_readable: false,
             is_append_only: false,

@@ -76,7 +76,16 @@ pub struct RestoreOptions {
     /// True to take the tenants that the archive has left out from the older archives beside it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_restore_point: bool,
-    /// Where those tenants come from, once the restore has searched for them. The job records that in a file of its own.
+    /// Set if a later archive than this one is known to be lost: says what has become of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) superseded_by: Option<String>,
+    /// The destination of the target server's own backups, which must learn of the tenants that the restore changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) backups_at: Option<PathBuf>,
+    /// The cluster label of those backups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) backup_label: Option<String>,
+    /// Where the left-out tenants come from, once the restore has searched for them. The job records that in a file of its own.
     #[serde(skip)]
     pub(crate) tenant_sources: Option<Arc<TenantSources>>,
     /// For the plan: the collections of the same command that `--tenant` does not fit.
@@ -144,6 +153,9 @@ impl RestoreOptions {
             reading: Reading::default(),
             columns: ColumnOptions::default(),
             moved_aliases: Vec::new(),
+            superseded_by: None,
+            backups_at: None,
+            backup_label: None,
             everything: None,
             is_restore_point: false,
             tenant_sources: None,

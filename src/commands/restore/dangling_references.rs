@@ -16,7 +16,8 @@ use crate::pipe::{Budget, Source};
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
-/// Counts them for a restore. Only a tenant that has got all objects of a complete backup shows what the source lacked.
+/// Counts them for a restore. Only a tenant that has got all objects of a complete backup shows what the source lacked. A
+/// tenant from a holder does not, because it may have got the target later.
 pub(super) async fn find_dangling(
     member: &CollectionRestore<'_>,
     job: &Job,
@@ -39,10 +40,16 @@ pub(super) async fn find_dangling(
         let is_stored =
             job.tally_of(it.number).rejected == 0 && !target.is_set_aside_after_failure(job);
         if archive.is_ours() && archive.is_complete() && !target.rules.is_selection && is_stored {
-            whole.insert(
-                &target.name,
-                (archive, archived_tenants(archive, &it.selection)?),
-            );
+            let mut read = archived_tenants(archive, &it.selection)?;
+            for older in it
+                .request
+                .tenant_sources
+                .iter()
+                .flat_map(|it| it.supplied())
+            {
+                read.remove(&Tenant::named(older));
+            }
+            whole.insert(&target.name, (archive, read));
         }
     }
     let is_whole = |name: &CollectionName, tenant: &Tenant| {

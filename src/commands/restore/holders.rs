@@ -1,8 +1,7 @@
 //! Gives each archive of a restore point the tenants that older archives hold, before the restore makes its plan.
 //!
-//! From then on, the restore sees one archive with all those tenants. A holder may be older than a tenant on the server,
-//! because a tenant can wake, change and sleep between two backups. So it is used for an existing tenant only if `--tenant`
-//! gives the exact name.
+//! From then on, the restore sees one archive with all those tenants. `left_alone.rs` decides about the tenants that the
+//! target has already.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -11,6 +10,7 @@ use std::sync::Arc;
 use super::damage::is_damaged;
 use super::earlier_options::EarlierRestore;
 use super::group::Group;
+use super::left_alone::ExistingTenants;
 use super::{ArchivePlan, RestoreOperation};
 use crate::archive::{Archive, HeldTenants, open_holder};
 use crate::catalog::TenantHash;
@@ -20,6 +20,7 @@ use crate::commands::inventory::points::{
 };
 use crate::commands::inventory::{Stock, left_out};
 use crate::commands::live::lookup::absolute_path;
+use crate::commands::live::server::ServerHandle;
 use crate::commands::receiver::{VectorModelChange, vector_names};
 use crate::commands::request::RestoreOptions;
 use crate::commands::session::{Session, run_on_blocking_thread};
@@ -27,8 +28,11 @@ use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
 use crate::job::Member;
 use crate::journal::{JobFolder, State};
-use crate::model::{Definition, PropertyType, Tenant, matches_glob, stored_name};
-use crate::weaviate::Collection;
+use crate::model::{CollectionName, Definition, PropertyType, Tenant, matches_glob, stored_name};
+use crate::weaviate::{Collection, TenantState};
+
+/// Up to this number of tenants are asked for by their names, and more by listing all tenants.
+const MOST_ASKED_BY_NAME: usize = 20;
 
 /// The holders of one archive, and what is read of each.
 type Holders = (TenantSources, Vec<HeldTenants>);
@@ -39,8 +43,7 @@ struct PendingSearch {
     member: usize,
     archive: Archive,
     wanted: BTreeSet<String>,
-    /// The tenants that are left alone.
-    on_server: BTreeSet<String>,
+    existing: ExistingTenants,
     check: HolderCheck,
 }
 
@@ -50,16 +53,20 @@ impl RestoreOptions {
         if !archive.is_ours() {
             return BTreeSet::new();
         }
+        let selected = left_out(archive).into_iter().filter(self.tenant_filter());
+        selected.map(str::to_owned).collect()
+    }
+
+    /// A test for the names of the tenants that this restore selects.
+    fn tenant_filter(&self) -> impl Fn(&&str) -> bool {
         let is_pattern = |word: &&String| word.contains(['*', '?']);
         let (patterns, names): (Vec<_>, Vec<_>) = self.tenants.iter().partition(is_pattern);
         let names = BTreeSet::from_iter(names.into_iter().map(String::as_str));
-        let is_selected = |name: &&str| {
+        move |name: &&str| {
             self.tenants.is_empty()
-                || names.contains(name)
+                || names.contains(*name)
                 || patterns.iter().any(|it| matches_glob(it, name))
-        };
-        let selected = left_out(archive).into_iter().filter(is_selected);
-        selected.map(str::to_owned).collect()
+        }
     }
 
     /// True while the archive lacks tenants that the search for holders may still add.
@@ -160,9 +167,9 @@ impl RestoreOperation<'_> {
         let name = &self.group.parts[member].name;
         let archive = self.group.stored[member].clone();
         let server = self.session.server_handle(&self.client);
-        let there = server.collection(name).await?;
+        let there = server.clone().collection(name).await?;
         let mut wanted = request.left_out_of(&archive);
-        let mut on_server = BTreeSet::new();
+        let mut existing = ExistingTenants::default();
         if let Collection::Found(found) = &there
             && request.merge
             && !request.fills
@@ -175,15 +182,18 @@ impl RestoreOperation<'_> {
             let started_over = earlier.and_then(|it| read(it).ok()?);
             let mut agreed = BTreeSet::from_iter(request.tenants.iter().map(String::as_str));
             agreed.extend(started_over.iter().flat_map(TenantSources::supplied));
-            let existing = self
-                .session
-                .server_handle(&self.client)
-                .tenants(name)
-                .await?;
-            let existing = existing
-                .into_iter()
-                .filter(|it| !agreed.contains(&*it.name));
-            on_server.extend(existing.filter_map(|it| wanted.take(&it.name)));
+            if wanted.iter().any(|it| !agreed.contains(it.as_str())) {
+                let listed = archive.tenants().iter().map(|it| it.name.as_str());
+                let listed =
+                    BTreeSet::from_iter(listed.filter(request.tenant_filter()).map(str::to_owned));
+                let present = existing_tenants(&server, name, &listed).await?;
+                let numbers = (listed.len() as u64, present.len() as u64);
+                let unnamed = present.into_iter().filter(|it| !agreed.contains(&*it.name));
+                let states = unnamed.filter_map(|it| Some((wanted.take(&it.name)?, it.status)));
+                let is_return = request.returns_tenants(&archive, name);
+                existing = ExistingTenants::new(request, is_return, states.collect(), numbers);
+                self.client.address().clone_into(&mut existing.address);
+            }
         }
         let is_refused = match earlier {
             Some(earlier) => earlier.is_refused(),
@@ -193,7 +203,7 @@ impl RestoreOperation<'_> {
             member,
             archive,
             wanted,
-            on_server,
+            existing,
             check: match is_refused {
                 true => HolderCheck::Outline,
                 false => HolderCheck::Contents,
@@ -229,23 +239,63 @@ fn search_all(session: &Session, searches: Vec<PendingSearch>) -> Result<Vec<(us
                 let doing = &format!("check the older archives of `{name}`");
                 session.reporter.event(&Event::Stage { doing });
             }
-            let wanted = search
-                .wanted
-                .into_iter()
-                .map(|it| (TenantHash::from_name(&it), it));
-            let (mut sources, parts) =
-                holder_search(session, &stock, &search.archive, search.check)
-                    .run(&wanted.collect())?;
-            if !search.on_server.is_empty() {
-                sources.gaps.push(Gap {
-                    cause: GapCause::OnServer,
-                    tenants: Vec::from_iter(search.on_server),
-                });
-            }
-            found.push((search.member, (sources, parts)));
+            found.push((search.member, search.run(session, &stock)?));
         }
     }
     Ok(found)
+}
+
+impl PendingSearch {
+    /// Finds the holders of the wanted tenants, and the counts of those that are left alone. Blocks.
+    fn run(mut self, session: &Session, stock: &Stock) -> Result<Holders> {
+        let by_hash = |name: &String| (TenantHash::from_name(name), name.clone());
+        let mut merged = BTreeSet::new();
+        if let Some(place) = stock.place_of(&self.archive) {
+            merged = self.existing.take_merged(session, stock, place)?;
+        }
+        let wanted = self.wanted.iter().chain(&merged).map(by_hash).collect();
+        let (mut sources, parts) =
+            holder_search(session, stock, &self.archive, self.check).run(&wanted)?;
+        sources.merged = merged;
+        let counted = BTreeMap::from_iter(self.existing.to_count().map(by_hash));
+        if !counted.is_empty() {
+            let search = holder_search(session, stock, &self.archive, HolderCheck::Outline);
+            let (_, held) = search.run(&counted)?;
+            let counts = held.iter().flat_map(HeldTenants::counts);
+            sources.left_alone = counts
+                .map(|(tenant, count)| (tenant.to_string(), count))
+                .collect();
+        }
+        if !self.existing.states.is_empty() {
+            sources.gaps.push(Gap {
+                cause: GapCause::OnServer,
+                tenants: self.existing.states.into_keys().collect(),
+            });
+        }
+        Ok((sources, parts))
+    }
+}
+
+/// The states of those tenants with these `names` that the collection has.
+pub(super) async fn existing_tenants(
+    server: &ServerHandle<'_>,
+    collection: &CollectionName,
+    names: &BTreeSet<String>,
+) -> Result<Vec<TenantState>> {
+    match names.len() {
+        0 => Ok(Vec::new()),
+        1..=MOST_ASKED_BY_NAME => {
+            server
+                .clone()
+                .states_of(collection, &Vec::from_iter(names.iter().cloned()))
+                .await
+        }
+        _ => {
+            let mut all = server.clone().tenants(collection).await?;
+            all.retain(|it| names.contains(&it.name));
+            Ok(all)
+        }
+    }
 }
 
 /// The search for the holders of the `newest` archive, with the rule by which a restore accepts them.

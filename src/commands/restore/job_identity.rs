@@ -185,6 +185,9 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
         encrypt_to: _,
         // These are results of the choice of the archives, and no wishes of the user.
         moved_aliases: _,
+        superseded_by: _,
+        backups_at: _,
+        backup_label: _,
         is_restore_point: _,
         tenant_sources: _,
         untouched: _,

@@ -8,11 +8,13 @@ use std::collections::BTreeSet;
 use super::ArchivePlan;
 use super::collection_restore::CollectionRestore;
 use super::drill::is_scratch;
-use super::holders::holder_search;
+use super::holders::{existing_tenants, holder_search};
 use crate::archive::Archive;
 use crate::catalog::TenantHash;
 use crate::commands::inventory::Stock;
-use crate::commands::inventory::points::{AwaitedTenants, GapCause, HolderCheck, TenantRestore};
+use crate::commands::inventory::points::{
+    AwaitedTenants, GapCause, HolderCheck, MAX_PRINTED_TENANTS, TenantRestore,
+};
 use crate::commands::request::RestoreOptions;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::some_of;
@@ -100,7 +102,11 @@ impl CollectionRestore<'_> {
         if self.request.skip_data && self.request.is_restore_point {
             return Ok(Verdict::Complete);
         }
-        let mut is_complete = not_searched.is_empty();
+        let lost = self.request.superseded_by.as_ref();
+        notes.extend(
+            lost.map(|why| format!("what a later backup has saved is not restored, because {why}")),
+        );
+        let mut is_complete = not_searched.is_empty() && lost.is_none();
         if let Some(sources) = &self.request.tenant_sources {
             notes.extend(sources.summary().map(|it| format!("restored {it}")));
             notes.extend(sources.gaps.iter().map(|it| it.sentence()));
@@ -125,11 +131,19 @@ impl CollectionRestore<'_> {
                     vec![Flag::Merge, policy, Flag::Verify]
                 }
             };
-            let on_server =
+            let left_alone =
                 |it: &CollectionRestore<'_>| it.in_gaps(|cause| *cause == GapCause::OnServer);
+            let all = BTreeSet::from_iter(group.iter().flat_map(left_alone));
+            let named = BTreeSet::from_iter(all.iter().take(MAX_PRINTED_TENANTS).cloned());
+            let on_server = |it: &CollectionRestore<'_>| &left_alone(it) & &named;
+            let them = if named.len() < all.len() {
+                "them, as in this command for the first ones"
+            } else {
+                "them"
+            };
             let consent = self.command(group, on_server, &mode)?;
             notes.extend(consent.map(|command| {
-                format!("to restore the existing tenants from their older archives all the same, name them: {command}")
+                format!("to restore the existing tenants from their older archives all the same, name {them}: {command}")
             }));
         }
         Ok(Verdict::Incomplete)
@@ -151,7 +165,10 @@ impl CollectionRestore<'_> {
                 all.push(it.request.restore_of(&it.archive, &it.target.name, own)?);
             }
         }
-        let flags = [mode, &self.request.flags_of_part()].concat();
+        let mut flags = [mode, &self.request.flags_of_part()].concat();
+        if wanted.len() > MAX_PRINTED_TENANTS {
+            flags.push(Flag::Tenants(self.request.tenants.clone()));
+        }
         let own = self.archive.header().collection.as_str();
         let mut commands = TenantRestore::commands(&all, &flags).into_iter();
         Ok(commands.find(|it| it.0[0] == own).map(|it| it.1))
@@ -179,11 +196,8 @@ pub(super) async fn warn_of_missing_tenants(
         }
         let mut absent = planned.request.left_out_of(archive);
         if !absent.is_empty() {
-            for existing in session
-                .server_handle(&target.client)
-                .tenants(&target.name)
-                .await?
-            {
+            let server = session.server_handle(&target.client);
+            for existing in existing_tenants(&server, &target.name, &absent).await? {
                 absent.remove(&existing.name);
             }
         }
@@ -239,12 +253,14 @@ fn warnings_of(
             .absent
             .iter()
             .map(|name| (TenantHash::from_name(name), name.clone()));
-        let search = holder_search(session, &stock, &it.archive, HolderCheck::Outline);
+        let search = holder_search(session, &stock, &it.archive, HolderCheck::Summary);
         let (sources, _) = search.run(&wanted.collect())?;
-        let gaps = sources
-            .gaps
-            .iter()
-            .filter(|gap| !matches!(gap.cause, GapCause::Outdated(_)));
+        let gaps = sources.gaps.iter().filter(|gap| {
+            !matches!(
+                gap.cause,
+                GapCause::Outdated(_) | GapCause::ChangedByRestore
+            )
+        });
         warnings.extend(gaps.map(|gap| format!("`{}`: {}", it.target, gap.sentence())));
         let tenants =
             BTreeSet::from_iter(sources.supplied().into_iter().map(TenantHash::from_name));

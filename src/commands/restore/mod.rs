@@ -1,6 +1,7 @@
 //! `col restore`: writes an archive to a collection.
 
 mod already_done;
+mod awaited_tenants;
 mod cautions;
 mod collection_restore;
 mod damage;
@@ -14,6 +15,7 @@ mod foreign_file_gaps;
 mod group;
 pub(super) mod holders;
 mod job_identity;
+mod left_alone;
 mod missing_tenants;
 pub(super) mod opening;
 mod plan;
@@ -54,6 +56,7 @@ use super::receiver::{
 use super::request::{RestoreOptions, Work};
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
+use super::session::shares::SHARE;
 use super::session::{ClaimedJob, Outcome, Running, Session};
 use crate::archive::{Archive, Contents, Selection};
 use crate::commands::compare::diff::RestoredPart;
@@ -761,6 +764,15 @@ impl Operation for RestoreOperation<'_> {
             .collect();
         let subject = join_collection_names_for_display(&names);
         let verb = verb(session, group, &claimed)?;
+        // The task that has planned a partitioned job has set the marks.
+        for member in verb
+            .receiver
+            .members
+            .iter()
+            .filter(|_| !SHARE.is_in(&claimed.state))
+        {
+            Box::pin(member.mark_before_writing(!claimed.is_resumed)).await;
+        }
         let job = WithAccess {
             verb: &verb,
             access: self.driver.and_then(|it| it.access),

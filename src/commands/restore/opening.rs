@@ -60,6 +60,7 @@ impl Wishes<'_> {
                 Ok((name, mut request)) => {
                     let moved = chosen.moved_aliases.get(&request.archive);
                     request.moved_aliases = moved.cloned().unwrap_or_default();
+                    request.superseded_by = chosen.superseded.get(&request.archive).cloned();
                     request.is_restore_point = chosen.points.contains(&request.archive);
                     archived.push(name);
                     all.requests.push(request);

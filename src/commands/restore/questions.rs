@@ -56,9 +56,14 @@ pub(in crate::commands) async fn merge_questions(
 pub(super) fn empty_question(group: &[ArchivePlan], earlier: Option<&Earlier>) -> Option<Question> {
     let (mut plan, mut flags) = (Plan::new("restore empty archives"), Vec::new());
     for planned in group.iter().filter(|it| !it.request.skip_data) {
-        if let Some(Shrinkage { later, earlier }) = &planned.request.emptied {
+        if let Some(Shrinkage {
+            later,
+            earlier,
+            halving,
+        }) = &planned.request.emptied
+        {
             let (count, time) = (
-                counted(earlier.object_count, "object"),
+                counted(halving.before, halving.noun),
                 minute(earlier.timestamp),
             );
             plan.words(&later.collection, format!("0 objects; {count} on {time}"));

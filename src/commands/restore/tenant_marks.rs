@@ -1,138 +1,381 @@
-//! Tells the destination what a restore does with inactive tenants, so that `status` and retention know it on any machine.
+//! Marks the tenants that a restore changes, so that the next backup does not take them to equal their holders.
 //!
-//! Neither a backup that skips inactive tenants nor `status` looks into them. Without these marks, a tenant that a killed
-//! restore has left half empty would pass for whole, and one that was brought back would have no holder.
+//! Each attempt sets a mark before its first write, and the job sets another one at its end, because a backup may have
+//! read a tenant in between. A tenant gets no mark if the restore writes what its newest holder has. The marks go to
+//! the destination of the archive, and to that of the server's own backups.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use super::ArchivePlan;
 use super::collection_restore::CollectionRestore;
-use super::missing_tenants::some_names;
+use super::drill::is_scratch;
+use super::holders::existing_tenants;
 use super::precheck::selection::archived_tenants;
-use crate::archive::Archive;
-use crate::catalog::TenantHash;
-use crate::commands::inventory::points::{GapCause, link_restored_tenants, note_restored_tenants};
+use crate::archive::{Archive, Hex, short_name};
+use crate::catalog::{ArchiveRef, LastCopy, RestoreMark, TenantHash, TenantsFromArchive};
+use crate::commands::inventory::Stock;
+use crate::commands::inventory::points::{HistoryKey, is_last_backup};
+use crate::commands::inventory::record::storage_with_mode;
+use crate::commands::live::lookup::absolute_path;
 use crate::commands::request::RestoreOptions;
-use crate::commands::session::run_on_blocking_thread;
+use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
-use crate::model::{CollectionName, Tenant};
-use crate::weaviate::TenantStatus;
+use crate::job::Job;
+use crate::model::Tenant;
+use crate::storage::{self, Storage};
+use crate::weaviate::{Collection, TenantState};
 
-fn hashes<'a>(names: impl IntoIterator<Item = &'a str>) -> BTreeSet<TenantHash> {
-    names.into_iter().map(TenantHash::from_name).collect()
+/// What one restore writes into the tenants of one collection.
+#[derive(Clone)]
+struct Changes {
+    session: Session,
+    request: RestoreOptions,
+    /// The archive with its holders.
+    archive: Arc<Archive>,
+    tenants: Arc<BTreeSet<Tenant>>,
+    target: String,
+    address: String,
+    job: String,
+}
+
+/// The tenants of a restore that may differ from their newest holders at one destination.
+struct Differences {
+    storage: Arc<dyn Storage>,
+    /// The tenants that may differ whether they exist or not.
+    differing: BTreeSet<Tenant>,
+    /// For each tenant that comes from an archive of the target collection at this destination, that archive.
+    sources: BTreeMap<Tenant, Arc<ArchiveRef>>,
+    /// The earlier marks of the same job, which the new one replaces.
+    replaced: Vec<RestoreMark>,
 }
 
 impl RestoreOptions {
-    /// True if whole tenants of `archive` return to a collection with its name.
-    fn returns_tenants(&self, archive: &Archive, target: &CollectionName) -> bool {
-        let is_part = self.subset.selects_objects() || self.skip_data || self.retry.is_some();
-        !is_part
-            && archive.is_ours()
-            && !archive.tenants().is_empty()
-            && archive.tenant_move().is_none()
-            && *target == archive.header().collection
+    /// True if the restored objects may differ from the archived ones.
+    fn alters_objects(&self) -> bool {
+        self.skip_vectors
+            || self.skip_references
+            || self.revectorize
+            || !self.subset.properties.is_empty()
+            || self.reshape.patch.is_some()
+            || self.reshape.schema.is_some()
     }
 
-    /// True for a copy on another server, which does not take the place of the collection that the backups save.
-    fn is_copy(&self, archive: &Archive, address: &str) -> bool {
-        let source = archive.header().options.cluster.as_str();
-        source.contains("://") && source != address && self.everything.is_none()
-    }
-}
-
-impl ArchivePlan {
-    /// Marks the tenants that the job is about to create from holders as awaited, in case it never ends.
-    pub(super) fn mark_tenants_as_awaited(&self) {
-        let (request, address) = (&self.request, self.target.client.address());
-        let Some(sources) = &request.tenant_sources else {
-            return;
-        };
-        if !request.returns_tenants(&self.archive, &self.target.name)
-            || request.is_copy(&self.archive, address)
-        {
-            return;
-        }
-        // A tenant that is named for a merge may exist.
-        let named = request.tenants.iter().filter(|_| request.merge);
-        let awaited = &hashes(sources.supplied()) - &hashes(named.map(String::as_str));
-        // Many restores may only read the destination. Such a job warns if it ends with missing tenants.
-        let _ = note_restored_tenants(&self.archive, address, &BTreeSet::new(), &awaited);
+    /// True if only some objects of each tenant are restored.
+    fn takes_some_objects(&self) -> bool {
+        self.subset.selects_objects() || self.retry.is_some()
     }
 }
 
 impl CollectionRestore<'_> {
-    /// Records which tenants this restore has brought back, and which it has left missing.
-    pub(super) async fn mark_restored_tenants(&self) -> Result<()> {
-        let (request, archive) = (&self.request, &self.archive);
-        if !request.returns_tenants(archive, &self.target.name) {
-            return Ok(());
-        }
-        let address = self.target.client.address();
-        let is_copy = request.is_copy(archive, address);
-        let missing = match is_copy {
-            true => BTreeSet::new(),
-            false => self.missing_tenants().await?,
-        };
-        let missing = hashes(missing.iter().map(String::as_str));
-        let restored = archived_tenants(archive, &self.selection)?;
-        let restored_hashes = hashes(restored.iter().map(Tenant::as_str));
-        if let Err(error) = note_restored_tenants(archive, address, &restored_hashes, &missing)
-            && !missing.is_empty()
-        {
+    /// Sets the mark before the first write of an attempt. Only the first attempt can see which tenants the job creates.
+    /// A failure is not reported here, but by the mark at the end.
+    pub(super) async fn mark_before_writing(&self, is_first_attempt: bool) {
+        let _ = self.set_marks(is_first_attempt, false).await;
+    }
+
+    /// Sets the mark at the end of the job, or says which backup must follow if that fails.
+    pub(super) async fn mark_after_writing(&self, job: &Job) {
+        let rejected = job.references.get(&self.number).map_or(0, |it| it.rejected);
+        let is_whole = rejected + job.tally_of(self.number).rejected == 0
+            && !self.request.alters_objects()
+            && !self.request.takes_some_objects();
+        if let Err(error) = self.set_marks(false, is_whole).await {
             self.session.warn(&format!(
-                "cannot record that tenants are missing, so retention may delete their archives after the next backup: {error}"
+                "cannot record that tenants of `{}` were restored ({error}), so a backup that leaves \
+                 inactive tenants out does not save them; make the next backup with --activate-tenants",
+                self.target.name
             ));
         }
-        if is_copy {
+    }
+
+    /// Writes a mark to each destination at which some tenant needs one. With `asks_server`, the tenants that the server
+    /// lacks now count as created.
+    async fn set_marks(&self, asks_server: bool, is_whole: bool) -> Result<()> {
+        let Some(changes) = self.changes()? else {
             return Ok(());
-        }
-        let (session, own) = (self.session.clone(), archive.clone());
-        let linked =
-            run_on_blocking_thread(move || link_restored_tenants(&session, &own, &restored_hashes))
-                .await;
-        let advice = "a backup that skips inactive tenants does not save";
-        let remedy = "make the next backup with --activate-tenants";
-        match linked {
-            Ok(outdated) if outdated.is_empty() => {}
-            Ok(outdated) => {
-                let names = restored.iter().map(Tenant::to_string);
-                let names = names.filter(|it| outdated.contains(&TenantHash::from_name(it)));
-                let names = some_names(&names.collect());
-                self.session.warn(&format!(
-                    "{advice} what was restored into {names}; {remedy}"
-                ));
+        };
+        let own = changes.clone();
+        for found in run_on_blocking_thread(move || own.find_differences()).await? {
+            let mut asked = &found.differing;
+            if self.request.takes_some_objects() {
+                asked = &changes.tenants;
             }
-            Err(error) => self.session.warn(&format!(
-                "cannot record that tenants are back ({error}), so {advice} them; {remedy}"
-            )),
+            let mut created = asked.clone();
+            created.retain(|tenant| {
+                let hash = TenantHash::from_name(tenant.as_str());
+                asks_server || found.replaced.iter().any(|it| it.has_created(&hash))
+            });
+            if asks_server && self.request.merge && !created.is_empty() {
+                for existing in self.existing_among(&created).await? {
+                    created.remove(&Tenant::named(&existing.name));
+                }
+            }
+            let own = changes.clone();
+            run_on_blocking_thread(move || own.write_mark(&found, &created, is_whole)).await?;
         }
         Ok(())
     }
 
-    /// The tenants that the server lacks after this restore, although an archive may hold them.
-    async fn missing_tenants(&self) -> Result<BTreeSet<String>> {
-        let (request, client, name) = (&self.request, &self.target.client, &self.target.name);
-        if !request.is_restore_point && (request.merge || !request.tenants.is_empty()) {
-            return Ok(BTreeSet::new());
+    /// The states of those of these `tenants` that the server has. There are none if it lacks the collection.
+    async fn existing_among(&self, tenants: &BTreeSet<Tenant>) -> Result<Vec<TenantState>> {
+        let (client, name) = (&self.target.client, &self.target.name);
+        let server = self.session.server_handle(client);
+        if !matches!(server.clone().collection(name).await?, Collection::Found(_)) {
+            return Ok(Vec::new());
         }
-        let mut missing = self.addable();
-        let left_alone = self.in_gaps(|cause| *cause == GapCause::OnServer);
-        if !request.merge || request.fills || missing.is_empty() && left_alone.is_empty() {
-            return Ok(missing);
+        let names = BTreeSet::from_iter(tenants.iter().map(Tenant::to_string));
+        existing_tenants(&server, name, &names).await
+    }
+
+    /// What this restore writes into tenants; `None` if it writes to none, or is a drill.
+    fn changes(&self) -> Result<Option<Changes>> {
+        if self.request.skip_data
+            || is_scratch(&self.target.name)
+            || !self.target.definition.has_tenants()?
+        {
+            return Ok(None);
         }
-        let mut active = Vec::new();
-        for existing in client.tenants(name).await? {
-            missing.remove(&existing.name);
-            if existing.status == TenantStatus::Hot && left_alone.contains(&existing.name) {
-                active.push(Tenant::named(&existing.name));
+        let mut tenants = archived_tenants(&self.archive, &self.selection)?;
+        tenants.remove(&Tenant::NONE);
+        Ok((!tenants.is_empty()).then(|| Changes {
+            session: self.session.with_short_retries(),
+            request: self.request.clone(),
+            archive: self.archive.clone(),
+            tenants: Arc::new(tenants),
+            target: self.target.name.to_string(),
+            address: self.target.client.address().to_owned(),
+            job: self.target.folder.id().to_string(),
+        }))
+    }
+}
+
+impl Changes {
+    /// Compares the restore with the backups at each destination that has some of the target collection. Blocks.
+    fn find_differences(&self) -> Result<Vec<Differences>> {
+        let mut places = Vec::new();
+        if self.archive.is_ours() {
+            places.push(storage_with_mode(&self.archive)?);
+        }
+        if let Some(backups) = &self.request.backups_at {
+            let own = places
+                .first()
+                .map(|it| absolute_path(&it.path("")))
+                .transpose()?;
+            let theirs = absolute_path(backups)?;
+            if own.is_none_or(|it| it.trim_end_matches('/') != theirs.trim_end_matches('/')) {
+                places.push(storage::open(backups, &self.session.context().policy)?);
             }
         }
-        if !active.is_empty() {
-            // An application has probably created an empty tenant again.
-            let counts = client.counts_of(name, &active).await?;
-            let empty = active.iter().zip(counts).filter(|it| it.1 == 0);
-            missing.extend(empty.map(|it| it.0.to_string()));
-        }
-        Ok(missing)
+        let each = places.into_iter().map(|it| self.differences_at(it));
+        each.filter_map(Result::transpose).collect()
     }
+
+    /// Returns `None` if no tenant needs a mark at this destination.
+    fn differences_at(&self, storage: Arc<dyn Storage>) -> Result<Option<Differences>> {
+        let short_name = short_name(&self.target);
+        let all = RestoreMark::read_all(&*storage, &short_name)?.into_iter();
+        let (replaced, others): (Vec<_>, Vec<_>) = all.partition(|it| it.job() == self.job);
+        let is_plain = self.is_own_collection() && !self.request.alters_objects();
+        if is_plain
+            && !self.request.takes_some_objects()
+            && replaced.len() + others.len() == 0
+            && is_last_backup(&*storage, &self.archive, &self.address)?
+        {
+            return Ok(None);
+        }
+        let stock = Stock::of_collection(&storage, &self.target, &[])?;
+        let newest = stock.holdings.newest_of_histories();
+        let cluster = &self.archive.header().options.cluster;
+        let concerned = stock
+            .holdings
+            .concerned_histories(&newest, cluster, &self.address);
+        if concerned.is_empty() {
+            return Ok(None);
+        }
+        let sources = self.sources_in(&stock);
+        let mut differing = BTreeSet::new();
+        for place in concerned {
+            let archive = &stock.holdings.archives[place];
+            let unseen = Vec::from_iter(others.iter().filter(|it| !archive.has_seen_mark(&it.id)));
+            let mut equal = BTreeSet::new();
+            if is_plain {
+                equal = self.equal_to_holders(&stock, place, &sources)?;
+                equal.retain(|tenant| {
+                    let hash = TenantHash::from_name(tenant.as_str());
+                    !unseen
+                        .iter()
+                        .any(|it| it.is_at(&self.address) && it.covers(&hash))
+                });
+            }
+            differing.extend(self.tenants.difference(&equal).cloned());
+        }
+        Ok(Some(Differences {
+            storage,
+            differing,
+            sources,
+            replaced,
+        }))
+    }
+
+    /// True if the tenants return under their own names to the collection that the archive was made of.
+    fn is_own_collection(&self) -> bool {
+        let archive = &self.archive;
+        archive.is_ours()
+            && archive.tenant_move().is_none()
+            && archive.header().collection.as_str() == self.target
+    }
+
+    /// For each tenant whose objects come from an archive in `stock`, that archive.
+    fn sources_in(&self, stock: &Stock) -> BTreeMap<Tenant, Arc<ArchiveRef>> {
+        let with_seal = |seal: &str| {
+            let mut all = stock.holdings.archives.iter();
+            let found = all.find(|it| it.entry.seal == seal && self.is_own_collection())?;
+            let read = found.summary.as_ref().map(|it| it.read);
+            Some(Arc::new(ArchiveRef::to(&found.entry, read)))
+        };
+        let own = with_seal(self.archive.hash());
+        let mut sources =
+            BTreeMap::from_iter(self.tenants.iter().map(|it| (it.clone(), own.clone())));
+        for holder in self
+            .request
+            .tenant_sources
+            .iter()
+            .flat_map(|it| &it.holders)
+        {
+            let source = with_seal(&holder.seal);
+            sources.extend(
+                holder
+                    .tenants
+                    .iter()
+                    .map(|it| (Tenant::named(it), source.clone())),
+            );
+        }
+        sources
+            .into_iter()
+            .filter_map(|it| Some((it.0, it.1?)))
+            .collect()
+    }
+
+    /// The tenants whose newest holder in the history of the archive `newest` is their source, or has the same objects.
+    fn equal_to_holders(
+        &self,
+        stock: &Stock,
+        newest: usize,
+        sources: &BTreeMap<Tenant, Arc<ArchiveRef>>,
+    ) -> Result<BTreeSet<Tenant>> {
+        let entry = stock.holdings.entry_of_archive(newest);
+        let key = HistoryKey {
+            collection: &entry.collection,
+            cluster: &entry.cluster,
+            selection: entry.selection_by_user(),
+        };
+        let hash = |tenant: &Tenant| TenantHash::from_name(tenant.as_str());
+        let saved = stock.last_saved(key, self.tenants.iter().map(hash))?;
+        let mut equal = BTreeSet::new();
+        let mut to_compare: BTreeMap<&ArchiveRef, Vec<&Tenant>> = BTreeMap::new();
+        for tenant in self.tenants.iter() {
+            let line = saved.tenants.get(&hash(tenant));
+            let holders = match line.map(|it| &it.copy) {
+                Some(LastCopy::In(holder)) => std::slice::from_ref(&**holder),
+                // The restore has opened the candidates with their key.
+                Some(LastCopy::Unknown) => &saved.candidates[..],
+                _ => continue,
+            };
+            let source = sources.get(tenant);
+            match holders {
+                _ if holders
+                    .last()
+                    .zip(source)
+                    .is_some_and(|it| it.0.id == it.1.id) =>
+                {
+                    equal.insert(tenant.clone());
+                }
+                [holder] => to_compare.entry(holder).or_default().push(tenant),
+                _ => {}
+            }
+        }
+        let ours = digests(&self.archive);
+        for (holder, tenants) in to_compare {
+            let place = stock.holdings.find_named(holder);
+            // A holder that cannot be opened shows nothing, so its tenants are marked.
+            let opened = place.and_then(|at| stock.open(stock.holdings.entry_of_archive(at)).ok());
+            let Some(opened) = opened.filter(Archive::is_readable) else {
+                continue;
+            };
+            let theirs = digests(&opened);
+            let is_equal = |it: &&Tenant| match (ours.get(it), theirs.get(it)) {
+                (Some(ours), Some(theirs)) => ours.1.is_some() && ours == theirs,
+                (ours, theirs) => ours.is_none() && theirs.is_none(),
+            };
+            equal.extend(tenants.into_iter().filter(is_equal).cloned());
+        }
+        Ok(equal)
+    }
+
+    /// Writes the mark for the differing and the `created` tenants, and removes the job's earlier marks. Blocks.
+    fn write_mark(
+        &self,
+        found: &Differences,
+        created: &BTreeSet<Tenant>,
+        is_whole: bool,
+    ) -> Result<()> {
+        let header = self.archive.header();
+        // Retention keeps this archive with its holders, if the single sources are not archives of the target.
+        let named = self.archive.is_ours().then(|| ArchiveRef {
+            started: header.started,
+            id: header.options.job.clone(),
+            file: self.archive.place().1.to_owned(),
+            objects: 0,
+            tenants: None,
+        });
+        let counts = digests(&self.archive);
+        let mut groups: BTreeMap<Option<&ArchiveRef>, TenantsFromArchive> = BTreeMap::new();
+        for tenant in found.differing.union(created) {
+            let source = found.sources.get(tenant).map(|it| &**it);
+            let group = groups.entry(source.or(named.as_ref())).or_default();
+            let hash = TenantHash::from_name(tenant.as_str());
+            if source.is_some() && created.contains(tenant) {
+                let objects = counts.get(tenant).map_or(0, |it| it.0);
+                let is_secret = self.archive.is_encrypted();
+                group.created.insert(hash, (!is_secret).then_some(objects));
+            } else {
+                group.changed.insert(hash);
+            }
+        }
+        let with_source = |(source, group): (Option<&ArchiveRef>, _)| TenantsFromArchive {
+            source: source.cloned(),
+            ..group
+        };
+        let mark = RestoreMark {
+            id: RestoreMark::new_id(&self.job),
+            short_name: short_name(&self.target),
+            is_damaged: false,
+            address: self.address.clone(),
+            cluster: header.options.cluster.clone(),
+            is_whole,
+            tenants: groups.into_iter().map(with_source).collect(),
+        };
+        if mark.tenants.is_empty() {
+            return Ok(());
+        }
+        mark.save(&*found.storage)?;
+        // An earlier mark that remains says nothing that the new one does not.
+        found
+            .replaced
+            .iter()
+            .for_each(|it| drop(it.remove(&*found.storage)));
+        Ok(())
+    }
+}
+
+/// The number of objects and their digest for each tenant of an archive that has objects.
+fn digests(archive: &Archive) -> BTreeMap<&Tenant, (u64, Option<Hex>)> {
+    let entries = archive
+        .trailer()
+        .into_iter()
+        .flat_map(|it| &it.integrity.tenants);
+    let filled = entries.filter(|it| it.count > 0);
+    filled
+        .map(|it| (&it.tenant, (it.count, it.digest)))
+        .collect()
 }

@@ -483,7 +483,8 @@ impl Supplier for CollectionRestore<'_> {
                     facts.shared.verification = Some(self.verify(facts).await?);
                 }
                 Stage::Settle => {
-                    Box::pin(self.mark_restored_tenants()).await?;
+                    Box::pin(self.mark_after_writing(job)).await;
+                    Box::pin(self.update_awaited_tenants()).await?;
                     let aliases = request.created_aliases(&self.archive);
                     facts.aliases = Some(target.create_missing_aliases(&aliases).await?);
                 }

@@ -4,12 +4,13 @@
 //! counts for each tenant, the rejected objects, and what a restore cannot bring back. Each command may add further
 //! members of its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::BufRead;
 
 use serde_json::{Value, json};
 
 use crate::archive::{Archive, Selection, Trailer};
+use crate::catalog::TenantHash;
 use crate::commands::session::rejects::{RejectGroup, read_grouped_by_reason};
 use crate::engine::Memory;
 use crate::error::{Error, IoContext, Kind, Result};
@@ -20,6 +21,9 @@ use crate::model::{Tenant, set_member};
 
 /// The number of rejected objects that a job's report lists in full.
 const MAX_LISTED_REJECTS: usize = 10;
+
+/// The number of left-out tenants that a job's report lists. The archive names all of them.
+const MAX_LISTED_LEFT_OUT: usize = 100;
 
 /// The facts about one archive that a job adds to its `report.json`.
 pub(in crate::commands) struct ArchiveDetails<'a> {
@@ -115,6 +119,13 @@ pub(in crate::commands) fn add_archive_details_to_report(
         &["tenants"],
         tenant_counts_json(account, &rejects),
     )?;
+    if let Some(left_out) = account
+        .trailer
+        .map(left_out_tenants)
+        .filter(|it| !it.is_empty())
+    {
+        set_member(&mut report, &["tenants_left_out"], left_out.len().into())?;
+    }
     let by_reason: Vec<Value> = read_grouped_by_reason(folder, None)?
         .iter()
         .map(RejectGroup::to_report_json)
@@ -136,8 +147,15 @@ pub(in crate::commands) fn add_archive_details_to_report(
     folder.write_report(&format!("{report:#}\n"))
 }
 
+/// The tenants that the backup of an archive has not read.
+fn left_out_tenants(trailer: &Trailer) -> BTreeSet<TenantHash> {
+    let words = trailer.note_after(Trailer::LEFT_OUT).unwrap_or_default();
+    words.split(' ').filter_map(TenantHash::parse).collect()
+}
+
 /// The `tenants` member of a job's report: for each selected tenant of the archive, its status, its number of objects,
-/// their digest and the number of rejected objects. Null if the archive lists no tenants.
+/// their digest and the number of rejected objects. Of the tenants that the archive has left out, only the first few are
+/// listed. Null if the archive lists no tenants.
 fn tenant_counts_json(account: &ArchiveDetails<'_>, rejects: &RejectSummary) -> Value {
     let Some(trailer) = account.trailer else {
         return Value::Null;
@@ -155,15 +173,22 @@ fn tenant_counts_json(account: &ArchiveDetails<'_>, rejects: &RejectSummary) -> 
         None => true,
         Some(chosen) => chosen.contains(&Tenant::named(name)),
     };
+    let (left_out, mut listed) = (left_out_tenants(trailer), 0);
+    let is_left_out = |name: &str| left_out.contains(&TenantHash::from_name(name));
     trailer
         .tenants
         .iter()
         .filter(|tenant| is_chosen(&tenant.name))
+        .filter(|tenant| {
+            listed += usize::from(is_left_out(&tenant.name));
+            listed <= MAX_LISTED_LEFT_OUT || !is_left_out(&tenant.name)
+        })
         .map(|tenant| {
             let held = held.get(tenant.name.as_str());
             json!({
                 "tenant": tenant.name,
                 "status": tenant.status,
+                "left_out": is_left_out(&tenant.name),
                 "objects": held.map_or(0, |held| held.count),
                 "digest": held.map(|held| held.digest),
                 "rejected": rejects.by_tenant.get(&tenant.name).unwrap_or(&0),

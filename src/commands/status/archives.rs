@@ -28,6 +28,7 @@ impl StatusContext<'_> {
         // Awaited tenants come first: their command adds all tenants at once, which may also undo the other losses.
         all.splice(..0, self.tenants_missing_after_restore_problems());
         self.keep_backup_command_only_in_last_remedy(&mut all);
+        all.extend(self.vanished_tenants_note(&all));
         let obstacles = [
             self.restore_obstacle_findings(&expected),
             self.alias_target_not_backed_up_problems(&expected),
@@ -45,6 +46,7 @@ impl StatusContext<'_> {
             ),
         );
         all.extend(self.findings_from_forecast_of_restore_all());
+        all.extend(self.findings_on_due_tenants());
         let mut last: BTreeMap<&str, &DrillMark> = BTreeMap::new();
         for (name, it) in expected
             .iter()
@@ -230,13 +232,11 @@ impl StatusContext<'_> {
             Some(oldest) => {
                 let places = restored.iter().filter_map(|it| it.archive);
                 let holdings = self.choice.holdings;
-                let objects = places
-                    .clone()
-                    .map(|at| holdings.object_count_of_restore_point(at));
+                let objects = places.clone().map(|at| holdings.point_size(at).at_least);
                 let mut objects = counted(objects.fold(0, u64::saturating_add), "object");
                 if !places
                     .into_iter()
-                    .all(|at| holdings.is_restore_point_count_known(at))
+                    .all(|at| holdings.point_size(at).exact().is_some())
                 {
                     objects += " and those of the inactive tenants";
                 }

@@ -13,7 +13,10 @@ use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::storage::{Writing, open_for_backup};
-use crate::weaviate::{Client, Connection, Role, Transport};
+use crate::weaviate::{Client, Connection, Role, TenantStatus, Transport};
+
+/// With more inactive tenants than this, activating all of them makes a nightly backup slow.
+const MANY_INACTIVE: u64 = 1_000;
 
 /// The results of the checks with which `config init` tries whether a backup would work: the connection, the
 /// permissions and the destination.
@@ -93,6 +96,9 @@ impl BackupTrial {
             .await;
         let remedy = "grant the key the permissions listed in docs/reference/permissions.md";
         self.record_check_outcome("permissions", permitted, remedy);
+        // The note is only advice, and a failure to list tenants shows in the check of the permissions.
+        let inactive = count_inactive_tenants(&client).await.unwrap_or(0);
+        self.findings.extend(many_inactive_note(inactive));
         let rules = access::of_server(session, &client).await;
         self.reads_access = rules.is_ok();
         let roles = match rules {
@@ -168,4 +174,33 @@ async fn check_backup_permissions(client: &Client) -> Result<String> {
         message += "; the key may not see others, which are left out";
     }
     Ok(message)
+}
+
+/// The number of inactive tenants in all collections.
+async fn count_inactive_tenants(client: &Client) -> Result<u64> {
+    let mut inactive = 0;
+    for definition in client.collections().await? {
+        if definition.has_tenants()? {
+            let tenants = client.tenants(&definition.name()?).await?;
+            inactive += tenants
+                .iter()
+                .filter(|it| it.status == TenantStatus::Cold)
+                .count() as u64;
+        }
+    }
+    Ok(inactive)
+}
+
+/// The note that names `activate_every` and what it gives up, if the server has many `inactive` tenants.
+fn many_inactive_note(inactive: u64) -> Option<Finding> {
+    let message = format!(
+        "each backup activates all {}, which is slow",
+        counted(inactive, "inactive tenant")
+    );
+    let remedy = "with `activate_every = \"7d\"` in the profile, a backup reads only those that may have \
+        changed; but a tenant that wakes, changes and sleeps between two backups then waits for up to 7 days";
+    (inactive > MANY_INACTIVE).then(|| Finding {
+        remedy: Some(remedy.to_owned()),
+        ..Finding::neutral_note("tenants", message)
+    })
 }

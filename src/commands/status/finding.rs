@@ -25,6 +25,9 @@ pub(crate) struct Finding {
     /// True if the finding is only information: neither a problem nor good news.
     #[serde(skip)]
     pub is_note: bool,
+    /// True for a note that is shown however many other findings its topic has.
+    #[serde(skip)]
+    pub is_always_shown: bool,
     pub message: String,
     /// The names of the collections or aliases that the finding is about.
     pub collections: Vec<String>,
@@ -40,6 +43,7 @@ impl Finding {
             topic,
             is_problem: false,
             is_note: false,
+            is_always_shown: false,
             message: message.into(),
             collections: Vec::new(),
             remedy: None,

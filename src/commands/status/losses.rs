@@ -12,11 +12,12 @@ use jiff::Timestamp;
 
 use super::context::StatusContext;
 use super::finding::{Finding, join_first_names_and_count_rest};
-use crate::catalog::{Absence, CollectionChoice, Entry, Obstacle, is_half_or_more_lost};
+use crate::catalog::{
+    Absence, CollectionChoice, Obstacle, OpenLoss, PointSize, is_half_or_more_lost,
+};
 use crate::commands::inventory::{Shrinkage, accept_command};
 use crate::count::{counted, grouped};
-use crate::printed::{Flag, PrintedCommand, Verb};
-use crate::weaviate::definitions_match;
+use crate::printed::PrintedCommand;
 
 /// A collection that has a usable archive, together with the newest such archive.
 struct ArchivedCollection<'a> {
@@ -26,8 +27,8 @@ struct ArchivedCollection<'a> {
     chosen: &'a CollectionChoice<'a>,
     /// The index of the collection's newest usable archive in the destination's `Holdings`.
     place: usize,
-    /// The catalog entry of the collection's newest usable archive, with the object count of its whole restore point.
-    last: Entry,
+    /// The size of the restore point of that archive.
+    size: PointSize,
 }
 
 impl<'a> StatusContext<'a> {
@@ -39,10 +40,7 @@ impl<'a> StatusContext<'a> {
                 name,
                 chosen,
                 place,
-                last: self
-                    .choice
-                    .holdings
-                    .entry_with_restore_point_object_count(place),
+                size: self.choice.holdings.point_size(place),
             })
         };
         let all = self
@@ -99,7 +97,7 @@ impl<'a> StatusContext<'a> {
                 .any(is_in_the_way)
             && there.iter().all(|it| count(it) == Some(0))
             && (!lost.is_empty() || there.len() > 1)
-            && (there.is_empty() || there.iter().chain(&lost).any(|it| it.last.object_count > 0));
+            && (there.is_empty() || there.iter().chain(&lost).any(|it| it.size.at_most > 0));
         if is_server_wiped {
             let names = Vec::from_iter(lost.iter().chain(&there).map(|it| it.name));
             let message = format!(
@@ -112,7 +110,7 @@ impl<'a> StatusContext<'a> {
                 join_first_names_and_count_rest(&names)
             );
             let restore = self.recovery.suggested_restore_all_command();
-            let backup = self.suggested_backup_command();
+            let backup = self.backup_after_merge();
             let remedy = match there.is_empty() && server.collections.is_empty() {
                 true => restore,
                 false => format!("{restore}; or, if the loss is intended, `{backup}`"),
@@ -128,16 +126,14 @@ impl<'a> StatusContext<'a> {
                 .map(|it| {
                     self.choice
                         .last_archive_before_loss(it.chosen)
-                        .map_or(0, |at| {
-                            self.choice.holdings.object_count_of_restore_point(at)
-                        })
-                        .max(it.last.object_count)
+                        .map_or(0, |at| self.choice.holdings.point_size(at).estimate)
+                        .max(it.size.estimate)
                 })
                 .fold(0, u64::saturating_add)
         };
         let left = there
             .iter()
-            .map(|it| count(it).unwrap_or(u64::MAX).min(it.last.object_count));
+            .map(|it| count(it).unwrap_or(u64::MAX).min(it.size.estimate));
         let left = left.fold(0, u64::saturating_add);
         let is_large =
             there.is_empty() || is_half_or_more_lost(sum(&there).saturating_add(sum(&lost)), left);
@@ -161,7 +157,7 @@ impl<'a> StatusContext<'a> {
             let restore = self.recovery.suggested_restore_command_for(&wanted);
             let otherwise = match wanted.iter().any(|it| named.contains(*it)) {
                 true => "take it out of the backups".to_owned(),
-                false => format!("`{}`", self.suggested_backup_command()),
+                false => format!("`{}`", self.backup_after_merge()),
             };
             let remedy = format!("{restore}; or, if the deletion is intended, {otherwise}");
             findings.push(
@@ -176,27 +172,27 @@ impl<'a> StatusContext<'a> {
         let mut to_restore = BTreeSet::from_iter(wanted.into_iter().map(str::to_owned));
         for it in there {
             let name = it.name;
-            let last = &it.last;
             if let Some(Err(error)) = server.counts.get(name) {
                 findings.push(
                     Finding::neutral_note("shrunk", format!("`{name}` was not counted: {error}"))
                         .with_collections(&[name]),
                 );
-            } else if let Some(now) =
-                count(it).filter(|now| is_half_or_more_lost(last.object_count, *now))
-            {
+            } else if let Some(halving) = server.halvings.get(name) {
                 let message = format!(
                     "`{name}` has {}, and its last archive {}",
-                    counted(now, "object"),
-                    grouped(last.object_count)
+                    counted(halving.after, halving.noun),
+                    grouped(halving.before)
                 );
-                let loss =
-                    self.split_loss_into_deleted_and_unexplained(it.place, now, Timestamp::MAX);
+                let loss = self.split_loss_into_deleted_and_unexplained(
+                    it.place,
+                    count(it),
+                    Timestamp::MAX,
+                );
                 findings.push(self.shrunk_collection_problem(
                     name,
                     &loss,
                     message,
-                    &format!("`{}`", self.suggested_backup_command()),
+                    &format!("`{}`", self.backup_after_merge()),
                 ));
                 to_restore.insert(name.to_owned());
             }
@@ -207,11 +203,42 @@ impl<'a> StatusContext<'a> {
     /// Rewrites the remedies of `losses` so that only the last one that suggests a backup keeps the backup command. An
     /// earlier backup would save the collections that the other remedies have not repaired yet.
     pub fn keep_backup_command_only_in_last_remedy(&self, losses: &mut [Finding]) {
-        let backup = format!("`{}`", self.suggested_backup_command());
+        let backup = format!("`{}`", self.backup_after_merge());
         let remedies = losses.iter_mut().flat_map(|it| &mut it.remedy);
         for remedy in remedies.filter(|it| it.contains(&backup)).rev().skip(1) {
             *remedy = remedy.replace(&backup, "a backup once the other losses are solved");
         }
+    }
+
+    /// The backup that follows the remedy of a loss. If the profile skips inactive tenants, it also reads those that a
+    /// merge has changed.
+    fn backup_after_merge(&self) -> PrintedCommand {
+        let has_tenants = self.server.is_none_or(|it| !it.tenants.is_empty());
+        match self.suggested_backup_command() {
+            backup if self.request.skips_inactive && has_tenants => {
+                self.reading_due_tenants(backup)
+            }
+            backup => backup,
+        }
+    }
+
+    /// The number of objects that the archive `before` a loss still had in the archive that is its proof, if that is
+    /// known. The growth of one tenant does not make up for the loss in another.
+    fn objects_left_after(&self, loss: OpenLoss) -> Option<u64> {
+        let (stock, earlier) = (
+            &self.overview?.stock,
+            self.catalog_entry_of_archive_at(loss.before),
+        );
+        // The tenant counts of one archive say nothing about the tenants that it has left to older archives.
+        let by_tenant = || {
+            let then = stock
+                .tenants_of(loss.before)
+                .ok()
+                .filter(|_| !earlier.has_left_out_tenants())?;
+            let lost = then.objects_lost_in_later_archive(&*stock.tenants_of(loss.proof).ok()?)?;
+            Some(earlier.object_count.saturating_sub(lost))
+        };
+        by_tenant().or(stock.holdings.point_size(loss.proof).exact())
     }
 
     /// The problems about collections that lost half of their objects or more between two archives, where nobody has
@@ -235,7 +262,7 @@ impl<'a> StatusContext<'a> {
         let mut seen = BTreeSet::new();
         for loss in holdings.losses.losses_whose_archives_prune_must_keep() {
             let shrinkage = Shrinkage::of(holdings, loss);
-            let Shrinkage { later, earlier } = &shrinkage;
+            let Shrinkage { later, earlier, .. } = &shrinkage;
             let name = later.alias_used_for_backup().unwrap_or(&later.collection);
             let behind = self
                 .choice
@@ -250,20 +277,17 @@ impl<'a> StatusContext<'a> {
                 && seen.insert(loss.before)
             {
                 let until = holdings.archives[loss.proof].finished;
-                let [then, now] =
-                    [loss.before, loss.proof].map(|at| &holdings.archives[at].tenants);
-                // The tenant counts of one archive say nothing about the tenants that it has left to older archives.
-                let shrunk_by = then
-                    .objects_lost_in_later_archive(now)
-                    .filter(|_| !earlier.has_left_out_tenants());
-                let left = shrunk_by.map_or(later.object_count, |it| {
-                    earlier.object_count.saturating_sub(it)
-                });
+                let left = self.objects_left_after(loss);
                 let loss = self.split_loss_into_deleted_and_unexplained(loss.before, left, until);
                 let chosen = self.choice.collection_by_name_or_alias(name);
                 let newest = chosen.and_then(|it| it.newest);
-                let newest = newest.map(|at| holdings.entry_with_restore_point_object_count(at));
-                let newest = newest.as_ref();
+                let is_still_small = newest.is_some_and(|at| {
+                    holdings
+                        .point_size(loss.before)
+                        .halving(&holdings.point_size(at))
+                        .is_some()
+                });
+                let newest = newest.map(|at| holdings.entry_of_archive(at));
                 if self.server.is_some_and(|it| {
                     !it.has_collection_or_alias(name)
                         && !it.has_collection_or_alias(&later.collection)
@@ -287,16 +311,11 @@ impl<'a> StatusContext<'a> {
                 let mut accept = format!("`{}`", accept_command(storage, [earlier]));
                 // Once the loss is accepted, a restore takes the newest archive without a warning. If that archive is
                 // still small, a new backup must come first.
-                if loss.unexplained > 0
-                    && newest.is_some_and(|it| {
-                        is_half_or_more_lost(earlier.object_count, it.object_count)
-                    })
-                {
-                    accept = format!("`{}`, and {accept}", self.suggested_backup_command());
+                if loss.unexplained > 0 && is_still_small {
+                    accept = format!("`{}`, and {accept}", self.backup_after_merge());
                 }
                 accept += ", which lets retention delete that archive";
-                let regrown =
-                    self.problem_if_size_recovered_after_loss(name, &loss, earlier, &accept);
+                let regrown = self.problem_if_size_recovered_after_loss(name, &loss, &accept);
                 findings.push(regrown.unwrap_or_else(|| {
                     self.shrunk_collection_problem(name, &loss, shrinkage.to_string(), &accept)
                 }));
@@ -305,21 +324,21 @@ impl<'a> StatusContext<'a> {
         findings
     }
 
-    /// The problem for an unaccepted loss whose collection again has at least as many objects as the `earlier` archive;
+    /// The problem for an unaccepted loss whose collection again has at least as many objects as before it;
     /// otherwise `None`. Only the number of objects is known, not whether they are the lost ones. So the remedy still
     /// offers the merge, after the commands in `accept` that end the alarm.
     fn problem_if_size_recovered_after_loss(
         &self,
         name: &str,
         loss: &LossBreakdown,
-        earlier: &Entry,
         accept: &str,
     ) -> Option<Finding> {
         let server = self.server?;
         let now = *server.counts.get(name)?.as_ref().ok()?.as_ref()?;
         let behind = server.aliases.get(name).map_or(name, String::as_str);
-        let is_back =
-            now >= earlier.object_count && behind == earlier.collection && loss.unexplained > 0;
+        let is_back = now >= self.choice.holdings.point_size(loss.before).at_most
+            && behind == self.catalog_entry_of_archive_at(loss.before).collection
+            && loss.unexplained > 0;
         is_back.then(|| {
             let message = format!("`{name}` has its size again: {}", counted(now, "object"));
             let remedy = format!(
@@ -375,19 +394,21 @@ impl<'a> StatusContext<'a> {
         findings
     }
 
-    /// Works out how many objects were lost since the archive at index `before`, given that `left` objects remained at
+    /// Works out how many objects were lost since the archive at index `before`, given that `left` objects, if that is known, remained at
     /// the time `until`, and how many of them restores with `--replace` have deleted.
     fn split_loss_into_deleted_and_unexplained(
         &self,
         before: usize,
-        left: u64,
+        left: Option<u64>,
         until: Timestamp,
     ) -> LossBreakdown {
         let point = self
             .choice
             .holdings
             .entry_with_restore_point_object_count(before);
-        let gone = point.object_count.saturating_sub(left);
+        // There is a loss, even if encrypted archives hide its size.
+        let (size, left) = (self.choice.holdings.point_size(before), left.unwrap_or(0));
+        let gone = size.estimate.saturating_sub(left).max(1);
         let deleted = self
             .history
             .objects_deleted_by_replace(&point, until)
@@ -398,40 +419,6 @@ impl<'a> StatusContext<'a> {
             deleted,
             unexplained: gone - deleted,
         }
-    }
-
-    /// True if the collection on the server has the same schema as the archive `entry`, or if the server could not be
-    /// read. Otherwise a merge may need `--force-schema`, as after an application has created the collection again.
-    fn live_schema_matches_archive(&self, entry: &Entry) -> bool {
-        let Some(live) = self.server.and_then(|it| it.schemas.get(&entry.collection)) else {
-            return self.server.is_none();
-        };
-        let archive = self.overview.and_then(|it| it.stock.open(entry).ok());
-        archive.is_some_and(|it| {
-            definitions_match(it.last_definition(), live).is_ok_and(|all| all.is_empty())
-        })
-    }
-
-    /// The `col restore --merge` command, between backticks, that adds the objects of the archive at index `place` and
-    /// of its restore point to the existing collection.
-    pub fn suggested_restore_command_with_merge(&self, place: usize) -> String {
-        let entry = self.catalog_entry_of_archive_at(place);
-        let restore = match entry.has_left_out_tenants() {
-            true => PrintedCommand::new(Verb::Restore).with([
-                Flag::Latest(vec![entry.collection.clone()]),
-                Flag::UseArchive(entry.file.clone()),
-            ]),
-            false => PrintedCommand::of(Verb::Restore, &entry.file),
-        };
-        let merge = restore
-            .with([Flag::Merge, Flag::on_conflict("newer")])
-            .with((!self.live_schema_matches_archive(entry)).then_some(Flag::ForceSchema))
-            .with(
-                self.recovery
-                    .flags_for_suggested_restore_of([entry.collection.as_str()]),
-            )
-            .with(self.request.remedy_flags.from.clone());
-        format!("`{merge}`")
     }
 
     /// Builds the problem for a collection that has lost objects, and chooses its remedy. `accept` has the commands for
@@ -488,8 +475,9 @@ impl LossBreakdown {
     /// objects back, and the `accept` command that gives them up. The merge comes first, unless it would mostly undo a
     /// `--replace`.
     fn advice_to_restore_or_accept_loss(&self, merge: &str, accept: &str) -> String {
-        let afterwards =
-            format!("afterwards, or if the loss is intended, clear this problem with {accept}");
+        let afterwards = format!(
+            "after it has exited with 0, or if the loss is intended, clear this problem with {accept}"
+        );
         if self.deleted == 0 {
             return format!("{merge} brings the objects back; {afterwards}");
         }

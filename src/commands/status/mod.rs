@@ -11,18 +11,22 @@ mod access;
 mod archives;
 mod backup_trial;
 mod context;
+mod counts;
+mod due_tenants;
 mod finding;
 mod forecast;
 mod held_back;
 mod job_history;
 mod jobs;
 mod losses;
+mod merge_command;
 mod patterns;
 mod recovery;
 mod restore_obstacles;
 mod server;
 mod tenants;
 mod unloaded;
+mod vanished;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -43,7 +47,7 @@ pub(crate) use finding::Finding;
 use job_history::JobHistory;
 use jobs::StateDirFindings;
 use recovery::{RestoreAllForecast, empty_server_may_replace_other_problem};
-use server::{NewestRestorePoint, ServerState};
+use server::ServerState;
 
 /// The options of `status`: which destination and collections it checks, and how old a backup, a drill or the last sync
 /// of a standby may be before that is a problem.
@@ -58,6 +62,8 @@ pub(crate) struct StatusRequest {
     pub is_of_profile: bool,
     /// True if the profile tells backups to leave inactive tenants out.
     pub skips_inactive: bool,
+    /// The time after which the profile's backups read an inactive tenant again, if the profile has `activate_every`.
+    pub activate_every: Option<Duration>,
     /// The collections whose backups `status` checks.
     pub selector: Selector,
     /// True if the user has selected other collections than the profile does, and so asks only about those. Otherwise
@@ -164,18 +170,16 @@ pub(crate) async fn collect_status_findings(
         let choice = catalog::choose_archives_to_restore(holdings, &cluster);
         if let Ok(server) = &mut server {
             let selected = choice.selected_collections(&request.selector).into_iter();
-            let archived = selected.filter_map(|(name, it)| {
-                Some((name, NewestRestorePoint::from_archive(holdings, it.newest?)))
-            });
+            let archived = selected.filter_map(|(name, it)| Some((name, it.newest?)));
             let archived = Vec::from_iter(archived);
             let names = archived
                 .iter()
                 .map(|it| it.0)
                 .chain(request.selector.names.iter().map(String::as_str));
             server.read_aliases(&client, names.collect()).await;
-            server
-                .read_object_counts(&client, &request.from, archived)
-                .await;
+            if let Some(Overview { stock, .. }) = overview {
+                server.read_object_counts(&client, stock, archived).await;
+            }
         }
         let mut recovery = RestoreAllForecast::new(request, &choice);
         if let (Ok(server), Some(Overview { stock, .. })) = (&server, overview) {

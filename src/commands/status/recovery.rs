@@ -51,18 +51,15 @@ impl CheckedRestorePoint {
                 .map(|it| (TenantHash::from_name(it), it.to_owned()))
                 .collect()
         } else {
-            let hashes = stock.holdings.archives[place]
-                .tenants
-                .left_out
-                .iter()
-                .flatten();
+            let shown = stock.tenants_of(place)?;
+            let hashes = shown.left_out.iter().flatten();
             hashes.map(|it| (*it, it.to_string())).collect()
         };
         if wanted.is_empty() {
             return Ok(None);
         }
         let (sources, _) =
-            holder_search(session, stock, archive, HolderCheck::Outline).run(&wanted)?;
+            holder_search(session, stock, archive, HolderCheck::Summary).run(&wanted)?;
         Ok(Some(CheckedRestorePoint {
             sources,
             shows_names,

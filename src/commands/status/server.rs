@@ -2,41 +2,33 @@
 //! counts.
 //!
 //! It also produces the findings about the server's health and about read-only shards. No request changes data or
-//! activates a tenant, so the objects of inactive tenants are estimated from the last backup. `losses.rs` compares the
-//! counts with the archives.
+//! activates a tenant. `counts.rs` compares the counts with the archives.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 use futures_util::{StreamExt as _, stream};
 
 use super::StatusRequest;
+use super::counts::{LiveCount, TenantStates, count_collection};
 use super::finding::{Finding, join_first_names_and_count_rest};
-use crate::archive::Archive;
-use crate::catalog::{Entry, Holdings, TenantCounts, TenantHash, is_half_or_more_lost};
+use crate::catalog::Halving;
+use crate::commands::inventory::Stock;
 use crate::commands::inventory::quoted;
 use crate::commands::live::read_only::{self, ReadOnlyShards};
 use crate::commands::live::{lookup, permissions};
 use crate::commands::restore::drill::is_scratch;
-use crate::commands::session::{Session, run_on_blocking_thread};
+use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::printed::{PrintedCommand, Verb};
-use crate::weaviate::{Client, TenantStatus};
+use crate::weaviate::Client;
 
 /// The greatest number of read-only shards that one suggested `curl` command sets to `READY`.
 const MAX_SHARDS_PER_COMMAND: usize = 20;
 
 /// The number of collections that `status` counts, or checks for unloaded shards, at the same time.
 const COLLECTIONS_AT_ONCE: usize = 8;
-
-/// The number of tenants whose objects are counted in one step. After each step, counting stops if the sum already
-/// rules out a loss.
-const TENANTS_AT_ONCE: usize = 500;
-
-/// The activity status of each tenant of one collection, by the tenant's name.
-type TenantStates = BTreeMap<String, TenantStatus>;
 
 /// What `status` has read from the Weaviate server: its version, collections, aliases, tenants and object counts, and
 /// the health of its nodes and shards.
@@ -54,34 +46,14 @@ pub(super) struct ServerState {
     /// them. With tenants the number is `None` if counting stopped early because a loss was ruled out, or if the
     /// objects of inactive tenants could not be estimated.
     pub counts: BTreeMap<String, Result<Option<u64>>>,
+    /// The collections or aliases that have lost half of their newest restore point or more, each with the numbers.
+    pub halvings: BTreeMap<String, Halving>,
     /// The collections that the server lists in its schema but has not loaded, each with the error that says so.
     pub unloaded: BTreeMap<String, Error>,
     /// The names of the cluster's nodes whose status is not `HEALTHY`. Empty if the API key may not list the nodes.
     unhealthy_nodes: Vec<String>,
     /// The read-only shards of each collection, or the error of listing them.
     read_only: Result<ReadOnlyShards>,
-}
-
-/// The newest restore point of a collection. `status` compares the number of objects on the server with it to detect a
-/// loss.
-pub(super) struct NewestRestorePoint {
-    /// The catalog entry of the newest archive. Its object count is that of the whole restore point, including the
-    /// tenants that come from older archives.
-    point: Entry,
-    /// The object counts of the tenants that the newest archive has left out, taken from the older archives that hold
-    /// them.
-    in_holders: TenantCounts,
-}
-
-impl NewestRestorePoint {
-    /// Describes the restore point that ends with the archive at index `place` in `holdings`.
-    pub fn from_archive(holdings: &Holdings, place: usize) -> Self {
-        let lacks_tenants = holdings.entry_of_archive(place).has_left_out_tenants();
-        let in_holders = lacks_tenants.then(|| holdings.object_counts_of_left_out_tenants(place));
-        let in_holders = in_holders.flatten().unwrap_or_default();
-        let point = holdings.entry_with_restore_point_object_count(place);
-        NewestRestorePoint { point, in_holders }
-    }
 }
 
 impl ServerState {
@@ -107,6 +79,7 @@ impl ServerState {
         nodes.retain(|(_, status)| status != "HEALTHY");
         Ok(ServerState {
             counts: BTreeMap::new(),
+            halvings: BTreeMap::new(),
             unloaded: BTreeMap::new(),
             tenants: BTreeMap::new(),
             schemas: names.iter().map(ToString::to_string).zip(all).collect(),
@@ -186,12 +159,12 @@ impl ServerState {
     }
 
     /// Counts the objects of each collection or alias in `all` that exists on the server and is loaded, and records the
-    /// counts and the tenants. Each name comes with its last backup, which is stored at the destination `from`.
+    /// counts and the tenants. Each name comes with the index of its newest archive in `stock`.
     pub async fn read_object_counts(
         &mut self,
         client: &Client,
-        from: &Path,
-        mut all: Vec<(&str, NewestRestorePoint)>,
+        stock: &Stock,
+        mut all: Vec<(&str, usize)>,
     ) {
         let is_unloaded = |name: &str| {
             let real = self.aliases.get(name).map_or(name, String::as_str);
@@ -200,7 +173,7 @@ impl ServerState {
         all.retain(|it| self.has_collection_or_alias(it.0) && !is_unloaded(it.0));
         let requests = Vec::from_iter(
             all.iter()
-                .map(|(name, last)| self.read_object_count_and_tenants(client, name, from, last)),
+                .map(|(name, last)| self.read_count(client, name, (stock, *last))),
         );
         let found: Vec<Result<_>> = stream::iter(requests)
             .buffered(COLLECTIONS_AT_ONCE)
@@ -210,7 +183,9 @@ impl ServerState {
             let count = found.map(|(count, tenants)| {
                 let real = self.aliases.get(*name).map_or(*name, String::as_str);
                 self.tenants.extend(tenants.map(|it| (real.to_owned(), it)));
-                count
+                self.halvings
+                    .extend(count.halving.map(|it| ((*name).to_owned(), it)));
+                count.objects
             });
             let unloaded = count.as_ref().err().and_then(Error::unloaded);
             match (unloaded.map(|it| it.collection.clone()), count) {
@@ -220,23 +195,17 @@ impl ServerState {
         }
     }
 
-    /// Returns the number of objects in the collection or alias `name`, and its tenants if it has any. With tenants the
-    /// number is an estimate, or `None` if a loss is ruled out early or no estimate is possible.
-    async fn read_object_count_and_tenants(
+    /// Counts the collection or alias `name`, and returns its tenants too if it has any. `last` is the destination with
+    /// the index of the collection's newest archive.
+    async fn read_count(
         &self,
         client: &Client,
         name: &str,
-        from: &Path,
-        last: &NewestRestorePoint,
-    ) -> Result<(Option<u64>, Option<TenantStates>)> {
+        last: (&Stock, usize),
+    ) -> Result<(LiveCount, Option<TenantStates>)> {
         let name = CollectionName::parse(self.aliases.get(name).map_or(name, String::as_str))?;
         let tenants = self.read_tenant_states(client, &name).await?;
-        let count = match &tenants {
-            Some(tenants) => {
-                Self::estimate_objects_in_tenants(client, &name, tenants, from, last).await?
-            }
-            None => Some(client.count(&name, &Tenant::NONE).await?),
-        };
+        let count = count_collection(client, &name, tenants.as_ref(), last).await?;
         Ok((count, tenants))
     }
 
@@ -271,53 +240,6 @@ impl ServerState {
             }
         }
         true
-    }
-
-    /// Estimates the number of objects in a multi-tenant collection without activating a tenant. Active tenants are
-    /// counted on the server, and an inactive one is assumed to hold as many objects as in the `last` backup.
-    ///
-    /// Returns `None` as soon as the active tenants alone rule out a loss, and also if the archive cannot be opened.
-    async fn estimate_objects_in_tenants(
-        client: &Client,
-        name: &CollectionName,
-        tenants: &TenantStates,
-        from: &Path,
-        last: &NewestRestorePoint,
-    ) -> Result<Option<u64>> {
-        let mut active = Vec::new();
-        let mut inactive = BTreeSet::new();
-        let mut sum = 0u64;
-        for (tenant, status) in tenants {
-            match status {
-                TenantStatus::Hot => active.push(Tenant::named(tenant)),
-                _ => drop(inactive.insert(Tenant::named(tenant))),
-            }
-        }
-        for some in active.chunks(TENANTS_AT_ONCE) {
-            let counts = client.counts_of(name, some).await?;
-            sum = counts.into_iter().fold(sum, u64::saturating_add);
-            if sum > 0 && !is_half_or_more_lost(last.point.object_count, sum) {
-                return Ok(None);
-            }
-        }
-        if inactive.is_empty() {
-            return Ok(Some(sum));
-        }
-        let hashes = inactive.iter().map(|it| TenantHash::from_name(it.as_str()));
-        let older = hashes.filter_map(|it| last.in_holders.get(&it).copied());
-        let sum = older.fold(sum, u64::saturating_add);
-        let path = from.join(&last.point.file);
-        let Ok(archive) = run_on_blocking_thread(move || Archive::open(&path)).await else {
-            return Ok(None);
-        };
-        let archived = archive
-            .trailer()
-            .into_iter()
-            .flat_map(|it| &it.integrity.tenants);
-        let hidden = archived.filter(|it| inactive.contains(&it.tenant));
-        Ok(Some(
-            hidden.map(|it| it.count).fold(sum, u64::saturating_add),
-        ))
     }
 
     /// The findings about read-only shards: one problem for each collection that refuses writes. The collections in

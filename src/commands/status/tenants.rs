@@ -12,20 +12,9 @@ use crate::catalog::{CollectionChoice, TenantHash};
 use crate::commands::inventory::accept_command;
 use crate::commands::inventory::points::{AwaitedTenants, Gap, GapCause, TenantRestore};
 use crate::count::counted;
-use crate::printed::Flag;
 use crate::weaviate::TenantStatus;
 
 impl StatusContext<'_> {
-    /// The `col backup` command, between backticks, that saves the collection `name` with its inactive tenants by
-    /// activating them, whatever the profile says.
-    fn backup_command_activating_tenants(&self, name: &str) -> String {
-        let backup = self
-            .suggested_backup_command_for(&[name])
-            .with([Flag::ActivateTenants])
-            .with(self.has_offloaded_tenants().then_some(Flag::SkipInactive));
-        format!("`{backup}`")
-    }
-
     /// The findings about the tenants that the chosen archive of a collection has left out: how old the archives are
     /// from which a restore would take them, and which tenants it would lack or get only in an outdated copy.
     pub fn findings_on_tenants_archive_left_out(
@@ -38,12 +27,35 @@ impl StatusContext<'_> {
         };
         let mut findings = Vec::new();
         if let Some(oldest) = point.sources.oldest() {
-            let tenants = counted(point.sources.supplied().len() as u64, "inactive tenant");
+            let supplied = point
+                .sources
+                .holders
+                .iter()
+                .map(|it| it.tenants.len() as u64);
+            let confirmed = supplied
+                .sum::<u64>()
+                .saturating_sub(point.sources.unconfirmed);
+            let tenants = counted(confirmed, "inactive tenant");
             let age = format_rough_duration(time_since(oldest));
             let message = format!(
                 "a restore of `{name}` takes {tenants} from older archives, at most {age} old"
             );
-            findings.push(Finding::neutral_note("destination", message));
+            findings.extend((confirmed > 0).then(|| Finding::neutral_note("destination", message)));
+        }
+        if point.sources.unconfirmed > 0 {
+            let message = format!(
+                "only the key of the archives shows whether they hold {} of `{name}`; if not, a restore \
+                 will exit with 3",
+                counted(point.sources.unconfirmed, "inactive tenant")
+            );
+            findings.push(Finding {
+                remedy: Some(format!(
+                    "to save them, run {}",
+                    self.due_backup_command(name)
+                )),
+                is_always_shown: true,
+                ..Finding::neutral_note("destination", message)
+            });
         }
         for Gap { cause, tenants } in &point.sources.gaps {
             let mut which = counted(tenants.len() as u64, "inactive or offloaded tenant");
@@ -57,21 +69,27 @@ impl StatusContext<'_> {
             }
             let fate = match cause {
                 GapCause::NoCopy | GapCause::OnServer => format!("there is no copy of {which}"),
+                GapCause::ChangedByRestore => {
+                    format!("no backup has read {which} since a restore has changed them")
+                }
                 GapCause::UnusableHolder(why) => format!("it lacks {which}, because {why}"),
                 GapCause::Outdated(why) => {
                     format!("it has only older copies of {which}, because {why}")
                 }
             };
             let message = format!("a restore of `{name}` will exit with 3: {fate}");
-            let backup = self.backup_command_activating_tenants(name);
+            let backup = self.due_backup_command(name);
             findings.push(match cause {
                 GapCause::NoCopy if !self.should_backups_have_saved_any_tenant(name, tenants) => {
                     Finding {
                         remedy: Some(format!("to save the inactive ones, run {backup}")),
+                        is_always_shown: true,
                         ..Finding::neutral_note("destination", message)
                     }
                 }
-                GapCause::NoCopy => Finding::problem("backups", message, backup),
+                GapCause::NoCopy | GapCause::ChangedByRestore => {
+                    Finding::problem("backups", message, backup)
+                }
                 _ => {
                     let remedy = format!(
                         "make that archive usable, or save the tenants that the server still \
@@ -89,8 +107,16 @@ impl StatusContext<'_> {
     /// tenant is inactive but not offloaded, and the profile does not skip inactive tenants.
     fn should_backups_have_saved_any_tenant(&self, name: &str, tenants: &[String]) -> bool {
         let states = self.server.and_then(|it| it.tenants.get(name));
-        let is_inactive =
-            |it: &String| states.and_then(|all| all.get(it)) == Some(&TenantStatus::Cold);
+        let inactive = states
+            .into_iter()
+            .flatten()
+            .filter(|it| *it.1 == TenantStatus::Cold);
+        let inactive = BTreeSet::from_iter(inactive.map(|it| TenantHash::from_name(it.0)));
+        // Without the key, a tenant is named by its hash.
+        let is_inactive = |it: &String| {
+            inactive.contains(&TenantHash::from_name(it))
+                || TenantHash::parse(it).is_some_and(|hash| inactive.contains(&hash))
+        };
         self.request.is_of_profile
             && !self.request.skips_inactive
             && tenants.iter().any(is_inactive)

@@ -62,6 +62,7 @@ impl BackupRequest {
         BackupOptions {
             differential: None,
             skips_offloaded: false,
+            activate_every: None,
             encrypt_to: None,
             is_append_only: false,
             collection: self.collection.clone(),

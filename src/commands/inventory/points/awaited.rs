@@ -9,12 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::command::TenantRestore;
 use crate::archive::{Archive, short_name};
-use crate::catalog::{AwaitedTenantsMark, TenantHash, TenantSearch};
+use crate::catalog::{AwaitedTenantsMark, LastCopy, TenantHash};
 use crate::commands::inventory::archived::stamp_of;
 use crate::commands::inventory::record::storage_with_mode;
 use crate::commands::inventory::stock::Stock;
-use crate::commands::inventory::tenants::{shows_names, tenants};
-use crate::commands::session::Session;
+use crate::commands::inventory::tenants::shows_names;
 use crate::error::{Kind, Result};
 use crate::journal::StateDir;
 
@@ -62,43 +61,6 @@ pub(in crate::commands) fn note_restored_tenants(
     Ok(())
 }
 
-/// Records that these tenants were `restored` from `archive`, so that the later archives which do not list them end no search
-/// for a holder. Returns the inactive tenants whose holder is a later archive, and so does not have what was restored. Blocks.
-pub(in crate::commands) fn link_restored_tenants(
-    session: &Session,
-    archive: &Archive,
-    restored: &BTreeSet<TenantHash>,
-) -> Result<BTreeSet<TenantHash>> {
-    let storage = storage_with_mode(archive)?;
-    let collection = archive.header().collection.as_str();
-    let own = stamp_of(archive.place().1, collection);
-    let listed = storage.list_starting(&format!("{}_", short_name(collection)))?;
-    if listed.iter().all(|it| stamp_of(&it.0, collection) <= own) {
-        return Ok(BTreeSet::new());
-    }
-    let stock = Stock::around(session, std::iter::once(archive))?;
-    let Some(place) = stock.place_of(archive) else {
-        return Ok(BTreeSet::new());
-    };
-    let (mut read_later, mut inactive) = (BTreeSet::new(), BTreeSet::new());
-    for later in stock.holdings.later_archives_that_may_hold_tenants(place) {
-        let holding = &stock.holdings.archives[later];
-        let is_hidden = holding.tenants.held.is_none();
-        let opened = is_hidden.then(|| stock.open(&holding.entry).ok()).flatten();
-        let opened = opened.as_ref().map(tenants);
-        let shown = opened.as_ref().unwrap_or(&holding.tenants);
-        let mut search = TenantSearch::default();
-        search.add_wanted_tenants(restored.iter().copied());
-        let met = search.look_for_wanted_tenants_in_archive(shown, &BTreeSet::new());
-        read_later.extend(met.held);
-        inactive = shown.left_out.clone().unwrap_or_default();
-        AwaitedTenantsMark::update_file(&*storage, &holding.entry.file, |mark| {
-            mark.restored.extend(met.unlisted);
-        })?;
-    }
-    Ok(&read_later & &inactive)
-}
-
 impl Stock {
     /// All tenants that are awaited from this destination. Release 0.1.4 has recorded them only in its `jobs`.
     pub fn awaited_tenants(&self, jobs: &StateDir) -> Result<Vec<AwaitedTenants>> {
@@ -119,7 +81,7 @@ impl Stock {
             let servers = match AwaitedTenantsMark::read(&*self.storage, file) {
                 Ok(mark) => mark.awaited,
                 Err(error) if error.kind() == Kind::Difference => {
-                    let left_out = it.tenants.left_out.clone().unwrap_or_default();
+                    let left_out = self.tenants_of(place)?.left_out.clone().unwrap_or_default();
                     BTreeMap::from([(String::new(), left_out)])
                 }
                 Err(error) => return Err(error),
@@ -134,30 +96,26 @@ impl Stock {
                     }),
             );
         }
+        all.retain(|it| !archives[it.place].is_accepted);
         for awaited in &mut all {
-            awaited.tenants = self.with_a_copy(awaited.place, &awaited.tenants);
+            awaited.tenants = self.with_a_copy(awaited.place, &awaited.tenants)?;
         }
-        all.retain(|it| !it.tenants.is_empty() && !archives[it.place].is_accepted);
+        all.retain(|it| !it.tenants.is_empty());
         Ok(all)
     }
 
-    /// Those of these tenants that this archive or an earlier one may hold.
-    fn with_a_copy(&self, place: usize, tenants: &BTreeSet<TenantHash>) -> BTreeSet<TenantHash> {
-        let mut search = TenantSearch::default();
-        search.add_wanted_tenants(tenants.iter().copied());
-        let mut found = BTreeSet::new();
-        for at in [place]
-            .into_iter()
-            .chain(self.holdings.earlier_archives_that_may_hold_tenants(place))
-        {
-            let archive = &self.holdings.archives[at];
-            let held = search
-                .look_for_wanted_tenants_in_archive(&archive.tenants, &archive.restored)
-                .held;
-            search.stop_searching_for(&held);
-            found.extend(held);
-        }
-        found
+    /// Those of these tenants that the restore point of the archive `place` may hold.
+    pub fn with_a_copy(
+        &self,
+        place: usize,
+        tenants: &BTreeSet<TenantHash>,
+    ) -> Result<BTreeSet<TenantHash>> {
+        let (holdings, lists) = (&self.holdings, |at| self.tenants_of(at));
+        let history = holdings.history_until(place);
+        let saved = holdings.last_saved_tenants(&history, tenants.iter().copied(), &lists)?;
+        Ok(saved
+            .tenants_where(|it| it.copy != LastCopy::None)
+            .collect())
     }
 
     /// What the commands must restore to add these tenants. An archive whose names are hidden by a key is left out.
@@ -173,23 +131,24 @@ impl Stock {
                 if run.is_some()
                     && holdings.timeline.run_that_made_archive(place) == run
                     && other.references().any(|target| target == name)
-                    && it
-                        .tenants
-                        .iter()
-                        .any(|tenant| other.tenants.may_hold_tenant(tenant))
                 {
                     by_archive.entry(place).or_default();
                 }
             }
         }
+        let wanted = BTreeSet::from_iter(all.iter().flat_map(|it| &it.tenants));
         let restore = |(place, hashes): (usize, BTreeSet<TenantHash>)| {
             let archive = self
                 .open(holdings.entry_of_archive(place))
                 .ok()
                 .filter(shows_names)?;
             let names = archive.tenants().iter().map(|it| &it.name);
-            let names = names.chain(archive.skipped_tenants());
-            let names = names.filter(|it| hashes.contains(&TenantHash::from_name(it)));
+            let mut names = Vec::from_iter(names.chain(archive.skipped_tenants()));
+            names.retain(|it| wanted.contains(&TenantHash::from_name(it)));
+            names.first()?;
+            let names = names
+                .into_iter()
+                .filter(|it| hashes.contains(&TenantHash::from_name(it)));
             let references = holdings.archives[place].references();
             Some(TenantRestore {
                 collection: holdings.entry_of_archive(place).collection.clone(),

@@ -8,6 +8,9 @@ use crate::commands::inventory::folder_of;
 use crate::commands::inventory::tenants::left_out;
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 
+/// The greatest number of tenants that a printed command names.
+pub(in crate::commands) const MAX_PRINTED_TENANTS: usize = 20;
+
 /// The restore of the restore points of these archives, each with its collection. They lie in one folder. An archive that is
 /// named by its path alone would be restored without its holders.
 pub(in crate::commands) fn restore_of_points(archives: &[(&str, &Path)]) -> PrintedCommand {
@@ -84,7 +87,7 @@ impl TenantRestore {
     }
 }
 
-/// The command between backticks.
+/// The command between backticks. For many tenants it names none, and merges the whole restore points.
 fn command(group: &[&TenantRestore], flags: &[Flag]) -> String {
     let archives = group
         .iter()
@@ -94,11 +97,15 @@ fn command(group: &[&TenantRestore], flags: &[Flag]) -> String {
         Some(Flag::Name(format!("{}={name}", it.collection)))
     });
     let tenants = BTreeSet::from_iter(group.iter().flat_map(|it| it.tenants.iter().cloned()));
-    let command = restore_of_points(&Vec::from_iter(archives))
-        .with(names)
-        .with([Flag::Tenants(Vec::from_iter(tenants))])
-        .with(flags.to_vec());
-    format!("`{command}`")
+    let command = restore_of_points(&Vec::from_iter(archives)).with(names);
+    if tenants.len() > MAX_PRINTED_TENANTS {
+        let command = command.with(flags.to_vec());
+        return format!(
+            "`{command}` (which also adds the objects that the other tenants have lost since)"
+        );
+    }
+    let command = command.with([Flag::Tenants(Vec::from_iter(tenants))]);
+    format!("`{}`", command.with(flags.to_vec()))
 }
 
 #[cfg(test)]

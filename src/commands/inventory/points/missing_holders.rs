@@ -1,13 +1,15 @@
 //! Finds the archives that may have been holders, and that are gone or cannot be opened.
 //!
-//! Without them, a restore would take an older copy of a tenant for the last one. A prune deletes the report of an archive
-//! with it, so a report without its archive shows that something else has removed it.
+//! Without them, an older copy of a tenant would pass for the last one. A prune deletes the report of an archive with
+//! it, so a report without its archive shows that something else has removed it. So does the record of a run that names
+//! a newer archive than all that are left, because no prune deletes the newest one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
-use crate::catalog::{self, Entry, TenantHash};
+use super::lists::HistoryKey;
+use crate::catalog::{self, ArchiveRef, CatalogArchive, TenantHash};
 use crate::commands::inventory::archived::stamp_of;
 use crate::commands::inventory::stock::Stock;
 use crate::error::Result;
@@ -16,6 +18,8 @@ use crate::storage::small_file::read_bytes;
 
 /// A report has about 200 bytes for each tenant.
 const LONGEST_REPORT: u64 = 256 << 20;
+
+const IS_MISSING: &str = "is missing";
 
 /// An archive of which at most the name and the report are left.
 pub(super) struct UnseenArchive {
@@ -27,16 +31,30 @@ pub(super) struct UnseenArchive {
     pub why: String,
 }
 
+/// The start of the backup in the name of an archive with objects, such as `20260201_103000_2`.
+fn stamp_in(file: &str) -> Option<&str> {
+    let (_, rest) = catalog::split_collection_from_archive_name(file)?;
+    rest.split('.').next()
+}
+
 impl UnseenArchive {
-    /// True if it may have had a later copy of the tenant than its `holder`. A tenant without a holder may never have been
-    /// saved, so for that one the report must say so.
-    pub fn may_have_newer(&self, tenant: &TenantHash, holder: Option<&Entry>) -> bool {
+    /// Describes an archive that a record names, and that is not at the destination.
+    pub fn named(archive: &ArchiveRef) -> Self {
+        UnseenArchive {
+            stamp: stamp_in(&archive.file).unwrap_or("~").to_owned(),
+            read: None,
+            why: format!("`{}` {IS_MISSING}", archive.file),
+        }
+    }
+
+    /// True if it may have had a later copy of the tenant than the archive with the name `holder`. A tenant without a
+    /// holder may never have been saved, so for that one the report must say so.
+    pub fn may_have_newer(&self, tenant: &TenantHash, holder: Option<&str>) -> bool {
         let has_read = self.read.as_ref().map(|it| it.contains(tenant));
         let Some(holder) = holder else {
             return has_read == Some(true);
         };
-        let stamp = stamp_of(&holder.file, &holder.collection);
-        has_read != Some(false) && stamp.is_none_or(|it| it < self.stamp.as_str())
+        has_read != Some(false) && stamp_in(holder).is_none_or(|it| it < self.stamp.as_str())
     }
 }
 
@@ -47,24 +65,75 @@ impl Stock {
         let Some(own) = stamp_of(&entry.file, &entry.collection) else {
             return Ok(Vec::new());
         };
-        let pruned = catalog::leftovers(self.listing.names.keys().map(String::as_str));
-        let missing = self.only_reported(&entry.collection);
-        let missing = missing.filter(|file| pruned.iter().all(|it| it != file));
-        let unreadable = self.listing.unreadable.iter();
-        let all = (missing.map(|file| (file, "is missing")))
-            .chain(unreadable.map(|it| (it.0.as_str(), "cannot be opened")));
-        let mut found = Vec::new();
-        for (file, fate) in all {
-            if let Some(stamp) = stamp_of(file, &entry.collection).filter(|it| *it < own)
-                && catalog::split_collection_from_archive_name(file).is_some()
-                && self.may_be_of_cluster(file, &entry.cluster)
+        let mut lost = self.lost_archives(&entry.collection, &entry.cluster);
+        lost.retain(|file, _| stamp_in(file) < Some(own));
+        self.describe_unseen(lost)
+    }
+
+    /// The unseen archives of a history that its `last` archive has not accounted for, newest first. Those are the later
+    /// ones, and all if that archive has no record.
+    pub(super) fn unseen_after(
+        &self,
+        key: HistoryKey<'_>,
+        last: Option<&CatalogArchive>,
+    ) -> Result<Vec<UnseenArchive>> {
+        let mut lost = self.lost_archives(key.collection, key.cluster);
+        let last_stamp = last.and_then(|it| stamp_in(&it.entry.file));
+        if last.is_some_and(|it| it.summary.is_some()) {
+            lost.retain(|file, _| stamp_in(file) > last_stamp);
+        }
+        let runs = self.holdings.runs.iter();
+        let runs = runs.filter(|it| it.cluster == key.cluster && !it.is_partial);
+        for saved in runs
+            .flat_map(|it| &it.collections)
+            .flat_map(|it| &it.archive)
+        {
+            let mut present = self.holdings.archives.iter().map(|it| &it.entry);
+            if key.selection.is_empty()
+                && last_stamp.is_some()
+                && stamp_of(&saved.file, key.collection) > last_stamp
+                && !present.any(|it| it.seal == saved.seal || it.file == saved.file)
             {
-                found.push(UnseenArchive {
-                    stamp: stamp.to_owned(),
-                    read: self.read_by_report(file)?,
-                    why: format!("`{file}` {fate}"),
-                });
+                lost.entry(&saved.file).or_insert(IS_MISSING);
             }
+        }
+        self.describe_unseen(lost)
+    }
+
+    /// The names of the archives of a collection that cannot be opened, or of which only the report is left, each with
+    /// its fate.
+    fn lost_archives(&self, collection: &str, cluster: &str) -> BTreeMap<&str, &'static str> {
+        let pruned = catalog::leftovers(self.listing.names.keys().map(String::as_str));
+        // The report stays behind if somebody renames an archive.
+        let is_renamed = |file: &str| {
+            let mut present = self.holdings.archives.iter().map(|it| &it.entry);
+            let start = catalog::Entry::from_archive_name(file).map(|it| it.timestamp);
+            present.any(|it| {
+                Some(it.timestamp) == start && it.collection == collection && !it.has_given_name()
+            })
+        };
+        let missing = self.only_reported(collection);
+        let missing =
+            missing.filter(|file| pruned.iter().all(|it| it != file) && !is_renamed(file));
+        let unreadable = self.listing.unreadable.iter();
+        let all = (missing.map(|file| (file, IS_MISSING)))
+            .chain(unreadable.map(|it| (it.0.as_str(), "cannot be opened")));
+        let own = all.filter(|(file, _)| {
+            stamp_of(file, collection).is_some()
+                && stamp_in(file).is_some()
+                && self.may_be_of_cluster(file, cluster)
+        });
+        own.collect()
+    }
+
+    fn describe_unseen(&self, lost: BTreeMap<&str, &str>) -> Result<Vec<UnseenArchive>> {
+        let mut found = Vec::new();
+        for (file, fate) in lost {
+            found.push(UnseenArchive {
+                stamp: stamp_in(file).unwrap_or_default().to_owned(),
+                read: self.read_by_report(file)?,
+                why: format!("`{file}` {fate}"),
+            });
         }
         found.sort_by(|one, two| two.stamp.cmp(&one.stamp));
         Ok(found)
@@ -79,7 +148,7 @@ impl Stock {
         })
     }
 
-    /// The tenants that the report beside an archive shows as read.
+    /// The tenants that the report beside an archive shows as read. Returns `None` if there is no report with tenants.
     fn read_by_report(&self, file: &str) -> Result<Option<BTreeSet<TenantHash>>> {
         #[derive(Deserialize)]
         struct Report {
@@ -90,13 +159,16 @@ impl Stock {
             tenant: String,
             status: String,
             objects: u64,
+            /// Earlier releases did not say so, and an empty inactive tenant then counts as left out.
+            left_out: Option<bool>,
         }
         let [key, _] = Staging::of(&*self.storage, file).reports();
         let bytes = read_bytes(&*self.storage, &key, LONGEST_REPORT)?;
         let report = bytes.and_then(|it| serde_json::from_slice::<Report>(&it).ok());
         Ok(report.map(|report| {
             let all = report.tenants.into_iter().flatten();
-            let read = all.filter(|it| it.objects > 0 || it.status == "HOT");
+            let read =
+                all.filter(|it| it.left_out == Some(false) || it.objects > 0 || it.status == "HOT");
             read.map(|it| TenantHash::from_name(&it.tenant)).collect()
         }))
     }

@@ -2,7 +2,7 @@
 //!
 //! The positions in the journal depend on the holders, so a job keeps those with which it began.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -35,6 +35,16 @@ pub(crate) struct TenantSources {
     /// Newest first.
     pub(in crate::commands) holders: Vec<UsedHolder>,
     pub(in crate::commands) gaps: Vec<Gap>,
+    /// The tenants that are left alone and are counted at the end of the job, each with the number of objects in its
+    /// holder. A tenant with half of them or fewer is then awaited.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(in crate::commands) left_alone: BTreeMap<String, u64>,
+    /// The existing tenants that are merged although the user has not named them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(in crate::commands) merged: BTreeSet<String>,
+    /// For a search without the key: the number of tenants whose holders may not have read them after all.
+    #[serde(skip)]
+    pub(in crate::commands) unconfirmed: u64,
 }
 
 /// An older archive, with the tenants that are restored from it.
@@ -64,6 +74,8 @@ pub(in crate::commands) enum GapCause {
     UnusableHolder(String),
     /// They come from the archive before their holder, which is damaged or gone.
     Outdated(String),
+    /// A restore has changed them on the server, and no backup has read them since.
+    ChangedByRestore,
     /// The target has them already, and they may be newer than their holder.
     OnServer,
 }
@@ -80,6 +92,9 @@ impl Gap {
             }
             GapCause::Outdated(why) => format!(
                 "inactive tenants come from an older copy and may lack later changes, because {why}: {names}"
+            ),
+            GapCause::ChangedByRestore => format!(
+                "inactive tenants lack what an earlier restore wrote into them, because no backup has read them since: {names}"
             ),
             GapCause::OnServer => format!(
                 "these tenants were inactive during the backup and are left alone, because they exist and may be newer than their older archives: {names}"

@@ -1,13 +1,22 @@
 //! Finds a usable holder for each tenant that an archive has left out, or the reason why there is none.
+//!
+//! The record of the archive names the holders. Older archives are searched only for a tenant whose holder is unknown,
+//! gone or damaged, and for all tenants of an archive that has no record. What replaces a named holder is never passed
+//! off as the tenant's last state.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use super::missing_holders::UnseenArchive;
 use super::record::{Gap, GapCause, TenantSources, UsedHolder};
 use crate::archive::{Archive, HeldTenants};
-use crate::catalog::{CatalogArchive, Condition, TenantHash, TenantSearch};
+use crate::catalog::{
+    ArchiveRef, CatalogArchive, Condition, LastCopy, Outdated, PointRecord, TenantHash,
+    TenantSearch,
+};
 use crate::commands::inventory::record;
 use crate::commands::inventory::stock::Stock;
-use crate::commands::inventory::tenants::{shows_names, tenants};
+use crate::commands::inventory::tenants::{point_record, shows_names, tenants};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::{Definition, Tenant};
@@ -15,6 +24,8 @@ use crate::model::{Definition, Tenant};
 /// How much of a holder is read before it counts as usable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::commands) enum HolderCheck {
+    /// Like `Outline`, but a holder is not opened if its summary shows that it fits. Nothing can be read from it then.
+    Summary,
     /// Its table of contents, and at an object store one byte, which shows cold storage.
     Outline,
     /// Every stored byte of its tenants.
@@ -34,7 +45,7 @@ pub(in crate::commands) struct HolderSearch<'a> {
 
 /// What an earlier archive is worth for the tenants that it has read. The texts name the archive.
 enum Candidate {
-    /// Without the key, there is nothing to read from it.
+    /// There is nothing to read from it if it was not opened.
     Usable(Option<HeldTenants>),
     /// Its copy is lost, so the next older one is the best that is left.
     Damaged(String),
@@ -42,89 +53,165 @@ enum Candidate {
     Unusable(String),
 }
 
+/// What a search has found out so far about the wanted tenants.
+struct Found<'a> {
+    wanted: &'a BTreeMap<TenantHash, String>,
+    sources: TenantSources,
+    parts: Vec<HeldTenants>,
+    /// For each tenant with a usable holder, the index of that holder in the holdings.
+    holder_of: BTreeMap<TenantHash, usize>,
+    /// For each tenant, why the newest archive that has or may have it is not used.
+    passed_over: BTreeMap<TenantHash, Arc<str>>,
+    /// The tenants that a restore has changed since their holders.
+    changed: BTreeSet<TenantHash>,
+    /// The tenants whose holders no record names.
+    unnamed: BTreeSet<TenantHash>,
+    /// The named holders that must be replaced by older archives, each with its tenants.
+    to_replace: Vec<(Arc<ArchiveRef>, Vec<TenantHash>)>,
+}
+
 impl HolderSearch<'_> {
-    /// Searches for the `wanted` tenants. Each has its name, or its hash where the archive hides the names. Also returns what a
-    /// restore reads of each holder.
+    /// Searches for the `wanted` tenants. Each has its name, or its hash where the archive hides the names. Also returns
+    /// what a restore reads of each holder.
     pub fn run(
         &self,
         wanted: &BTreeMap<TenantHash, String>,
     ) -> Result<(TenantSources, Vec<HeldTenants>)> {
+        let mut found = Found::new(wanted, self.newest.hash());
+        let mut unseen = Vec::new();
+        match point_record(self.newest) {
+            Some(record) => {
+                let candidates = record.candidates.iter();
+                let gone = candidates.filter(|it| self.stock.holdings.find_named(it).is_none());
+                unseen.extend(gone.map(UnseenArchive::named));
+                self.follow_record(record, &mut found)?;
+            }
+            None => found.unnamed.extend(wanted.keys()),
+        }
+        if let Some(place) = self.stock.place_of(self.newest) {
+            self.search_earlier(place, &mut found)?;
+            if !found.unnamed.is_empty() {
+                unseen.extend(self.stock.unseen_before(place)?);
+            }
+        }
+        Ok(found.finish(self.stock, &unseen))
+    }
+
+    /// Examines the holders that the `record` names for the wanted tenants, newest first.
+    fn follow_record(&self, record: PointRecord, found: &mut Found<'_>) -> Result<()> {
+        let mut by_holder: BTreeMap<Arc<ArchiveRef>, Vec<TenantHash>> = BTreeMap::new();
+        for &tenant in found.wanted.keys() {
+            let line = record.tenants.get(&tenant);
+            match line.and_then(|it| it.outdated.as_ref()) {
+                Some(Outdated::Restored) => drop(found.changed.insert(tenant)),
+                Some(Outdated::Lost(why)) => found.pass_over(&[tenant], why),
+                None => {}
+            }
+            match line.map(|it| &it.copy) {
+                Some(LastCopy::In(holder)) => {
+                    by_holder.entry(holder.clone()).or_default().push(tenant)
+                }
+                Some(LastCopy::None) => {}
+                // An archive that was edited may list tenants which its record lacks.
+                Some(LastCopy::Unknown | LastCopy::Own) | None => {
+                    found.unnamed.insert(tenant);
+                }
+            }
+        }
+        drop(record);
+        for (named, held) in by_holder.into_iter().rev() {
+            self.session.stop.check()?;
+            let is_settled = match self.stock.holdings.find_named(&named) {
+                Some(place) => found.enter(
+                    self,
+                    place,
+                    self.examine_named(place, &found.names(&held))?,
+                    &held,
+                ),
+                None => {
+                    found.pass_over(&held, &self.why_gone(&named));
+                    false
+                }
+            };
+            if !is_settled {
+                found.to_replace.push((named, held));
+            }
+        }
+        Ok(())
+    }
+
+    /// Says what has become of a named holder that the holdings lack.
+    fn why_gone(&self, named: &ArchiveRef) -> String {
+        let mut unreadable = self.stock.listing.unreadable.iter();
+        match unreadable.any(|it| it.0 == named.file) {
+            true => format!("`{}` cannot be opened", named.file),
+            false => UnseenArchive::named(named).why,
+        }
+    }
+
+    /// Searches the archives before the one at `place`, newest first, for the tenants that have no usable named holder.
+    fn search_earlier(&self, place: usize, found: &mut Found<'_>) -> Result<()> {
         let holdings = &self.stock.holdings;
-        let names = |all: &[TenantHash]| BTreeSet::from_iter(all.iter().map(|it| &wanted[it]));
-        let place = self.stock.place_of(self.newest);
-        let earlier = place.map(|at| holdings.earlier_archives_that_may_hold_tenants(at));
         let mut search = TenantSearch::default();
-        search.add_wanted_tenants(wanted.keys().copied());
-        let mut sources = TenantSources {
-            seal: self.newest.hash().to_owned(),
-            ..TenantSources::default()
-        };
-        let mut parts = Vec::new();
-        let mut holder_of = BTreeMap::new();
-        // For each tenant, the newest archive that has or may have it and is not used.
-        let mut passed_over: BTreeMap<TenantHash, String> = BTreeMap::new();
-        for holding in earlier.iter().flatten().map(|at| &holdings.archives[*at]) {
+        search.add_wanted_tenants(found.unnamed.iter().copied());
+        for at in holdings.earlier_archives_that_may_hold_tenants(place) {
+            let holding = &holdings.archives[at];
+            let begun = found
+                .to_replace
+                .extract_if(.., |it| it.0.is_newer_than(&holding.entry));
+            search.add_wanted_tenants(begun.flat_map(|it| it.1));
             if search.can_skip_archive(&holding.tenants) {
                 continue;
             }
             self.session.stop.check()?;
             let opened = self.open(holding)?;
-            let seen = opened.as_ref().ok().and_then(Option::as_ref).map(tenants);
-            let shown = seen.as_ref().unwrap_or(&holding.tenants);
+            let shown = match &opened {
+                Ok(Some(archive)) => Arc::new(tenants(archive)),
+                _ => self.stock.tenants_of(at)?,
+            };
             let held = search
-                .look_for_wanted_tenants_in_archive(shown, &holding.restored)
+                .look_for_wanted_tenants_in_archive(&shown, &holding.restored)
                 .held;
             if held.is_empty() {
                 continue;
             }
-            let tenants = names(&held);
-            let why = match self.examine(holding, opened, &tenants)? {
-                Candidate::Usable(part) => {
-                    search.stop_searching_for(&held);
-                    parts.extend(part);
-                    holder_of.extend(held.iter().map(|it| (*it, &holding.entry)));
-                    sources.holders.push(UsedHolder {
-                        file: holding.entry.file.clone(),
-                        seal: holding.entry.seal.clone(),
-                        started: holding.entry.timestamp,
-                        tenants: tenants.into_iter().cloned().collect(),
-                    });
-                    continue;
-                }
-                Candidate::Unusable(why) => {
-                    search.stop_searching_for(&held);
-                    why
-                }
-                Candidate::Damaged(why) => why,
-            };
-            for tenant in held {
-                passed_over.entry(tenant).or_insert_with(|| why.clone());
+            let names = found.names(&held);
+            let candidate = self.examine(holding, opened, &names)?;
+            if shown.held.is_none() && matches!(candidate, Candidate::Usable(_)) {
+                found.sources.unconfirmed += held.len() as u64;
+            }
+            if found.enter(self, at, candidate, &held) {
+                search.stop_searching_for(&held);
             }
         }
-        let unseen = place.map(|at| self.stock.unseen_before(at)).transpose()?;
-        let mut gaps: BTreeMap<GapCause, BTreeSet<&String>> = BTreeMap::new();
-        for (tenant, name) in wanted {
-            let holder = holder_of.get(tenant).copied();
-            let mut unseen = unseen.iter().flatten();
-            let unseen = unseen.find(|it| it.may_have_newer(tenant, holder));
-            let why = passed_over
-                .remove(tenant)
-                .or(unseen.map(|it| it.why.clone()));
-            let cause = match (holder, why) {
-                (Some(_), None) => continue,
-                (Some(_), Some(why)) => GapCause::Outdated(why),
-                (None, Some(why)) => GapCause::UnusableHolder(why),
-                (None, None) => GapCause::NoCopy,
-            };
-            gaps.entry(cause).or_default().insert(name);
+        Ok(())
+    }
+
+    /// Examines a holder that the record names for these `tenants`.
+    fn examine_named(&self, place: usize, tenants: &BTreeSet<&String>) -> Result<Candidate> {
+        let holding = &self.stock.holdings.archives[place];
+        if self.check == HolderCheck::Summary && self.fits_by_summary(holding) {
+            return self.examine(holding, Ok(None), tenants);
         }
-        sources
-            .gaps
-            .extend(gaps.into_iter().map(|(cause, names)| Gap {
-                cause,
-                tenants: names.into_iter().cloned().collect(),
-            }));
-        Ok((sources, parts))
+        let opened = self.open(holding)?;
+        if let Ok(Some(archive)) = &opened {
+            let listed = archive.tenants().iter();
+            if listed.filter(|it| tenants.contains(&it.name)).count() < tenants.len() {
+                let file = &holding.entry.file;
+                return Ok(Candidate::Damaged(format!("`{file}` no longer has them")));
+            }
+        }
+        self.examine(holding, opened, tenants)
+    }
+
+    /// True if the holder has the recipients of the newest archive, and its summary shows that it fits that schema.
+    fn fits_by_summary(&self, holding: &CatalogArchive) -> bool {
+        let outline = self.stock.listing.outlines.get(&holding.entry.file);
+        let theirs = outline.and_then(|it| it.features.encryption.as_ref());
+        let ours = self.newest.outline().features.encryption;
+        let shape = holding.summary.as_ref().map(|it| &it.backup.schema);
+        theirs.map(|it| &it.recipients) == ours.as_ref().map(|it| &it.recipients)
+            && shape.is_some_and(|it| it.fits(self.newest.last_definition()))
     }
 
     /// Opens an earlier archive, unless the keys are missing altogether. The inner error concerns only that archive.
@@ -167,7 +254,7 @@ impl HolderSearch<'_> {
             Ok(archive) => archive,
             Err(error) => return failed(error),
         };
-        if self.check == HolderCheck::Outline
+        if self.check != HolderCheck::Contents
             && let Some((_, error)) = (self.stock.listing)
                 .in_cold_storage(&*self.stock.storage, &[file])
                 .pop()
@@ -184,6 +271,9 @@ impl HolderSearch<'_> {
             return Ok(Candidate::Unusable(format!(
                 "`{file}` does not fit the newest schema ({why})"
             )));
+        }
+        if self.check == HolderCheck::Summary {
+            return Ok(Candidate::Usable(None));
         }
         let tenants = tenants.iter().map(|it| Tenant::named(it));
         let mut part = HeldTenants::of(&archive, tenants.collect());
@@ -207,6 +297,105 @@ impl HolderSearch<'_> {
             let warning = format!("cannot mark `{}` as damaged: {failed}", path.display());
             self.session.warn(&warning);
         }
+    }
+}
+
+impl<'a> Found<'a> {
+    /// Starts a search for the `wanted` tenants of the archive with this `seal`.
+    fn new(wanted: &'a BTreeMap<TenantHash, String>, seal: &str) -> Self {
+        Found {
+            wanted,
+            sources: TenantSources {
+                seal: seal.to_owned(),
+                ..TenantSources::default()
+            },
+            parts: Vec::new(),
+            holder_of: BTreeMap::new(),
+            passed_over: BTreeMap::new(),
+            changed: BTreeSet::new(),
+            unnamed: BTreeSet::new(),
+            to_replace: Vec::new(),
+        }
+    }
+
+    fn names(&self, tenants: &[TenantHash]) -> BTreeSet<&'a String> {
+        tenants
+            .iter()
+            .filter_map(|it| self.wanted.get(it))
+            .collect()
+    }
+
+    fn pass_over(&mut self, tenants: &[TenantHash], why: &str) {
+        let why = Arc::<str>::from(why);
+        for tenant in tenants {
+            self.passed_over
+                .entry(*tenant)
+                .or_insert_with(|| why.clone());
+        }
+    }
+
+    /// Enters what the archive at `place` is worth for the tenants that it has `held`. Returns false if an older archive
+    /// should take its place.
+    fn enter(
+        &mut self,
+        search: &HolderSearch<'_>,
+        place: usize,
+        candidate: Candidate,
+        held: &[TenantHash],
+    ) -> bool {
+        match candidate {
+            Candidate::Usable(part) => {
+                let entry = search.stock.holdings.entry_of_archive(place);
+                self.parts.extend(part);
+                self.holder_of.extend(held.iter().map(|it| (*it, place)));
+                self.sources.holders.push(UsedHolder {
+                    file: entry.file.clone(),
+                    seal: entry.seal.clone(),
+                    started: entry.timestamp,
+                    tenants: self.names(held).into_iter().cloned().collect(),
+                });
+                true
+            }
+            Candidate::Unusable(why) => {
+                self.pass_over(held, &why);
+                true
+            }
+            Candidate::Damaged(why) => {
+                self.pass_over(held, &why);
+                false
+            }
+        }
+    }
+
+    /// Adds a gap for each tenant that is not restored as it was last saved. The `unseen` archives matter only for
+    /// tenants whose holders no record names.
+    fn finish(
+        mut self,
+        stock: &Stock,
+        unseen: &[UnseenArchive],
+    ) -> (TenantSources, Vec<HeldTenants>) {
+        let mut gaps: BTreeMap<GapCause, BTreeSet<&String>> = BTreeMap::new();
+        for (tenant, name) in self.wanted {
+            let holder = self.holder_of.get(tenant);
+            let holder = holder.map(|at| stock.holdings.entry_of_archive(*at).file.as_str());
+            let mut unseen = unseen.iter().filter(|_| self.unnamed.contains(tenant));
+            let unseen = unseen.find(|it| it.may_have_newer(tenant, holder));
+            let why = self.passed_over.get(tenant).map(ToString::to_string);
+            let cause = match (holder, why.or(unseen.map(|it| it.why.clone()))) {
+                (None, Some(why)) => GapCause::UnusableHolder(why),
+                _ if self.changed.contains(tenant) => GapCause::ChangedByRestore,
+                (Some(_), None) => continue,
+                (Some(_), Some(why)) => GapCause::Outdated(why),
+                (None, None) => GapCause::NoCopy,
+            };
+            gaps.entry(cause).or_default().insert(name);
+        }
+        let gaps = gaps.into_iter().map(|(cause, names)| Gap {
+            cause,
+            tenants: names.into_iter().cloned().collect(),
+        });
+        self.sources.gaps.extend(gaps);
+        (self.sources, self.parts)
     }
 }
 

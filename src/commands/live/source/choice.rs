@@ -10,6 +10,7 @@ use crate::commands::live::lookup::LiveCollection;
 use crate::commands::live::source::ReadScope;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
+use crate::job::Identity;
 use crate::model::Tenant;
 use crate::weaviate::{TenantState, TenantStatus};
 
@@ -28,7 +29,10 @@ pub enum Inactive {
 }
 
 /// The name of the setting, in a job's identity, that records what the job does with inactive tenants.
-const INACTIVE_SETTING: &str = "inactive tenants";
+pub(crate) const INACTIVE_SETTING: &str = "inactive tenants";
+
+/// The start of the value of that setting for a job that activates tenants.
+const ACTIVATED: &str = "activated";
 
 impl Inactive {
     /// The name and value under which this treatment of inactive tenants is recorded in a job's identity; `None` for
@@ -37,9 +41,16 @@ impl Inactive {
         let word = match self {
             Inactive::Refuse => return None,
             Inactive::Skip => "left out",
-            Inactive::Activate => "activated",
+            Inactive::Activate => ACTIVATED,
         };
         Some((INACTIVE_SETTING.to_owned(), word.to_owned()))
+    }
+
+    /// True if the job with this identity activates all inactive tenants of its source, or those that are due.
+    pub(crate) fn is_activating(identity: &Identity) -> bool {
+        identity
+            .setting(INACTIVE_SETTING)
+            .is_some_and(|it| it.starts_with(ACTIVATED))
     }
 }
 

@@ -175,6 +175,18 @@ impl InspectedSource {
         })
     }
 
+    /// Leaves out the inactive tenants that are not among the `due` ones, instead of activating them.
+    pub fn activate_only(&mut self, due: &BTreeSet<String>) {
+        let resting = self
+            .to_activate
+            .extract_if(.., |it| !due.contains(it.as_str()));
+        let resting = BTreeSet::from_iter(resting);
+        self.chosen.retain(|it| !resting.contains(it));
+        self.chosen.shrink_to_fit();
+        self.presence.forget_tenants(&resting);
+        self.skipped.extend(resting.iter().map(Tenant::to_string));
+    }
+
     /// True if no objects were counted but the job has inactive tenants to activate, so that all objects that it may
     /// find are in tenants that are not counted yet.
     pub fn only_inactive_tenants_may_have_objects(&self) -> bool {

@@ -163,6 +163,13 @@ impl TenantStateTracker {
         self.known.lock().tenants.extend(named.cloned());
     }
 
+    /// Stops tracking these tenants, because the job does not read them.
+    pub fn forget_tenants(&self, tenants: &BTreeSet<Tenant>) {
+        let mut known = self.known.lock();
+        known.tenants.retain(|it| !tenants.contains(it));
+        known.obstacles.retain(|it, _| !tenants.contains(it));
+    }
+
     /// All tracked tenants, whatever their states, sorted.
     pub fn tenants(&self) -> Vec<Tenant> {
         self.known.lock().tenants.iter().cloned().collect()

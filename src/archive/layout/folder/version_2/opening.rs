@@ -83,30 +83,31 @@ pub(super) fn shown_header(header: &Header, features: &Features) -> Result<Heade
     if features.encryption.is_none() {
         return Ok(header.clone());
     }
-    let options = &header.options;
-    let selection = (
-        &options.tenants,
-        &options.filter,
-        &options.ids,
-        &options.properties,
-    );
-    let is_whole = selection == (&Vec::new(), &None, &String::new(), &Vec::new());
-    let selection = serde_json::json!(selection).to_string();
-    let selection = format!("(encrypted: {})", &tenants_hash([selection.as_str()])[..8]);
     let definition = serde_json::json!({"class": header.collection.as_str()}).to_string();
     Ok(Header {
-        options: Options {
-            tenants: Vec::new(),
-            tenants_hash: String::new(),
-            skipped_tenants: hidden(&options.skipped_tenants),
-            filter: (!is_whole).then_some(selection),
-            ids: String::new(),
-            properties: Vec::new(),
-            ..options.clone()
-        },
+        options: header.options.as_shown_encrypted(),
         definition: Definition::parse(definition)?,
         ..header.clone()
     })
+}
+
+impl Options {
+    /// The options as an encrypted archive shows them: a hash stands for the selection.
+    pub(crate) fn as_shown_encrypted(&self) -> Options {
+        let selection = (&self.tenants, &self.filter, &self.ids, &self.properties);
+        let is_whole = selection == (&Vec::new(), &None, &String::new(), &Vec::new());
+        let selection = serde_json::json!(selection).to_string();
+        let selection = format!("(encrypted: {})", &tenants_hash([selection.as_str()])[..8]);
+        Options {
+            tenants: Vec::new(),
+            tenants_hash: String::new(),
+            skipped_tenants: hidden(&self.skipped_tenants),
+            filter: (!is_whole).then_some(selection),
+            ids: String::new(),
+            properties: Vec::new(),
+            ..self.clone()
+        }
+    }
 }
 
 /// The table of contents as anybody may see it, with `files` in the place of its frames.
@@ -132,10 +133,11 @@ pub(super) fn outline(state: &Trailer, files: Vec<Frame>, features: &Features) -
             ..state.integrity
         },
     };
-    // Retention has no key, and must find the last archive that holds each of these tenants.
-    let is_list = |note: &&String| note.starts_with(Trailer::LEFT_OUT);
-    let list = state.notes.iter().find(is_list);
-    outline.notes.extend(list.cloned());
+    let open = state
+        .notes
+        .iter()
+        .filter(|it| Trailer::is_about_holders(it));
+    outline.notes.extend(open.cloned());
     if features.encryption.is_some() {
         // A tenant that is neither active nor inactive was not read, and so belongs to the selection.
         let is_read = |it: &TenantState| matches!(it.status.as_str(), "HOT" | "COLD");

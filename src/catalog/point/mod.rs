@@ -1,0 +1,20 @@
+//! What an archive records about its restore point, and how each backup derives that record from the one before.
+//!
+//! A backup may leave tenants out. The *holder* of such a tenant is the archive that has its last saved state, and an
+//! archive with its holders is a *restore point*. The backup finds the holders once, and stores two things in its
+//! archive: the `record`, which has a line for each tenant, and the `summary`, which only names the holders and gives
+//! the totals. Neither needs a key. `succession` has the rules by which a record follows from the earlier archives,
+//! and `size` compares two restore points.
+
+mod record;
+mod schema_shape;
+mod size;
+mod succession;
+mod summary;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use record::{ArchiveRef, LastCopy, Outdated, PointRecord, ReadTenant, RecordedTenant};
+pub(crate) use schema_shape::SchemaShape;
+pub(crate) use size::{Halving, PointSize};
+pub(crate) use summary::{BackupContext, PointSummary};

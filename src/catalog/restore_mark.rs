@@ -1,0 +1,249 @@
+//! The marks by which a restore tells later backups that it has changed tenants: the hidden files
+//! `.COLLECTION_ID.restored`.
+//!
+//! A backup cannot see that an inactive tenant has changed. So a restore marks each tenant that may now differ from its
+//! newest holder. A mark is written once and never changed. The next backup takes it over into the record of its
+//! archive, where it counts until a complete backup has read the tenant or has found it deleted. No clocks are
+//! compared: each summary lists the marks that its backup saw.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::holdings::{CatalogArchive, Condition, Holdings};
+use super::point::ArchiveRef;
+use super::tenants::TenantHash;
+use crate::error::Result;
+use crate::storage::Storage;
+use crate::storage::small_file::{read_bytes, to_bytes};
+
+const SUFFIX: &str = ".restored";
+
+/// The largest size, in bytes, of a mark that is read. It is enough for two million tenants.
+const MAX_FILE_BYTES: u64 = 64 << 20;
+
+/// The tenants of one collection that one restore writes to, and that may then differ from their newest holders.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RestoreMark {
+    /// The id of the restore job, a hyphen and a random word. It is a part of the file name.
+    #[serde(skip)]
+    pub id: String,
+    /// The collection as the names of its archives spell it. It is a part of the file name.
+    #[serde(skip)]
+    pub short_name: String,
+    /// True if the file cannot be decoded. The mark then stands for every tenant at every address.
+    #[serde(skip)]
+    pub is_damaged: bool,
+    /// The address of the server that the restore writes to.
+    pub address: String,
+    /// The label or the address of the cluster whose archive is restored.
+    pub cluster: String,
+    /// True if the restore has ended, and has written all objects of the tenants as they were archived.
+    pub is_whole: bool,
+    pub tenants: Vec<TenantsFromArchive>,
+}
+
+/// The marked tenants that come from one archive.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct TenantsFromArchive {
+    /// `None` for a file of another program, and for an archive of another collection or tenant.
+    pub source: Option<ArchiveRef>,
+    /// The tenants that existed before the restore.
+    pub changed: BTreeSet<TenantHash>,
+    /// The tenants that the restore creates, each with its number of objects unless the source is encrypted.
+    pub created: BTreeMap<TenantHash, Option<u64>>,
+}
+
+impl RestoreMark {
+    /// A new id for a mark of the restore `job`.
+    pub fn new_id(job: &str) -> String {
+        format!("{job}-{}", &uuid::Uuid::new_v4().simple().to_string()[..8])
+    }
+
+    /// The short name of the collection and the id, if `key` is the name of a mark's file.
+    pub fn split_file_name(key: &str) -> Option<(&str, &str)> {
+        key.strip_prefix('.')?
+            .strip_suffix(SUFFIX)?
+            .rsplit_once('_')
+    }
+
+    fn file_name(&self) -> String {
+        format!(".{}_{}{SUFFIX}", self.short_name, self.id)
+    }
+
+    /// Reads the marks among the files with these `names`, for the collections whose short names `is_wanted` accepts.
+    pub fn read_among<'a>(
+        storage: &dyn Storage,
+        names: impl IntoIterator<Item = &'a str>,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<Vec<Self>> {
+        let mut marks = Vec::new();
+        for key in names {
+            if let Some((short_name, id)) = Self::split_file_name(key).filter(|it| is_wanted(it.0))
+                && let Some(bytes) = read_bytes(storage, key, MAX_FILE_BYTES)?
+            {
+                let decoded = serde_json::from_slice::<RestoreMark>(&bytes).ok();
+                marks.push(RestoreMark {
+                    id: id.to_owned(),
+                    short_name: short_name.to_owned(),
+                    is_damaged: decoded.is_none(),
+                    ..decoded.unwrap_or_default()
+                });
+            }
+        }
+        Ok(marks)
+    }
+
+    /// Reads all marks of the collection with this short name.
+    pub fn read_all(storage: &dyn Storage, short_name: &str) -> Result<Vec<Self>> {
+        let names = storage.list_starting(&format!(".{short_name}_"))?;
+        let names = names.iter().map(|it| it.0.as_str());
+        RestoreMark::read_among(storage, names, |it| it == short_name)
+    }
+
+    pub fn save(&self, storage: &dyn Storage) -> Result<()> {
+        storage.put(&self.file_name(), &to_bytes(self)?)
+    }
+
+    pub fn remove(&self, storage: &dyn Storage) -> Result<()> {
+        storage.remove_file(&self.file_name())
+    }
+
+    /// The id of the restore job that has set the mark.
+    pub fn job(&self) -> &str {
+        self.id.split('-').next().unwrap_or_default()
+    }
+
+    /// True if one of these `ids` belongs to another mark of the same job.
+    pub fn is_of_job_among(&self, ids: &[String]) -> bool {
+        ids.iter()
+            .any(|it| it.split('-').next() == Some(self.job()))
+    }
+
+    pub fn is_at(&self, address: &str) -> bool {
+        self.is_damaged || self.address == address
+    }
+
+    pub fn covers(&self, tenant: &TenantHash) -> bool {
+        self.is_damaged || self.group_of(tenant).is_some()
+    }
+
+    /// True if the restore has created this tenant.
+    pub fn has_created(&self, tenant: &TenantHash) -> bool {
+        self.tenants
+            .iter()
+            .any(|it| it.created.contains_key(tenant))
+    }
+
+    fn group_of(&self, tenant: &TenantHash) -> Option<&TenantsFromArchive> {
+        let mut groups = self.tenants.iter();
+        groups.find(|it| it.changed.contains(tenant) || it.created.contains_key(tenant))
+    }
+
+    /// The archive from which this tenant was restored.
+    pub fn source_of(&self, tenant: &TenantHash) -> Option<&ArchiveRef> {
+        self.group_of(tenant)?.source.as_ref()
+    }
+
+    /// The archives from which the marked tenants were restored.
+    pub fn sources(&self) -> impl Iterator<Item = &ArchiveRef> {
+        self.tenants.iter().filter_map(|it| it.source.as_ref())
+    }
+
+    /// The archive whose copy of `tenant` equals the tenant on the server, with the number of its objects. There is one
+    /// if a whole restore has created the tenant, and all other `marks` name the same source.
+    pub fn sole_origin<'a>(
+        marks: &[&'a RestoreMark],
+        tenant: &TenantHash,
+    ) -> Option<(&'a ArchiveRef, Option<u64>)> {
+        let creator = marks
+            .iter()
+            .find(|it| it.is_whole && it.has_created(tenant))?;
+        let group = creator.group_of(tenant)?;
+        let source = group.source.as_ref()?;
+        let is_sole = marks.iter().all(|it| it.source_of(tenant) == Some(source));
+        is_sole.then(|| (source, group.created.get(tenant).copied().flatten()))
+    }
+}
+
+impl CatalogArchive {
+    /// True if the backup that made this archive reached its server at `address`.
+    pub fn was_made_at(&self, address: &str) -> bool {
+        let recorded = self.summary.as_ref().map(|it| &it.backup.address);
+        self.entry.cluster == address || recorded.is_some_and(|it| it == address)
+    }
+
+    /// True if the mark with this id existed when the backup of this archive started.
+    pub fn has_seen_mark(&self, id: &str) -> bool {
+        let mut seen = self.summary.iter().flat_map(|it| &it.seen_marks);
+        seen.any(|it| it == id)
+    }
+}
+
+impl Holdings {
+    /// The index of the newest good archive in each history: for each collection, cluster and selection.
+    pub fn newest_of_histories(&self) -> Vec<usize> {
+        let mut places = Vec::from_iter(0..self.archives.len());
+        places.retain(|at| {
+            let archive = &self.archives[*at];
+            archive.condition == Condition::Good && archive.entry.contents == "full"
+        });
+        places.sort_by_key(|at| self.timeline.chronological_sort_key_of_archive(*at));
+        let keyed = places.into_iter().map(|at| {
+            let entry = self.entry_of_archive(at);
+            let key = [&entry.collection, &entry.cluster, entry.selection_by_user()];
+            (key, at)
+        });
+        BTreeMap::from_iter(keyed).into_values().collect()
+    }
+
+    /// Picks from `newest`, the newest archives of one collection's histories, those whose next backups a restore
+    /// concerns. The restore writes an archive of `cluster` to the server at `address`. Backups of the whole collection
+    /// go before those of a selection.
+    pub fn concerned_histories(
+        &self,
+        newest: &[usize],
+        cluster: &str,
+        address: &str,
+    ) -> Vec<usize> {
+        let whole = self.narrowed(newest, CatalogArchive::is_unfiltered_backup);
+        self.narrowed(&whole, |it| {
+            it.entry.cluster == cluster || it.was_made_at(address)
+        })
+    }
+
+    /// True if retention must keep the sources of `mark`, because the backups of its server have not taken it over yet.
+    /// `newest` has the newest archives of the histories of its collection.
+    pub fn is_mark_unseen(&self, mark: &RestoreMark, newest: &[usize]) -> bool {
+        let concerned = self.concerned_histories(newest, &mark.cluster, &mark.address);
+        let deciding = self.narrowed(&concerned, |it| it.was_made_at(&mark.address));
+        let mut deciding = deciding.into_iter().map(|at| &self.archives[at]);
+        deciding.any(|it| !it.has_seen_mark(&mark.id))
+    }
+
+    /// True if the file of `mark` is no longer needed: each concerned history has read its tenants, or has found them
+    /// deleted. `newest` has the newest archives of the histories of its collection.
+    pub fn is_mark_spent(&self, mark: &RestoreMark, newest: &[usize]) -> bool {
+        let concerned = self.concerned_histories(newest, &mark.cluster, &mark.address);
+        concerned.into_iter().all(|at| {
+            let archive = &self.archives[at];
+            let mut counting = archive.summary.iter().flat_map(|it| &it.counting_marks);
+            archive.has_seen_mark(&mark.id) && counting.all(|it| it.mark != mark.id)
+        })
+    }
+
+    /// Those of the archives at `places` that `is_preferred` accepts, or all of them if it accepts none.
+    fn narrowed(
+        &self,
+        places: &[usize],
+        is_preferred: impl Fn(&CatalogArchive) -> bool,
+    ) -> Vec<usize> {
+        let mut preferred = places.to_vec();
+        preferred.retain(|at| is_preferred(&self.archives[*at]));
+        if preferred.is_empty() {
+            places.to_vec()
+        } else {
+            preferred
+        }
+    }
+}

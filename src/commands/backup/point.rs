@@ -1,0 +1,315 @@
+//! Makes the record of the new archive's restore point, and decides which inactive tenants `--activate-every` reads.
+//!
+//! At its start, a job finds where each tenant was last saved and which tenants are due. It keeps both in its roster, so
+//! that every attempt and share works with the same answer. At its end, it enters what it has read. The rules are in
+//! `catalog/point`; this module gathers the facts for them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use super::base_and_keys::Lineage;
+use super::facts::ArchivedTenants;
+use super::job::Backup;
+use super::source_fingerprint::traits_of_tenants;
+use super::tenants::Roster;
+use crate::archive::{Options, short_name};
+use crate::catalog::{
+    ArchiveRef, BackupContext, CatalogArchive, Condition, PointRecord, PointSummary, ReadTenant,
+    RecordedTenant, RestoreMark, SchemaShape, TenantHash,
+};
+use crate::commands::inventory::new_archives::NewArchives;
+use crate::commands::inventory::points::HistoryKey;
+use crate::commands::inventory::{Stock, notes_of_point, selection_by_user, unread};
+use crate::commands::live::source::InspectedSource;
+use crate::commands::request::BackupOptions;
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::job::Job;
+use crate::model::{Definition, Tenant};
+use crate::storage::Storage;
+
+/// How far a holder may be dated in the future before its age counts as unknown.
+const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
+
+/// What a job has found out at its start about the restore point that it is going to record.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct PointStart {
+    /// The ids of the marks that existed before the tenants were listed.
+    pub seen_marks: Vec<String>,
+    /// Where each tenant was last saved; `None` if the job is to read every tenant, and so has not looked.
+    earlier: Option<PointRecord>,
+    /// With `--activate-every`: the inactive tenants that the job reads.
+    pub due: Option<BTreeSet<String>>,
+}
+
+impl BackupOptions {
+    /// True if the archive of a collection with this schema records its restore point.
+    pub(super) fn records_point(&self, definition: &Definition) -> Result<bool> {
+        Ok(definition.has_tenants()? && !self.schema_only && self.delivery.is_none())
+    }
+
+    /// The selection that the entry of the archive will show.
+    pub(super) fn selection_text(&self) -> String {
+        let mut options = Options::default();
+        self.write_selection(&mut options);
+        if self.encrypt_to.is_some() {
+            options = options.as_shown_encrypted();
+        }
+        selection_by_user(&options)
+    }
+}
+
+/// The earlier archives of the collection that a backup saves.
+pub(super) struct EarlierArchives<'a> {
+    pub session: &'a Session,
+    pub request: &'a BackupOptions,
+    pub storage: &'a Arc<dyn Storage>,
+    /// The address of the server.
+    pub address: &'a str,
+    /// What the jobs of the same command have already read from the destination.
+    pub shared: Option<&'a NewArchives>,
+}
+
+impl EarlierArchives<'_> {
+    /// Reads the marks of the collection. Call this before the tenants are listed: a tenant that a mark names and that
+    /// is not listed counts as deleted.
+    pub fn read_marks(&self) -> Result<Vec<RestoreMark>> {
+        RestoreMark::read_all(
+            &**self.storage,
+            &short_name(self.request.collection.as_str()),
+        )
+    }
+
+    /// Finds the holders of the tenants that the job may leave out. With `--activate-every`, also decides which inactive
+    /// tenants are due. `definition` is the schema of the new archive.
+    pub fn start_point(
+        &self,
+        seen: &InspectedSource,
+        marks: &[RestoreMark],
+        lineage: &Lineage,
+        definition: &Definition,
+    ) -> Result<PointStart> {
+        let mut start = PointStart {
+            seen_marks: marks.iter().map(|it| it.id.clone()).collect(),
+            ..PointStart::default()
+        };
+        let every = self
+            .request
+            .activate_every
+            .filter(|_| !seen.to_activate.is_empty());
+        if every.is_none() && seen.skipped.is_empty() && seen.offloaded.is_empty() {
+            return Ok(start);
+        }
+        let stock = self.read_stock()?;
+        let earlier = self.last_saved(&stock, seen, marks)?;
+        if let Some(every) = every {
+            let mut reliable = BTreeSet::new();
+            if !self.follows_other_source(&stock, seen) {
+                let holders = earlier.tenants.values().filter_map(RecordedTenant::holder);
+                reliable.extend(holders.map(|it| &**it));
+                reliable
+                    .retain(|it| is_young(it, every) && is_intact(&stock, it, lineage, definition));
+            }
+            let may_rest = |it: &Tenant| {
+                earlier.may_rest(&TenantHash::from_name(it.as_str()), |it| {
+                    reliable.contains(it)
+                })
+            };
+            let due = seen.to_activate.iter().filter(|it| !may_rest(it));
+            start.due = Some(due.map(Tenant::to_string).collect());
+        }
+        start.earlier = Some(earlier);
+        Ok(start)
+    }
+
+    /// Removes the marks that the finished backup, or an earlier one, has made unnecessary.
+    pub fn remove_spent_marks(&self) -> Result<()> {
+        self.read_stock()?.remove_spent_marks(&self.read_marks()?)
+    }
+
+    fn read_stock(&self) -> Result<Stock> {
+        let own = NewArchives::default();
+        let runs = self
+            .shared
+            .unwrap_or(&own)
+            .runs_at(self.session, &**self.storage)?;
+        Stock::of_collection(self.storage, self.request.collection.as_str(), &runs)
+    }
+
+    /// Where each selected tenant was last saved, and what the `marks` say about it.
+    fn last_saved(
+        &self,
+        stock: &Stock,
+        seen: &InspectedSource,
+        marks: &[RestoreMark],
+    ) -> Result<PointRecord> {
+        let key = HistoryKey {
+            collection: self.request.collection.as_str(),
+            cluster: self.request.labels.cluster_at(self.address),
+            selection: &self.request.selection_text(),
+        };
+        let tenants = seen.tenants_for_archive_and_count_of_others().0;
+        let tenants = tenants.iter().map(|it| TenantHash::from_name(&it.name));
+        let mut earlier = stock.last_saved(key, tenants)?;
+        earlier.apply_marks(marks, self.address, |it| {
+            stock.holdings.find_named(it).is_some()
+        });
+        Ok(earlier)
+    }
+
+    /// True if the last archive seems to be of another cluster with the same name, because only an older one shares a
+    /// trait with the collection.
+    fn follows_other_source(&self, stock: &Stock, seen: &InspectedSource) -> bool {
+        let own = traits_of_tenants(self.session, self.address, seen);
+        let is_own = |at: &usize| {
+            stock.holdings.archives[*at]
+                .traits
+                .iter()
+                .any(|it| own.contains(it))
+        };
+        let history = stock.holdings.history_of(
+            self.request.collection.as_str(),
+            self.request.labels.cluster_at(self.address),
+            &self.request.selection_text(),
+        );
+        history.iter().position(is_own).is_some_and(|nth| nth > 0)
+    }
+}
+
+/// True if the backup of the `holder` started less than `every` ago.
+fn is_young(holder: &ArchiveRef, every: Duration) -> bool {
+    let age = Timestamp::now().duration_since(holder.started);
+    age > -CLOCK_TOLERANCE && age.unsigned_abs() < every
+}
+
+/// True if the `holder` and its base exist, are complete, are not known to be damaged or in cold storage, and have the
+/// recipients of the new archive and a schema that fits its `definition`.
+fn is_intact(
+    stock: &Stock,
+    holder: &ArchiveRef,
+    lineage: &Lineage,
+    definition: &Definition,
+) -> bool {
+    let Some(place) = stock.holdings.find_named(holder) else {
+        return false;
+    };
+    let CatalogArchive {
+        entry,
+        condition,
+        summary,
+        ..
+    } = &stock.holdings.archives[place];
+    let outline = stock.listing.outline(&stock.listing.archives[place]);
+    let has_recipients = match (&outline.features.encryption, &lineage.recipients) {
+        (Some(theirs), Some(ours)) => {
+            theirs.recipients == *ours || outline.key_files.contains(&ours.key_file())
+        }
+        (theirs, ours) => theirs.is_none() && ours.is_none(),
+    };
+    *condition == Condition::Good
+        && has_recipients
+        && summary
+            .as_ref()
+            .is_some_and(|it| it.backup.schema.fits(definition))
+        && stock
+            .listing
+            .in_cold_storage(&*stock.storage, &[&entry.file])
+            .is_empty()
+}
+
+impl Backup<'_> {
+    pub(super) fn earlier_archives<'a>(&'a self, address: &'a str) -> EarlierArchives<'a> {
+        EarlierArchives {
+            session: self.session,
+            request: &self.request,
+            storage: &self.storage,
+            address,
+            shared: None,
+        }
+    }
+
+    /// The notes with the summary and the record of the archive's restore point. There are none if an earlier release
+    /// has started the job. `definition` is the last schema of the collection.
+    pub(super) fn point_notes(
+        &self,
+        job: &Job,
+        tenants: &ArchivedTenants,
+        definition: &Definition,
+        is_complete: bool,
+    ) -> Result<Vec<String>> {
+        let Some(start) = Roster::of(&self.folder)?.and_then(|it| it.point) else {
+            return Ok(Vec::new());
+        };
+        let address = super::CLUSTER.of(&self.state)?.unwrap_or_default();
+        let (read, left_out) = self.read_and_left_out(job, tenants)?;
+        let mut record = match start.earlier {
+            Some(earlier) => earlier,
+            None if left_out.is_empty() => PointRecord::default(),
+            // A tenant was deactivated or offloaded before the job could read it.
+            None => {
+                let earlier = self.earlier_archives(&address);
+                let mut marks = earlier.read_marks()?;
+                marks.retain(|it| start.seen_marks.contains(&it.id));
+                earlier.last_saved(&earlier.read_stock()?, &self.seen, &marks)?
+            }
+        };
+        record.seen_marks = start.seen_marks;
+        let was_active = self
+            .seen
+            .chosen
+            .iter()
+            .filter(|it| !self.seen.to_activate.contains(it));
+        for name in was_active
+            .map(Tenant::as_str)
+            .chain(tenants.woken.iter().map(String::as_str))
+        {
+            record.note_activity(&TenantHash::from_name(name));
+        }
+        let mut halved = record.halved_holders(&read, &left_out);
+        record.finish(&read, &left_out, is_complete);
+        if self.lineage.recipients.is_some() {
+            record.hide_counts();
+            halved.clear();
+        }
+        let context = BackupContext {
+            address,
+            schema: SchemaShape::of(definition)?,
+            activate_every: self.request.activate_every.map(|it| it.as_secs()),
+            halved,
+        };
+        Ok(notes_of_point(&PointSummary::of(&record, context), &record)?.into())
+    }
+
+    /// Divides the `tenants` of the archive into those that the job has read, and those that it has left out. Each of
+    /// the latter comes with true if it is offloaded.
+    fn read_and_left_out(
+        &self,
+        job: &Job,
+        tenants: &ArchivedTenants,
+    ) -> Result<(BTreeMap<TenantHash, ReadTenant>, BTreeMap<TenantHash, bool>)> {
+        let offloaded = BTreeSet::from_iter(self.seen.offloaded.iter().map(String::as_str));
+        let left_out = unread(&self.seen.skipped, &tenants.states).into_iter();
+        let left_out = left_out.map(|it| (TenantHash::from_name(it), offloaded.contains(it)));
+        let left_out = BTreeMap::from_iter(left_out);
+        let counts = self.archived_objects(job)?;
+        let mut read = BTreeMap::new();
+        for state in &tenants.states {
+            let hash = TenantHash::from_name(&state.name);
+            if !left_out.contains_key(&hash) {
+                let tenant = Tenant::named(&state.name);
+                let found = ReadTenant {
+                    objects: counts.get(&tenant).copied().unwrap_or(0),
+                    is_resting: state.status == "COLD"
+                        && self.seen.to_activate.contains(&tenant)
+                        && !self.seen.presence.is_deleted(&tenant),
+                };
+                read.insert(hash, found);
+            }
+        }
+        Ok((read, left_out))
+    }
+}

@@ -1,0 +1,241 @@
+//! Describes one archive for a listing, without opening it if it has many tenants.
+//!
+//! The table of contents of an archive lists every tenant, so opening each archive of a large collection would cost
+//! seconds and much memory. A backup therefore writes the description of such an archive into the hidden file
+//! `.NAME.summary.json`. That file is only a cache. It counts while the archive has the same files, lengths and seal,
+//! and otherwise the archive is opened.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use crate::archive::{Archive, Outline};
+use crate::catalog::{
+    AliasesAndReferences, Entry, PointSummary, TenantsOfArchive, summary_file_name,
+};
+use crate::commands::inventory::archived::{entry, links};
+use crate::commands::inventory::record::storage_with_mode;
+use crate::commands::inventory::tenants::{lacks_offloaded, point_summary, tenants};
+use crate::error::{Kind, Result};
+use crate::storage::small_file::{read_bytes, to_bytes};
+use crate::storage::{MANIFEST, Storage};
+
+/// An archive that lists more tenants than this is large. A smaller one is always opened, which also checks its seal.
+const MANY_TENANTS: u64 = 1_000;
+
+/// The largest size, in bytes, of a summary file that is read.
+const MAX_FILE_BYTES: u64 = 16 << 20;
+
+/// The number of bytes at the end of a manifest or a document that surely include its seal.
+const SEAL_BYTES: u64 = 192;
+
+/// What a listing knows about one archive that could be opened.
+pub(super) struct Description {
+    pub entry: Entry,
+    pub outline: Outline,
+    pub origin: Origin,
+}
+
+/// What an archive says beyond its entry.
+pub(super) struct Origin {
+    /// Its own collection, also after it was filed under an alias.
+    pub collection: String,
+    pub traits: Vec<String>,
+    pub largest_part: Option<String>,
+    pub finished: Option<Timestamp>,
+    /// The tenants of an archive without a summary. Of other archives, only `lacks_offloaded` is set.
+    pub tenants: Arc<TenantsOfArchive>,
+    pub summary: Option<Arc<PointSummary>>,
+    /// True if it lists so many tenants that only one such archive should be open at a time.
+    pub is_large: bool,
+    /// True if it was made together with those of other collections.
+    pub is_of_run: bool,
+    pub links: Option<AliasesAndReferences>,
+    /// The last archive of each collection in a store stays open, because that saves several requests.
+    pub opened: Option<Archive>,
+}
+
+impl Description {
+    /// Describes the archive `name`, or returns `None` if that is no finished archive of ours. `has_summary_file` says
+    /// whether the listing of the destination shows that file.
+    pub fn read(
+        storage: &Arc<dyn Storage>,
+        name: &str,
+        has_summary_file: bool,
+    ) -> Result<Option<Self>> {
+        if has_summary_file && let Some(stored) = SummaryFile::read(&**storage, name)? {
+            return Ok(Some(stored.into_description()));
+        }
+        Ok(Archive::find_ours(storage, name)?.map(|it| Description::of(&it)))
+    }
+
+    /// Describes an archive that was opened without its key.
+    fn of(archive: &Archive) -> Self {
+        let (header, summary) = (archive.header(), point_summary(archive));
+        let listed = archive
+            .tenants()
+            .len()
+            .max(header.options.skipped_tenants.len());
+        let is_large = summary.as_ref().map_or(listed as u64, |it| it.tenants) > MANY_TENANTS;
+        let tenants = match summary {
+            Some(_) => unlisted_tenants(lacks_offloaded(archive)),
+            None => tenants(archive),
+        };
+        Description {
+            entry: entry(archive),
+            outline: archive.outline(),
+            origin: Origin {
+                collection: header.collection.to_string(),
+                traits: header.options.incarnation.clone(),
+                largest_part: largest_part(archive),
+                finished: header.finished,
+                tenants: Arc::new(tenants),
+                summary: summary.map(Arc::new),
+                is_large,
+                is_of_run: !header.options.group.is_empty(),
+                links: links(archive),
+                opened: (!is_large).then(|| archive.clone()),
+            },
+        }
+    }
+}
+
+fn unlisted_tenants(lacks_offloaded: bool) -> TenantsOfArchive {
+    TenantsOfArchive {
+        lacks_offloaded,
+        ..TenantsOfArchive::default()
+    }
+}
+
+/// The path of the largest file in a folder archive.
+fn largest_part(archive: &Archive) -> Option<String> {
+    let files = match archive.envelope() {
+        Some(envelope) => envelope.files(),
+        None => &archive.trailer()?.integrity.frames,
+    };
+    let largest = files.iter().max_by_key(|it| (it.count > 0, it.length))?;
+    Some(largest.path.clone()).filter(|it| !it.is_empty())
+}
+
+/// Writes the summary file of an archive that is large and has a summary. The archive must have been opened without
+/// its key, because the file is not encrypted.
+pub(super) fn save_summary_file(archive: &Archive) -> Result<()> {
+    if point_summary(archive).is_none_or(|it| it.tenants <= MANY_TENANTS) {
+        return Ok(());
+    }
+    let Description {
+        entry,
+        outline,
+        origin,
+    } = Description::of(archive);
+    let (Some(summary), storage) = (origin.summary, storage_with_mode(archive)?) else {
+        return Ok(());
+    };
+    let key = summary_file_name(&entry.file);
+    let content = to_bytes(&SummaryFile {
+        fingerprint: fingerprint(&*storage, &entry.file)?,
+        entry,
+        outline,
+        traits: origin.traits,
+        largest_part: origin.largest_part,
+        finished: origin.finished.map(|it| it.as_second()),
+        lacks_offloaded: origin.tenants.lacks_offloaded,
+        is_of_run: origin.is_of_run,
+        links: origin.links,
+        summary: (*summary).clone(),
+    })?;
+    let start = format!(r#"{{"blake3":"{}","content":"#, blake3::hash(&content));
+    storage.put(&key, &[start.as_bytes(), &content, b"}"].concat())
+}
+
+/// The content of the file `.NAME.summary.json`.
+#[derive(Serialize, Deserialize)]
+struct SummaryFile {
+    /// The fingerprint of the archive at the time when the file was written.
+    fingerprint: String,
+    entry: Entry,
+    outline: Outline,
+    traits: Vec<String>,
+    largest_part: Option<String>,
+    /// The end of the backup, in Unix seconds.
+    finished: Option<i64>,
+    lacks_offloaded: bool,
+    is_of_run: bool,
+    links: Option<AliasesAndReferences>,
+    summary: PointSummary,
+}
+
+impl SummaryFile {
+    /// Reads the summary file of the archive `name`. Returns `None` if the file is missing or damaged, or if it no
+    /// longer describes that archive.
+    fn read(storage: &dyn Storage, name: &str) -> Result<Option<Self>> {
+        let checked = || -> Result<Option<Self>> {
+            let bytes = read_bytes(storage, &summary_file_name(name), MAX_FILE_BYTES)?;
+            let Some(file) = bytes.and_then(|it| SummaryFile::decode(&it)) else {
+                return Ok(None);
+            };
+            let fits = file.entry.file == name && file.fingerprint == fingerprint(storage, name)?;
+            Ok(fits.then_some(file))
+        };
+        match checked() {
+            // The archive is opened instead, and that reports what is wrong with it.
+            Err(error) if !matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => Ok(None),
+            read => read,
+        }
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        #[derive(Deserialize)]
+        struct Checked<'a> {
+            blake3: &'a str,
+            content: &'a RawValue,
+        }
+        let Checked { blake3, content } = serde_json::from_slice(bytes).ok()?;
+        let file: SummaryFile = serde_json::from_str(content.get()).ok()?;
+        let is_intact = blake3::hash(content.get().as_bytes()).to_hex().as_str() == blake3;
+        (is_intact && file.summary.is_known_version()).then_some(file)
+    }
+
+    fn into_description(self) -> Description {
+        Description {
+            origin: Origin {
+                collection: self.entry.collection.clone(),
+                traits: self.traits,
+                largest_part: self.largest_part,
+                finished: self.finished.and_then(|it| Timestamp::from_second(it).ok()),
+                tenants: Arc::new(unlisted_tenants(self.lacks_offloaded)),
+                summary: Some(Arc::new(self.summary)),
+                is_large: true,
+                is_of_run: self.is_of_run,
+                links: self.links,
+                opened: None,
+            },
+            entry: self.entry,
+            outline: self.outline,
+        }
+    }
+}
+
+/// A checksum of the names and lengths of all files of the archive `name`, and of its seal.
+fn fingerprint(storage: &dyn Storage, name: &str) -> Result<String> {
+    let mut hasher = blake3::Hasher::new();
+    let mut sealed = name.to_owned();
+    if storage.is_folder(name)? {
+        sealed = format!("{name}/{MANIFEST}");
+        for (file, length) in storage.list(name)? {
+            let files = match ["objects", "objects.parquet", "index", "deleted"].contains(&&*file) {
+                true => storage.list(&format!("{name}/{file}"))?,
+                false => vec![(file, length)],
+            };
+            hasher.update(&to_bytes(&files)?);
+        }
+    }
+    let file = storage.read(&sealed)?;
+    let length = file.length()?;
+    let mut end = vec![0; length.min(SEAL_BYTES) as usize];
+    file.read_exact_at(&mut end, length.saturating_sub(SEAL_BYTES))?;
+    hasher.update(&length.to_le_bytes()).update(&end);
+    Ok(hasher.finalize().to_string())
+}

@@ -1,0 +1,92 @@
+//! Reads the tenants of single archives at a destination, and finds where each tenant was last saved.
+//!
+//! The holdings have only the summaries of archives with a record. Whoever needs a line for each tenant asks here, for
+//! one archive at a time.
+
+use std::sync::Arc;
+
+use crate::archive::Archive;
+use crate::catalog::{LastCopy, Outdated, PointRecord, TenantHash, TenantsOfArchive};
+use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::tenants::tenants;
+use crate::error::{Kind, Result};
+
+/// One collection, cluster and selection, whose archives form a history.
+#[derive(Clone, Copy)]
+pub(in crate::commands) struct HistoryKey<'a> {
+    pub collection: &'a str,
+    pub cluster: &'a str,
+    pub selection: &'a str,
+}
+
+impl Stock {
+    /// The tenants of the archive `place`, as far as it shows them without a key. They are unknown if the archive can no
+    /// longer be opened.
+    pub fn tenants_of(&self, place: usize) -> Result<Arc<TenantsOfArchive>> {
+        let holding = &self.holdings.archives[place];
+        if holding.summary.is_none() {
+            return Ok(holding.tenants.clone());
+        }
+        let origin = self.listing.origins.get(&holding.entry.file);
+        let opened = match origin.and_then(|it| it.opened.clone()) {
+            Some(archive) => Some(archive),
+            None => {
+                unless_unreadable(Archive::find_ours(&self.storage, &holding.entry.file))?.flatten()
+            }
+        };
+        Ok(opened.map_or_else(|| holding.tenants.clone(), |it| Arc::new(tenants(&it))))
+    }
+
+    /// Like [`Stock::tenants_of`], but opens an archive of version 2.0 fully if its key is at hand. That shows the names
+    /// and the counts of its tenants.
+    pub fn tenants_with_key(&self, place: usize) -> Result<Arc<TenantsOfArchive>> {
+        let entry = self.holdings.entry_of_archive(place);
+        if self.listing.outlines.contains_key(&entry.file)
+            && let Some(archive) = unless_unreadable(self.open(entry))?
+        {
+            return Ok(Arc::new(tenants(&archive)));
+        }
+        self.tenants_of(place)
+    }
+
+    /// Finds where each of the `wanted` tenants of a collection was last saved. The tenants that a lost archive may have
+    /// read since are outdated.
+    pub fn last_saved(
+        &self,
+        key: HistoryKey<'_>,
+        wanted: impl IntoIterator<Item = TenantHash>,
+    ) -> Result<PointRecord> {
+        let holdings = &self.holdings;
+        let history = holdings.history_of(key.collection, key.cluster, key.selection);
+        let lists = |at: usize| match holdings.archives[at].summary {
+            Some(_) => self.tenants_of(at),
+            None => self.tenants_with_key(at),
+        };
+        let mut point = holdings.last_saved_tenants(&history, wanted, &lists)?;
+        let mut earlier = history.iter().map(|at| &holdings.archives[*at]);
+        let last = earlier.find(|it| it.entry.job_still_filling_collection().is_none());
+        let unseen = self.unseen_after(key, last)?;
+        // For a tenant whose holder is unknown, the restore looks for lost archives itself.
+        for (tenant, line) in point
+            .tenants
+            .iter_mut()
+            .filter(|it| it.1.copy != LastCopy::Unknown)
+        {
+            let holder = line.holder().map(|it| it.file.as_str());
+            let lost = unseen.iter().find(|it| it.may_have_newer(tenant, holder));
+            if let Some(lost) = lost {
+                line.outdated
+                    .get_or_insert_with(|| Outdated::Lost(lost.why.clone()));
+            }
+        }
+        Ok(point)
+    }
+}
+
+/// Turns an error that concerns only one archive into `None`.
+fn unless_unreadable<T>(opened: Result<T>) -> Result<Option<T>> {
+    match opened {
+        Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => Err(error),
+        opened => Ok(opened.ok()),
+    }
+}

@@ -1,0 +1,164 @@
+//! Tells the destination which tenants a restore leaves missing, so that `status` and retention know it on any machine.
+//!
+//! Such a tenant is *awaited* until a restore adds it or somebody accepts its loss. Without that, a tenant that a killed
+//! restore has left half empty, or that an application has created again, would pass for whole.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::ArchivePlan;
+use super::collection_restore::CollectionRestore;
+use super::holders::existing_tenants;
+use super::precheck::selection::archived_tenants;
+use crate::archive::Archive;
+use crate::catalog::{TenantHash, is_half_or_more_lost};
+use crate::commands::inventory::point_summary;
+use crate::commands::inventory::points::note_restored_tenants;
+use crate::commands::live::tenants::TENANTS_PER_WINDOW;
+use crate::commands::live::tenants::scope::TenantScope;
+use crate::commands::request::RestoreOptions;
+use crate::error::{Kind, Result};
+use crate::model::{CollectionName, Tenant};
+use crate::weaviate::TenantStatus;
+
+fn hashes<'a>(names: impl IntoIterator<Item = &'a str>) -> BTreeSet<TenantHash> {
+    names.into_iter().map(TenantHash::from_name).collect()
+}
+
+impl RestoreOptions {
+    /// True if whole tenants of `archive` return to a collection with its name.
+    pub(super) fn returns_tenants(&self, archive: &Archive, target: &CollectionName) -> bool {
+        let is_part = self.subset.selects_objects() || self.skip_data || self.retry.is_some();
+        !is_part
+            && archive.is_ours()
+            && !archive.tenants().is_empty()
+            && archive.tenant_move().is_none()
+            && *target == archive.header().collection
+    }
+
+    /// True for a copy on another server, which does not take the place of the collection that the backups save. A
+    /// server that has moved is known by the profile that backs it up, or by the address in the archive's summary.
+    fn is_copy(&self, archive: &Archive, address: &str) -> bool {
+        let source = archive.header().options.cluster.as_str();
+        source.contains("://")
+            && source != address
+            && self.everything.is_none()
+            && self.backup_label.as_deref() != Some(source)
+            && point_summary(archive).is_none_or(|it| it.backup.address != address)
+    }
+}
+
+impl ArchivePlan {
+    /// Marks the tenants that the job is about to create from holders as awaited, in case it never ends.
+    pub(super) fn mark_tenants_as_awaited(&self) {
+        let (request, address) = (&self.request, self.target.client.address());
+        let Some(sources) = &request.tenant_sources else {
+            return;
+        };
+        if !request.returns_tenants(&self.archive, &self.target.name)
+            || request.is_copy(&self.archive, address)
+        {
+            return;
+        }
+        // A tenant that is named for a merge may exist.
+        let named = request.tenants.iter().filter(|_| request.merge);
+        let existing = named.chain(&sources.merged).map(String::as_str);
+        let awaited = &hashes(sources.supplied()) - &hashes(existing);
+        // Many restores may only read the destination. Such a job warns if it ends with missing tenants.
+        let _ = note_restored_tenants(&self.archive, address, &BTreeSet::new(), &awaited);
+    }
+}
+
+impl CollectionRestore<'_> {
+    /// Records which tenants this restore has brought back, and which it has left missing.
+    pub(super) async fn update_awaited_tenants(&self) -> Result<()> {
+        let (request, archive) = (&self.request, &self.archive);
+        if !request.returns_tenants(archive, &self.target.name) {
+            return Ok(());
+        }
+        let address = self.target.client.address();
+        let mut missing = BTreeSet::new();
+        if !request.is_copy(archive, address) {
+            missing = self.missing_tenants().await?;
+            missing.extend(Box::pin(self.dwindled_tenants()).await?);
+        }
+        let missing = hashes(missing.iter().map(String::as_str));
+        let restored = archived_tenants(archive, &self.selection)?;
+        let restored = hashes(restored.iter().map(Tenant::as_str));
+        if let Err(error) = note_restored_tenants(archive, address, &restored, &missing)
+            && !missing.is_empty()
+        {
+            self.session.warn(&format!(
+                "cannot record that tenants are missing, so retention may delete their archives \
+                 after the next backup: {error}"
+            ));
+        }
+        Ok(())
+    }
+
+    /// The tenants that the server lacks after this restore, although an archive may hold them.
+    async fn missing_tenants(&self) -> Result<BTreeSet<String>> {
+        let (request, client, name) = (&self.request, &self.target.client, &self.target.name);
+        if !request.is_restore_point && (request.merge || !request.tenants.is_empty()) {
+            return Ok(BTreeSet::new());
+        }
+        let mut missing = self.addable();
+        if request.merge && !request.fills {
+            let server = self.session.server_handle(client);
+            for existing in existing_tenants(&server, name, &missing).await? {
+                missing.remove(&existing.name);
+            }
+        }
+        Ok(missing)
+    }
+
+    /// The tenants that the restore has left alone, and that have half of their holders' objects or fewer. An application
+    /// has probably created them again.
+    async fn dwindled_tenants(&self) -> Result<Vec<String>> {
+        let sources = self.request.tenant_sources.iter();
+        let held = BTreeMap::from_iter(sources.flat_map(|it| &it.left_alone));
+        let names = BTreeSet::from_iter(held.keys().map(|it| (*it).clone()));
+        let server = self.session.server_handle(&self.target.client);
+        let (mut active, mut inactive) = (Vec::new(), Vec::new());
+        for state in existing_tenants(&server, &self.target.name, &names).await? {
+            match state.status {
+                TenantStatus::Hot => active.push(state.name),
+                TenantStatus::Cold => inactive.push(state.name),
+                _ => {}
+            }
+        }
+        let mut counts = self.count_active(&active).await?;
+        let policy = self.session.context().policy;
+        let target = &self.target;
+        let scope = TenantScope::new(&policy, &target.folder, &target.client, &target.name);
+        for window in inactive.chunks(TENANTS_PER_WINDOW) {
+            match scope
+                .with_tenants_active(window, self.count_active(window))
+                .await
+            {
+                // A tenant that cannot be counted is not known to have its objects.
+                Err(error) if error.kind() == Kind::Unauthorised => {
+                    counts.extend(window.iter().map(|_| 0))
+                }
+                counted => counts.extend(counted?),
+            }
+        }
+        let counted = active.into_iter().chain(inactive).zip(counts);
+        let dwindled = counted.filter(|(name, now)| {
+            held.get(name)
+                .is_some_and(|then| is_half_or_more_lost(**then, *now))
+        });
+        Ok(dwindled.map(|it| it.0).collect())
+    }
+
+    /// The number of objects in each of these active tenants.
+    async fn count_active(&self, names: &[String]) -> Result<Vec<u64>> {
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
+        let tenants = Vec::from_iter(names.iter().map(|it| Tenant::named(it)));
+        self.target
+            .client
+            .counts_of(&self.target.name, &tenants)
+            .await
+    }
+}

@@ -1,0 +1,107 @@
+//! Decides what a merge does with the tenants that its archive has left out and that the server has.
+//!
+//! A tenant can wake, change and sleep between two backups, so it may be newer than its holder. A merge therefore leaves
+//! it alone, unless `--tenant` gives its exact name. There are two exceptions for merges that keep newer objects: an
+//! awaited tenant is added to, and so is a tenant that may be part of a loss after the restored archive.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::catalog::{TenantHash, is_half_or_more_lost};
+use crate::commands::inventory::Stock;
+use crate::commands::request::RestoreOptions;
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::job::ConflictPolicy;
+use crate::weaviate::TenantStatus;
+
+/// The greatest number of inactive tenants that `--all` activates to count them, if the server seems healthy.
+const MOST_COUNTED: usize = 1_000;
+
+/// The left-out tenants of an archive that the target has, and that the user has not named.
+#[derive(Default)]
+pub(super) struct ExistingTenants {
+    pub states: BTreeMap<String, TenantStatus>,
+    /// The address of the server.
+    pub address: String,
+    /// True if whole tenants return to their collection, and no object that is newer than its archive is changed.
+    keeps_newer: bool,
+    /// True if the merge only adds objects, and is not limited to some tenants.
+    adds_to_all: bool,
+    /// True if inactive tenants are worth counting, because the collection may have been lost and created again.
+    counts_inactive: bool,
+}
+
+impl ExistingTenants {
+    /// Describes the existing tenants with these `states`. Of the `listed` tenants of the restore point, the server has
+    /// `present`. `is_return` says whether whole tenants return to their collection.
+    pub fn new(
+        request: &RestoreOptions,
+        is_return: bool,
+        states: BTreeMap<String, TenantStatus>,
+        (listed, present): (u64, u64),
+    ) -> Self {
+        let policy = Some(request.on_conflict).filter(|_| is_return && !request.replace);
+        ExistingTenants {
+            address: String::new(),
+            keeps_newer: matches!(policy, Some(ConflictPolicy::Skip | ConflictPolicy::Newer)),
+            adds_to_all: policy == Some(ConflictPolicy::Skip) && request.tenants.is_empty(),
+            counts_inactive: is_half_or_more_lost(listed, present)
+                || request.everything.is_some() && states.len() <= MOST_COUNTED,
+            states,
+        }
+    }
+
+    /// Takes out and returns the tenants that the restore of the archive `place` merges all the same. If that archive is
+    /// the last one before a loss, the tenants that no later backup has read are dropped, because they are no part of it.
+    pub fn take_merged(
+        &mut self,
+        session: &Session,
+        stock: &Stock,
+        place: usize,
+    ) -> Result<BTreeSet<String>> {
+        let holdings = &stock.holdings;
+        let mut losses = holdings
+            .losses
+            .losses_whose_archives_prune_must_keep()
+            .into_iter();
+        let mut merged = BTreeSet::new();
+        if self.adds_to_all && !self.states.is_empty() {
+            let mut awaited = stock.awaited_tenants(&session.state)?;
+            awaited.retain(|it| it.place == place && it.address == self.address);
+            let is_awaited = |name: &String, _: &mut TenantStatus| {
+                awaited
+                    .iter()
+                    .any(|it| it.tenants.contains(&TenantHash::from_name(name)))
+            };
+            merged.extend(self.states.extract_if(.., is_awaited).map(|it| it.0));
+        }
+        if self.keeps_newer && !self.states.is_empty() && losses.any(|it| it.before == place) {
+            let entry = holdings.entry_of_archive(place);
+            let history =
+                holdings.history_of(&entry.collection, &entry.cluster, entry.selection_by_user());
+            let hashes = self.states.keys().map(|it| TenantHash::from_name(it));
+            let saved =
+                holdings.last_saved_tenants(&history, hashes, &|at| stock.tenants_of(at))?;
+            let is_unread = |name: &str| {
+                let line = saved.tenants.get(&TenantHash::from_name(name));
+                line.and_then(|it| it.holder())
+                    .is_some_and(|it| !it.is_newer_than(entry))
+            };
+            let all = std::mem::take(&mut self.states).into_iter();
+            let changed =
+                all.filter(|(name, status)| *status == TenantStatus::Hot || !is_unread(name));
+            merged.extend(changed.map(|it| it.0));
+        }
+        Ok(merged)
+    }
+
+    /// The tenants whose objects the job counts at its end, to see whether they are awaited.
+    pub fn to_count(&self) -> impl Iterator<Item = &String> {
+        let counted = self.states.iter().filter(|(_, status)| match status {
+            TenantStatus::Hot => true,
+            TenantStatus::Cold => self.counts_inactive,
+            _ => false,
+        });
+        counted.map(|it| it.0)
+    }
+}

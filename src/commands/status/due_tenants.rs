@@ -1,0 +1,215 @@
+//! The findings of `status` about inactive tenants that a backup should read, although their holders are intact.
+//!
+//! A holder may be too old for `activate_every`, a restore may have changed its tenants, or the backup that was to
+//! activate them may have been dropped. The fix is always one backup that activates tenants.
+
+use std::time::Duration;
+
+use super::context::StatusContext;
+use super::finding::{Finding, format_rough_duration, join_first_names_and_count_rest, time_since};
+use crate::archive::short_name;
+use crate::catalog::{CatalogArchive, DroppedBackup, PointRecord, RestoreMark, TenantHash};
+use crate::count::counted;
+use crate::printed::{Flag, PrintedCommand};
+use crate::weaviate::TenantStatus;
+
+/// The value of `--activate-every` in a fix for a profile without that key. It is long, so that the backup reads only
+/// the tenants that are due for another reason than their age.
+const ONLY_CHANGED: &str = "365d";
+
+impl StatusContext<'_> {
+    /// Makes a suggested `backup` read the inactive tenants that are due, whatever the profile says about them.
+    pub fn reading_due_tenants(&self, backup: PrintedCommand) -> PrintedCommand {
+        self.activating_every(backup, ONLY_CHANGED)
+    }
+
+    /// Gives a suggested `backup` the flag `--activate-every` with this `time`, unless the profile has that setting.
+    fn activating_every(&self, backup: PrintedCommand, time: &str) -> PrintedCommand {
+        let flag = Flag::ActivateEvery(time.to_owned());
+        backup
+            .without(&Flag::ActivateTenants)
+            .without(&Flag::SkipInactive)
+            .with(self.request.activate_every.is_none().then_some(flag))
+    }
+
+    /// The `col backup` command, between backticks, that reads the tenants of the collection `name` that are due.
+    pub fn due_backup_command(&self, name: &str) -> String {
+        format!(
+            "`{}`",
+            self.reading_due_tenants(self.suggested_backup_command_for(&[name]))
+        )
+    }
+
+    /// The findings about the tenants that the next backups of the checked collections should read.
+    pub fn findings_on_due_tenants(&self) -> Vec<Finding> {
+        let mut findings = Vec::from_iter(self.dropped_backup_problem());
+        for chosen in self.collections_to_check_for_restore() {
+            let name = chosen.collection;
+            let Some(place) = chosen.newest.filter(|_| chosen.is_included_in_restore()) else {
+                continue;
+            };
+            let newest = &self.choice.holdings.archives[place];
+            let mut own = Vec::from_iter(self.overdue_problem(newest));
+            if self.leaves_inactive_out(newest) && !self.is_target_of_unfinished_job(name) {
+                own.extend(self.findings_on_marks(newest));
+            }
+            let lost = self
+                .overview
+                .and_then(|it| it.stock.broken_promise(self.choice, chosen));
+            own.extend(lost.map(|why| {
+                let message =
+                    format!("a restore of `{name}` will exit with 3, because the later {why}");
+                Finding::problem("backups", message, self.due_backup_command(name))
+            }));
+            findings.extend(own.into_iter().map(|it| it.with_collections(&[name])));
+        }
+        findings
+    }
+
+    /// True if the scheduled backups activate no tenant. Without a profile, the `newest` archive shows that.
+    fn leaves_inactive_out(&self, newest: &CatalogArchive) -> bool {
+        if self.request.is_of_profile {
+            return self.request.skips_inactive;
+        }
+        newest.entry.has_left_out_tenants() && self.activation_interval(newest).is_none()
+    }
+
+    /// The value of `activate_every` in the profile, or else that with which the `newest` archive was made.
+    fn activation_interval(&self, newest: &CatalogArchive) -> Option<Duration> {
+        let recorded = newest
+            .summary
+            .as_ref()
+            .and_then(|it| it.backup.activate_every);
+        self.request
+            .activate_every
+            .or(recorded.map(Duration::from_secs))
+    }
+
+    /// The problem, if there is one, that a holder of the `newest` archive is older than the activation interval and
+    /// `max_age` together. No backup can read an offloaded tenant, so that is never overdue.
+    fn overdue_problem(&self, newest: &CatalogArchive) -> Option<Finding> {
+        let every = self.activation_interval(newest)?;
+        let limit = every.saturating_add(self.request.max_age);
+        let holders = newest.summary.as_ref()?.holders.iter();
+        let old = holders.filter(|it| time_since(it.archive.started) > limit);
+        let overdue: u64 = old.map(|it| it.tenants.saturating_sub(it.offloaded)).sum();
+        let name = &newest.entry.collection;
+        let time = humantime::format_duration(every).to_string();
+        let backup = self.activating_every(self.suggested_backup_command_for(&[name]), &time);
+        (overdue > 0).then(|| {
+            let message = format!(
+                "no backup has read {} of `{name}` in the last {}",
+                counted(overdue, "inactive tenant"),
+                format_rough_duration(limit)
+            );
+            Finding::problem("backups", message, format!("`{backup}`"))
+        })
+    }
+
+    /// The findings about the marks that restores have set on the collection of the `newest` archive, for backups that
+    /// activate no tenant. Once such a backup has seen a mark at its own address, the forecast of the restore reports it.
+    fn findings_on_marks(&self, newest: &CatalogArchive) -> Vec<Finding> {
+        let name = &newest.entry.collection;
+        let all = self.overview.iter().flat_map(|it| &it.marks);
+        let marks = Vec::from_iter(all.filter(|it| it.short_name == short_name(name)).cloned());
+        if marks.is_empty() {
+            return Vec::new();
+        }
+        let mut findings = Vec::new();
+        let changed = self.changed_inactive_tenants(newest, &marks);
+        if !changed.is_empty() {
+            let message = format!(
+                "a restore has changed inactive tenants of `{name}`, and no backup has read them since: {}",
+                join_first_names_and_count_rest(&changed)
+            );
+            findings.push(Finding::problem(
+                "backups",
+                message,
+                self.due_backup_command(name),
+            ));
+        }
+        let counts = |mark: &&RestoreMark| {
+            let mut counting = newest.summary.iter().flat_map(|it| &it.counting_marks);
+            !newest.has_seen_mark(&mark.id) || counting.any(|it| it.mark == mark.id)
+        };
+        if let Some(other) = marks
+            .iter()
+            .filter(counts)
+            .find(|it| !it.is_at(self.address))
+        {
+            let message = format!(
+                "a restore has changed tenants of `{name}` at {}",
+                other.address
+            );
+            let backup = self.due_backup_command(name);
+            findings.push(Finding {
+                remedy: Some(format!(
+                    "only if that is another address of this server, run {backup}"
+                )),
+                ..Finding::neutral_note("backups", message)
+            });
+        }
+        findings
+    }
+
+    /// The inactive tenants on the server whose holders the next backup would record as outdated because of the `marks`.
+    fn changed_inactive_tenants(
+        &self,
+        newest: &CatalogArchive,
+        marks: &[RestoreMark],
+    ) -> Vec<&str> {
+        let states = self
+            .server
+            .and_then(|it| it.tenants.get(&newest.entry.collection));
+        let inactive = states
+            .into_iter()
+            .flatten()
+            .filter(|it| *it.1 == TenantStatus::Cold);
+        let mut names = Vec::from_iter(inactive.map(|it| it.0.as_str()));
+        let mut next = PointRecord {
+            tenants: names
+                .iter()
+                .map(|it| (TenantHash::from_name(it), Default::default()))
+                .collect(),
+            seen_marks: newest
+                .summary
+                .iter()
+                .flat_map(|it| it.seen_marks.clone())
+                .collect(),
+            candidates: Vec::new(),
+        };
+        next.apply_marks(marks, self.address, |it| {
+            self.choice.holdings.find_named(it).is_some()
+        });
+        names.retain(|name| {
+            let line = next.tenants.get(&TenantHash::from_name(name));
+            line.is_some_and(|it| it.outdated.is_some())
+        });
+        names
+    }
+
+    /// The problem, if there is one, that a backup which was to activate tenants was replaced by one that does not.
+    fn dropped_backup_problem(&self) -> Option<Finding> {
+        let dropped = &self.overview?.dropped;
+        let needing = self.names_needing_backup();
+        let was_dropped = |name: &&str| {
+            let behind = self.server.and_then(|it| it.aliases.get(*name));
+            let collection = short_name(behind.map_or(name, |it| it));
+            dropped.contains(DroppedBackup::of(&collection, self.choice.server).file_name())
+        };
+        let names = Vec::from_iter(needing.iter().map(String::as_str).filter(was_dropped));
+        let backup = match self.request.activate_every {
+            Some(_) => self.suggested_backup_command(),
+            None => self
+                .suggested_backup_command()
+                .with([Flag::ActivateTenants]),
+        };
+        let message = format!(
+            "a backup that was to activate tenants has stopped at {}, and one that activates none has replaced it",
+            join_first_names_and_count_rest(&names)
+        );
+        (!names.is_empty()).then(|| {
+            Finding::problem("backups", message, format!("`{backup}`")).with_collections(&names)
+        })
+    }
+}

@@ -1,0 +1,100 @@
+//! Builds the merge that `status` suggests after a loss of objects.
+//!
+//! A reference can be written only if its target's tenant exists. So collections that refer to each other, and that
+//! have all lost something, return with one command.
+
+use super::context::StatusContext;
+use crate::catalog::Entry;
+use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::weaviate::definitions_match;
+
+impl StatusContext<'_> {
+    /// The `col restore --merge` command, between backticks, that adds the objects of the archive at index `place` and
+    /// of its restore point to the existing collection.
+    pub fn suggested_restore_command_with_merge(&self, place: usize) -> String {
+        let places = self.archives_merged_together(place);
+        let mut entries = Vec::from_iter(
+            places
+                .iter()
+                .map(|at| self.catalog_entry_of_archive_at(*at)),
+        );
+        entries.sort_by_key(|it| &it.collection);
+        let restore = match entries[..] {
+            [entry] if !entry.has_left_out_tenants() => {
+                PrintedCommand::of(Verb::Restore, &entry.file)
+            }
+            _ => PrintedCommand::new(Verb::Restore)
+                .with([Flag::Latest(
+                    entries.iter().map(|it| it.collection.clone()).collect(),
+                )])
+                .with(entries.iter().map(|it| Flag::UseArchive(it.file.clone()))),
+        };
+        let has_same_schemas = entries
+            .iter()
+            .all(|it| self.live_schema_matches_archive(it));
+        let names = entries.iter().map(|it| it.collection.as_str());
+        let merge = restore
+            .with([Flag::Merge, Flag::on_conflict("newer")])
+            .with((!has_same_schemas).then_some(Flag::ForceSchema))
+            .with(self.recovery.flags_for_suggested_restore_of(names))
+            .with(self.request.remedy_flags.from.clone());
+        format!("`{merge}`")
+    }
+
+    /// The archive `place`, followed by the archives of the collections that must be merged together with it.
+    fn archives_merged_together(&self, place: usize) -> Vec<usize> {
+        let collection_at = |at: &usize| self.catalog_entry_of_archive_at(*at).collection.as_str();
+        let (mut places, mut next) = (vec![place], 0);
+        while let Some(own) = places.get(next).map(collection_at) {
+            for other in self.choice.collections.keys() {
+                if places.iter().all(|it| collection_at(it) != *other)
+                    && (self.refers_to(own, other) || self.refers_to(other, own))
+                {
+                    places.extend(self.archive_with_lost_objects(other, place));
+                }
+            }
+            next += 1;
+        }
+        places
+    }
+
+    /// True if the collection `name` on the server has a reference property for the collection `target`, which exists.
+    fn refers_to(&self, name: &str, target: &str) -> bool {
+        let schemas = self
+            .server
+            .map(|it| &it.schemas)
+            .filter(|it| it.contains_key(target));
+        let targets = schemas.and_then(|it| it.get(name)?.referred_collections().ok());
+        targets.is_some_and(|all| all.iter().any(|it| it.as_str() == target))
+    }
+
+    /// The archive that has what the collection `name` has lost, if it has lost half of its objects, or tenants that it
+    /// had at the time of the archive `beside`.
+    fn archive_with_lost_objects(&self, name: &str, beside: usize) -> Option<usize> {
+        let (chosen, holdings) = (self.choice.collections.get(name)?, self.choice.holdings);
+        if let Some(before) = self.choice.last_archive_before_loss(chosen) {
+            return Some(before);
+        }
+        if self.server?.halvings.contains_key(name) {
+            return chosen.newest;
+        }
+        let run = holdings.timeline.run_that_made_archive(beside)?;
+        let same_run = chosen.archives.iter().copied().rfind(|at| {
+            holdings.archives[*at].is_usable_for_restore()
+                && holdings.timeline.run_that_made_archive(*at) == Some(run)
+        })?;
+        (!self.tenants_server_lacks(same_run).is_empty()).then_some(same_run)
+    }
+
+    /// True if the collection on the server has the same schema as the archive `entry`, or if the server could not be
+    /// read. Otherwise a merge may need `--force-schema`, as after an application has created the collection again.
+    fn live_schema_matches_archive(&self, entry: &Entry) -> bool {
+        let Some(live) = self.server.and_then(|it| it.schemas.get(&entry.collection)) else {
+            return self.server.is_none();
+        };
+        let archive = self.overview.and_then(|it| it.stock.open(entry).ok());
+        archive.is_some_and(|it| {
+            definitions_match(it.last_definition(), live).is_ok_and(|all| all.is_empty())
+        })
+    }
+}

@@ -1,0 +1,118 @@
+//! The note of `status` about tenants that one of the last two backups has seen, and that the server no longer has.
+//!
+//! Applications delete tenants routinely, so that is no problem unless half of the collection is gone. But whoever
+//! misses a customer should find the command that brings the tenant back.
+
+use std::collections::BTreeSet;
+
+use super::context::StatusContext;
+use super::finding::{Finding, join_first_names_and_count_rest};
+use crate::catalog::{CollectionChoice, TenantHash};
+use crate::commands::inventory::points::{AwaitedTenants, MAX_PRINTED_TENANTS, TenantRestore};
+use crate::count::counted;
+
+impl StatusContext<'_> {
+    /// The tenants of the restore point of the archive `place` that its collection lacks on the server. An archive that
+    /// cannot be read shows none; the forecast of the restore reports that archive.
+    pub fn tenants_server_lacks(&self, place: usize) -> BTreeSet<TenantHash> {
+        let name = &self.catalog_entry_of_archive_at(place).collection;
+        let lacking = || {
+            let (present, stock) = (self.server?.tenants.get(name)?, &self.overview?.stock);
+            let mut listed = BTreeSet::from_iter(stock.tenants_of(place).ok()?.listed());
+            for tenant in present.keys() {
+                listed.remove(&TenantHash::from_name(tenant));
+            }
+            stock.with_a_copy(place, &listed).ok()
+        };
+        lacking().unwrap_or_default()
+    }
+
+    /// The tenants of one collection that have vanished, each with the last of the two newest archives that lists it.
+    /// Awaited tenants have a problem of their own.
+    fn vanished_from(&self, chosen: &CollectionChoice<'_>) -> Vec<AwaitedTenants> {
+        let archives = &self.choice.holdings.archives;
+        let awaited = self.overview.iter().flat_map(|it| &it.awaited);
+        let awaited = awaited.filter(|it| archives[it.place].entry.collection == chosen.collection);
+        let mut known = BTreeSet::from_iter(awaited.flat_map(|it| it.tenants.iter().copied()));
+        let usable = chosen
+            .archives
+            .iter()
+            .rev()
+            .filter(|at| archives[**at].is_usable_for_restore());
+        let mut all = Vec::new();
+        for &place in usable.take(2) {
+            let mut tenants = self.tenants_server_lacks(place);
+            tenants.retain(|it| known.insert(*it));
+            all.extend((!tenants.is_empty()).then(|| AwaitedTenants {
+                place,
+                address: self.address.to_owned(),
+                tenants,
+            }));
+        }
+        all
+    }
+
+    /// The note, if there is one, about the tenants that have vanished since the backup before the last one. Collections
+    /// that one of the `problems` is about are left out.
+    pub fn vanished_tenants_note(&self, problems: &[Finding]) -> Option<Finding> {
+        let stock = &self.overview?.stock;
+        let reported = BTreeSet::from_iter(
+            problems
+                .iter()
+                .filter(|it| it.is_problem)
+                .flat_map(|it| &it.collections),
+        );
+        let mut checked = self.collections_to_check_for_restore();
+        checked.retain(|it| {
+            !self.is_target_of_unfinished_job(it.collection)
+                && !reported.contains(&it.collection.to_owned())
+        });
+        let mut vanished =
+            Vec::from_iter(checked.into_iter().flat_map(|it| self.vanished_from(it)));
+        let all = BTreeSet::from_iter(vanished.iter().flat_map(|it| it.tenants.iter().copied()));
+        let last_printed = *all.iter().take(MAX_PRINTED_TENANTS).next_back()?;
+        let entries = vanished
+            .iter()
+            .map(|it| self.catalog_entry_of_archive_at(it.place));
+        let collections = Vec::from_iter(BTreeSet::from_iter(
+            entries.map(|it| it.collection.as_str()),
+        ));
+        vanished
+            .iter_mut()
+            .for_each(|it| it.tenants.retain(|it| *it <= last_printed));
+        let restores = stock.restores_of(&vanished);
+        let names = restores
+            .iter()
+            .flat_map(|it| it.tenants.iter().map(String::as_str));
+        let names = Vec::from_iter(BTreeSet::from_iter(names));
+        let mut message = format!(
+            "{} of {} vanished since the backup before the last",
+            counted(all.len() as u64, "tenant"),
+            join_first_names_and_count_rest(&collections)
+        );
+        let mut remedy =
+            "run `status` with the key of the archives for the command that brings them back"
+                .to_owned();
+        if !names.is_empty() {
+            let mut flags = TenantRestore::adding();
+            flags.extend(
+                self.recovery
+                    .flags_for_suggested_restore_of(collections.iter().copied()),
+            );
+            let commands = TenantRestore::commands(&restores, &flags).into_iter();
+            let commands = Vec::from_iter(commands.map(|it| it.1)).join(" and ");
+            let which = if names.len() < all.len() {
+                "some of them"
+            } else {
+                "them"
+            };
+            message += &format!(": {}", join_first_names_and_count_rest(&names));
+            remedy = format!("only if that was not intended, bring {which} back with {commands}");
+        }
+        let note = Finding {
+            remedy: Some(remedy),
+            ..Finding::neutral_note("tenants", message)
+        };
+        Some(note.with_collections(&collections))
+    }
+}
