@@ -16,8 +16,9 @@ use crate::journal::State;
 use crate::model::Tenant;
 use crate::weaviate::Collection;
 
-/// The result of the finished job; `None` if there is something to do again. Unlike a live source, an archive never
-/// changes, so a merge is not repeated over what applications have written since.
+/// The outcome of the finished job with this `state`, or `None` if the restore must run again because a target has
+/// changed. Unlike a live source, an archive never changes, so the driver does not simply repeat a merge over what
+/// applications have written since.
 pub(super) async fn answer_again(
     session: &Session,
 
@@ -47,7 +48,8 @@ pub(super) async fn answer_again(
         }
     }
     if !session.is_dry_run {
-        // Its run may have been killed before it released them. What is left only keeps them from a prune for a while.
+        // The finished job may have been killed before it released its archives. A failure to release them is ignored,
+        // because it only keeps them from a prune for a while.
         let holders = super::holders::noted_holders(state);
         let archives = state
             .archives
@@ -76,8 +78,9 @@ pub(super) async fn answer_again(
     Ok(Some(report_job_already_done(session, state, done, outcome)))
 }
 
-/// Compares the objects, which may have changed although their number has not.
-/// `merged` allows further objects, and `keeps` allows other versions of the archived ones.
+/// Compares the target of a finished job with its archive, because objects may have changed although their number has
+/// not. With `merged`, the target may have further objects; with `keeps`, it may have other versions of the archived
+/// ones.
 pub(super) async fn compare(
     session: &Session,
     planned: &ArchivePlan,
@@ -115,7 +118,8 @@ pub(super) async fn compare(
     session.stop.cuts_short(comparison).await
 }
 
-/// Adds a comparison to the outcome. If the job was not verified yet, records it as the job's own.
+/// Adds the verdict and the findings of a comparison to the `outcome` of a finished job. If the job was not verified
+/// yet, also stores the comparison in its report.
 fn add_comparison(
     session: &Session,
     found: &Comparison,

@@ -25,7 +25,8 @@ fn hashes<'a>(names: impl IntoIterator<Item = &'a str>) -> BTreeSet<TenantHash> 
 }
 
 impl RestoreOptions {
-    /// True if whole tenants of `archive` return to a collection with its name.
+    /// True if this restore writes whole tenants of `archive`, under their own names, to a `target` with the name of
+    /// the archived collection.
     pub(super) fn returns_tenants(&self, archive: &Archive, target: &CollectionName) -> bool {
         let is_part = self.subset.selects_objects() || self.skip_data || self.retry.is_some();
         !is_part
@@ -35,8 +36,9 @@ impl RestoreOptions {
             && *target == archive.header().collection
     }
 
-    /// True for a copy on another server, which does not take the place of the collection that the backups save. A
-    /// server that has moved is known by the profile that backs it up, or by the address in the archive's summary.
+    /// True if the restore to the server at `address` makes a copy, which does not take the place of the collection
+    /// that the backups save. A server that has moved is known by the profile that backs it up, or by the address in
+    /// the archive's summary.
     fn is_copy(&self, archive: &Archive, address: &str) -> bool {
         let source = archive.header().options.cluster.as_str();
         source.contains("://")
@@ -59,11 +61,12 @@ impl ArchivePlan {
         {
             return;
         }
-        // A tenant that is named for a merge may exist.
+        // A tenant that is named for a merge may exist already, so it is not marked as awaited.
         let named = request.tenants.iter().filter(|_| request.merge);
         let existing = named.chain(&sources.merged).map(String::as_str);
         let awaited = &hashes(sources.supplied()) - &hashes(existing);
-        // Many restores may only read the destination. Such a job warns if it ends with missing tenants.
+        // Many restores have no write access to the destination, so a failure is ignored here. Such a job warns if it
+        // ends with missing tenants.
         let _ = note_restored_tenants(&self.archive, address, &BTreeSet::new(), &awaited);
     }
 }
@@ -111,8 +114,8 @@ impl CollectionRestore<'_> {
         Ok(missing)
     }
 
-    /// The tenants that the restore has left alone, and that have half of their holders' objects or fewer. An application
-    /// has probably created them again.
+    /// The existing tenants that the restore has left unchanged, and that have at most half as many objects as their
+    /// holders. An application has probably created them again.
     async fn dwindled_tenants(&self) -> Result<Vec<String>> {
         let sources = self.request.tenant_sources.iter();
         let held = BTreeMap::from_iter(sources.flat_map(|it| &it.left_alone));
@@ -150,7 +153,7 @@ impl CollectionRestore<'_> {
         Ok(dwindled.map(|it| it.0).collect())
     }
 
-    /// The number of objects in each of these active tenants.
+    /// The number of objects in each of the active tenants with these `names`, in the same order.
     async fn count_active(&self, names: &[String]) -> Result<Vec<u64>> {
         if names.is_empty() {
             return Ok(Vec::new());

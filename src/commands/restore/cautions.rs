@@ -1,4 +1,5 @@
-//! What a restore will do that the user may not expect: erase vectors, keep those of another model, write expired objects.
+//! Finds the cautions for the plan of a restore. They tell what the user may not expect: that it erases vectors, keeps
+//! those of another model, or writes expired objects.
 
 use crate::commands::receiver::{Caution, TimeToLiveRule};
 use crate::commands::restore::ArchivePlan;
@@ -8,7 +9,8 @@ use crate::count::counted;
 use crate::error::Result;
 
 impl ArchivePlan {
-    /// Reads the archive if the answer depends on its objects. The job needs that summary anyway.
+    /// Adds the cautions to the plan of the target. Reads the archive if they depend on its objects; the job needs that
+    /// summary of the objects anyway.
     pub(super) async fn add_cautions(&mut self, session: &Session) -> Result<()> {
         let mut lacking = Vec::new();
         self.target.cautions = self.find_cautions(session, &mut lacking).await?;
@@ -17,7 +19,8 @@ impl ArchivePlan {
             .await
     }
 
-    /// `lacking` gets each vector of the target that objects of the archive lack, with their number.
+    /// The cautions about this restore. Also adds to `lacking` each vector of the target that some archived objects
+    /// lack, with the number of those objects.
     async fn find_cautions(
         &self,
         session: &Session,

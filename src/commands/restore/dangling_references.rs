@@ -1,4 +1,5 @@
-//! Finds the objects that lack only references whose targets no archive of the job has.
+//! Finds dangling references: counts the rejected objects that lack only references to objects which are in no archive
+//! of the job.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +17,11 @@ use crate::pipe::{Budget, Source};
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
-/// Counts them for a restore. Only a tenant that has got all objects of a complete backup shows what the source lacked. A
-/// tenant from a holder does not, because it may have got the target later.
+/// The number of rejected objects of `member` that lack only references to objects which the source did not have
+/// either.
+///
+/// Only a tenant that has got all objects of a complete backup shows what the source lacked. A tenant from a holder
+/// does not, because the source may have got the referred object later.
 pub(super) async fn find_dangling(
     member: &CollectionRestore<'_>,
     job: &Job,
@@ -67,7 +71,9 @@ pub(super) async fn find_dangling(
     count_dangling(member, facts, &is_whole).await
 }
 
-/// Their number among the rejected objects of one collection. `is_whole` says where their targets may be.
+/// The number of rejected objects of `member` that lack only references to missing objects. `is_whole` says whether a
+/// tenant of a collection has all objects of its source; only there does a missing object prove that a reference
+/// dangles.
 pub(super) async fn count_dangling(
     member: &CollectionRestore<'_>,
     facts: &MemberFacts,

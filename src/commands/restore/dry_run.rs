@@ -43,7 +43,8 @@ pub(super) async fn dry_run(
     })
 }
 
-/// Refuses what the real run would refuse before its first write. For a merge, counts the conflicts.
+/// Refuses what the real run would refuse before its first write. Returns the counts of conflicts for a merge of
+/// objects into an existing collection, and `None` if it has counted none.
 async fn decide(
     session: &Session,
     identity: &Identity,
@@ -65,7 +66,7 @@ async fn decide(
     }
     let mut taken = planned.precheck(session).inspect().await?;
     let Collection::Found(found) = &planned.target.current_collection else {
-        // The job hears this from the server, when it creates the collection.
+        // A real job needs no such check, because the server refuses an invalid schema when it creates the collection.
         if !planned.archive.is_ours() || planned.request.reshape.schema.is_some() {
             check_handwritten_schema(&planned.target.fitted.definition)?;
         }
@@ -83,7 +84,8 @@ async fn decide(
     count_conflicts(session, planned, taken).await.map(Some)
 }
 
-/// Compares like `--verify`; reads both ends once.
+/// Counts the archived objects that are different, equal or new in the target. Like `--verify`, it reads the archive
+/// and the target once.
 async fn count_conflicts(
     session: &Session,
     planned: &ArchivePlan,

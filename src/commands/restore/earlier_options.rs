@@ -23,7 +23,8 @@ pub(crate) struct EarlierRestore {
 }
 
 impl EarlierRestore {
-    /// The unfinished one. It keeps its archives, whatever has been backed up since it began.
+    /// The unfinished job that restores what is `wanted`, if there is one. That job keeps its archives, whatever has
+    /// been backed up since it began.
     pub fn unfinished(session: &Session, wanted: &Everything) -> Result<Option<Self>> {
         let identity = Identity {
             settings: wanted.settings().to_vec(),
@@ -41,7 +42,8 @@ impl EarlierRestore {
         own.map_or(Ok(None), |job| EarlierRestore::of(session, job))
     }
 
-    /// True if none of its collections exists any more at its own server, so that a new job loses nothing.
+    /// True if none of the collections that the job has written exists any more on its server, so that a new job loses
+    /// nothing.
     pub async fn has_lost_targets(&self, session: &Session, server: &Server) -> Result<bool> {
         are_all_written_targets_gone(session, &*server.new_client(Role::Target)?, &self.job).await
     }
@@ -60,14 +62,16 @@ impl EarlierRestore {
         }))
     }
 
-    /// Its archives, each with its collection and whether it was found damaged before anything of it was written.
+    /// The archives of the job, each with the name of its collection and whether it was found damaged before anything
+    /// of it was written.
     pub fn archives(&self) -> impl Iterator<Item = (&PathBuf, &str, bool)> {
         let names = &self.job.spec.identity.collections;
         let each = (0..).zip(self.options.iter().zip(names));
         each.map(|(member, (it, name))| (&it.archive, name.as_str(), is_damaged(&self.job, member)))
     }
 
-    /// Its options for the collection of this plan, if it has the same archive and has not failed to restore that.
+    /// The job's options for the collection of this plan. `None` if the job had another archive for it, or has failed
+    /// to restore that archive.
     pub(super) fn options_for(&self, planned: &ArchivePlan) -> Option<&RestoreOptions> {
         let identity = &self.job.spec.identity;
         let mut pairs = identity.targets().zip(identity.archive_hash.split(", "));

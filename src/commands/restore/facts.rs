@@ -14,7 +14,7 @@ use crate::error::Result;
 use crate::journal::Note;
 use crate::model::Tenant;
 
-/// True while the archive of a collection fails its check, so that nothing of it is written.
+/// A note for each collection that is true while its archive fails its check, so that nothing of it is written.
 pub(super) const DAMAGED: Note<bool> = Note::named("damaged archive");
 
 /// The results of the stages, for each collection of the group in order.
@@ -50,7 +50,7 @@ pub(super) struct MemberFacts {
     /// The number of objects in the restored tenants beyond those of the archive.
     #[serde(default)]
     pub others: u64,
-    /// Set once it is decided whether the alias moves.
+    /// Whether `--switch-alias` has moved the alias; `None` until that is decided.
     #[serde(default)]
     pub is_switched: Option<bool>,
 }
@@ -59,7 +59,7 @@ pub(super) struct MemberFacts {
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Deleted {
     pub gone: u64,
-    /// They were changed after the comparison, and are kept.
+    /// The number of objects that are kept, because they were changed after the comparison.
     pub changed: u64,
 }
 
@@ -79,7 +79,7 @@ impl MemberFacts {
         })
     }
 
-    /// The tenants that should be active and are not among these. They were deactivated or deleted.
+    /// The tenants that should be active but are missing from `counts`. Others have deactivated or deleted them.
     pub fn uncounted(&self, counts: &BTreeMap<Tenant, u64>) -> Result<BTreeSet<Tenant>> {
         let filled = self.taken()?.tenants.iter().filter(|(_, count)| *count > 0);
         let expected = filled
@@ -110,7 +110,8 @@ impl MemberFacts {
         Ok(())
     }
 
-    /// Records how many more objects than the archive these tenants hold, and those that it has filled.
+    /// Records by how many objects the `counts` exceed the archive, in these `tenants` and in those that the restore
+    /// has filled.
     pub fn count_others(
         &mut self,
         counts: &BTreeMap<Tenant, u64>,

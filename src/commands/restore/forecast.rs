@@ -1,4 +1,4 @@
-//! What `col restore --all` would say on an empty server that has the version and the modules of a given one.
+//! Forecasts what `col restore --all` would say on an empty server that has the version and the modules of a given one.
 //!
 //! The plans and the checks are those of the restore. They read no objects here, and need no private key.
 
@@ -19,20 +19,21 @@ use crate::event::Silent;
 use crate::model::Definition;
 use crate::weaviate::{Client, Collection};
 
-/// The result for each collection that has one.
+/// The findings of a forecast. Each map is keyed by the name of a collection, and has only the collections with such a
+/// finding.
 #[derive(Default)]
 pub(in crate::commands) struct Forecast {
-    /// Why the restore refuses it.
+    /// The error with which a restore would refuse each collection.
     pub refusals: BTreeMap<String, Error>,
-    /// A collection that it refers to and that has no archive.
+    /// For each collection, one that it refers to and that has no archive.
     pub lacking_targets: BTreeMap<String, String>,
-    /// The vectors that the server may have to compute, which needs `--revectorize`.
+    /// For each collection, the vectors that the server may have to compute, which needs `--revectorize`.
     pub costs: BTreeMap<String, String>,
-    /// What no restore can bring back.
+    /// For each collection, the values that no restore can bring back.
     pub omissions: BTreeMap<String, String>,
 }
 
-/// Takes the archives one by one, so that they need not be open at the same time.
+/// Builds a [`Forecast`]. It takes the archives one by one, so that they need not be open at the same time.
 pub(in crate::commands) struct Forecaster<'a> {
     session: Session,
     client: Arc<Client>,
@@ -56,7 +57,8 @@ impl<'a> Forecaster<'a> {
         }
     }
 
-    /// `live` is the schema that the collection has on the server. It stands in for an encrypted one.
+    /// Runs the checks of a restore on `archive`, and adds the findings to the forecast. `live` is the schema that the
+    /// collection has on the server, which stands in for an encrypted one.
     pub async fn add(&mut self, archive: Archive, live: Option<&Definition>) -> Result<()> {
         let name = archive.header().collection.to_string();
         match self.check(archive, live).await {
@@ -94,7 +96,8 @@ impl<'a> Forecaster<'a> {
         Ok(())
     }
 
-    /// Checks the references. `archived` has every collection that a restore can add for the sake of one.
+    /// Checks the references between the added archives, and returns the forecast. `archived` names every collection
+    /// with an archive, which a restore can add if another one refers to it.
     pub async fn finish(mut self, archived: &BTreeSet<&str>) -> Result<Forecast> {
         let all = Vec::from_iter(
             self.targets

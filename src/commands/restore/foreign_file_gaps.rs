@@ -1,4 +1,4 @@
-//! What a file of another program lacks: values that a merge erases, and columns that only its path has.
+//! Finds what a file of another program lacks: properties that a merge would erase, and columns that only its path has.
 
 use crate::commands::restore::ArchivePlan;
 use crate::commands::session::Session;
@@ -6,7 +6,8 @@ use crate::error::Result;
 use crate::model::stored_name;
 use crate::weaviate::Collection;
 
-/// What existing objects lose because a merge replaces them by rows with fewer columns.
+/// A warning that names the properties which existing objects lose, because a merge replaces them by rows with fewer
+/// columns. `None` if they lose nothing.
 pub(super) fn erased(planned: &ArchivePlan) -> Option<String> {
     let (request, archive) = (&planned.request, &planned.archive);
     let (columns, Collection::Found(there)) =
@@ -34,7 +35,7 @@ pub(super) fn erased(planned: &ArchivePlan) -> Option<String> {
     })
 }
 
-/// Refuses a merge of some properties that would erase others, or vectors.
+/// Refuses a merge of selected properties that would erase other properties, or vectors, of existing objects.
 pub(super) async fn check(session: &Session, planned: &ArchivePlan) -> Result<()> {
     let (target, precheck) = (&planned.target, planned.precheck(session));
     let Some(there) = target.schema_to_merge_into() else {
@@ -48,7 +49,8 @@ pub(super) async fn check(session: &Session, planned: &ArchivePlan) -> Result<()
         .await
 }
 
-/// One sentence for each column that only the name of a folder has, such as `year=2024` of a partitioned table.
+/// One warning for each column that only the name of a folder has, such as `year=2024` of a partitioned table. Such a
+/// column is not restored.
 pub(super) fn partitions(planned: &ArchivePlan) -> Vec<String> {
     let Some(columns) = planned.archive.columns().filter(|it| !it.lines.is_empty()) else {
         return Vec::new();
@@ -62,7 +64,7 @@ pub(super) fn partitions(planned: &ArchivePlan) -> Vec<String> {
     let pairs = names
         .enumerate()
         .map(|(at, name)| (at, name.split_once('=')));
-    // The last name may be that of a file.
+    // The last part of the path may be the name of a file, so it need not have the form `column=value`.
     let pairs = pairs.filter(|(at, pair)| *at > 0 || pair.is_some());
     pairs
         .map_while(|(_, pair)| pair)

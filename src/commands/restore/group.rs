@@ -15,17 +15,18 @@ use crate::model::Renames;
 use crate::storage::is_remote;
 use crate::weaviate::{with_names, with_tenants, without_references};
 
-/// The opened archives, before any request to the server.
+/// The opened archives of one restore job, as they are known before any request to the server.
 pub(super) struct Group {
     pub parts: Vec<Part>,
-    /// The archive of each part as it was opened.
+    /// The archive of each part as it was opened, before a tenant is moved.
     pub stored: Vec<Archive>,
     pub renames: Renames,
     pub identity: Identity,
 }
 
 impl Group {
-    /// Opens the archives.
+    /// Opens the archives of the `requests`, and derives the name and the schema of each target and the identity of the
+    /// job.
     pub fn of(session: &Session, requests: &[RestoreOptions]) -> Result<Self> {
         let policy = session.context().policy;
         let (mut archives, mut pairs) = (Vec::new(), Vec::new());
@@ -34,7 +35,8 @@ impl Group {
                 Some(archive) => archive.clone(),
                 None => Archive::open_with(&request.archive, &policy, &request.told())?,
             };
-            // The check, the objects, the references and --verify each read the archive. Without room they download it.
+            // The check, both passes and --verify each read the archive, so downloads are kept in a scratch file. If
+            // there is no room for it, each of them downloads the archive again.
             if is_remote(&request.archive)
                 && !session.is_dry_run
                 && let Ok(file) = session.state.scratch_file()
@@ -92,7 +94,7 @@ impl Group {
             });
         }
         let mut identity = identity(requests, &parts)?;
-        // Each collection has only the words of `--tenant` that fit it.
+        // Each request has only those values of `--tenant` that fit its collection, and the identity needs all of them.
         let mut known = BTreeSet::from_iter(identity.tenants.clone());
         let words = requests.iter().flat_map(|it| it.tenants.clone());
         identity
@@ -107,8 +109,8 @@ impl Group {
     }
 }
 
-/// Refuses `--tenant` if it would select everything. A group may include collections without tenants that the others refer
-/// to.
+/// Refuses `--tenant` if no collection of the group has tenants, because it would then select everything. A group may
+/// include collections without tenants that the others refer to.
 pub(super) fn check_has_tenants(group: &[ArchivePlan]) -> Result<()> {
     let Some(first) = group.first().filter(|it| !it.request.tenants.is_empty()) else {
         return Ok(());
@@ -126,8 +128,9 @@ pub(super) fn check_has_tenants(group: &[ArchivePlan]) -> Result<()> {
 }
 
 impl RestoreOperation<'_> {
-    /// The archives whose collections refer to one that is neither restored with them nor on the server, directly or
-    /// through others, by their places. They have to wait where other archives of the same command cannot be read.
+    /// The archives whose collections refer, directly or through others, to one that is neither restored with them nor
+    /// on the server. Each is returned as its index in the job, with the error. They have to wait if other archives of
+    /// the same command cannot be read.
     pub async fn without_targets(&self) -> Result<Vec<(usize, Error)>> {
         let (mut group, mut found) = (self.look().await?, Vec::new());
         while let Err(error) =

@@ -34,7 +34,7 @@ use crate::weaviate::{Collection, TenantState};
 /// Up to this number of tenants are asked for by their names, and more by listing all tenants.
 const MOST_ASKED_BY_NAME: usize = 20;
 
-/// The holders of one archive, and what is read of each.
+/// The holders of one archive: their record for the job's folder, and the tenants that are read from each holder.
 type Holders = (TenantSources, Vec<HeldTenants>);
 
 /// The search for the holders of one archive of a job.
@@ -57,7 +57,7 @@ impl RestoreOptions {
         selected.map(str::to_owned).collect()
     }
 
-    /// A test for the names of the tenants that this restore selects.
+    /// A predicate that is true for the names of the tenants that this restore selects.
     fn tenant_filter(&self) -> impl Fn(&&str) -> bool {
         let is_pattern = |word: &&String| word.contains(['*', '?']);
         let (patterns, names): (Vec<_>, Vec<_>) = self.tenants.iter().partition(is_pattern);
@@ -121,7 +121,8 @@ impl RestoreOperation<'_> {
         Ok(())
     }
 
-    /// The holders of the job that is `continued`, or of the one whose rejects are sent again.
+    /// The holders that are recorded for the collection `member` by the `continued` job, or by the job whose rejects
+    /// are sent again. `None` if there is no record for this archive.
     fn recorded_sources(
         &self,
         member: usize,
@@ -144,7 +145,8 @@ impl RestoreOperation<'_> {
         Ok(sources.filter(|it| it.seal == self.group.stored[member].hash()))
     }
 
-    /// False for an archive that is restored alone, also by a `continued` job that began that way.
+    /// True if holders may be searched for the collection `member`. False for an archive that is restored alone, also
+    /// by a `continued` job that began that way.
     fn may_search(&self, member: usize, continued: Option<&State>) -> Result<bool> {
         let request = &self.requests[member];
         if !request.is_restore_point || request.retry.is_some() {
@@ -212,7 +214,7 @@ impl RestoreOperation<'_> {
     }
 }
 
-/// Reads the tables of contents of the recorded holders again.
+/// Opens the holders that `sources` has recorded for `archive`, and returns the tenants that are read from each.
 fn reopen(archive: &Archive, sources: &TenantSources) -> Result<Vec<HeldTenants>> {
     let mut parts = Vec::new();
     for holder in &sources.holders {
@@ -223,7 +225,8 @@ fn reopen(archive: &Archive, sources: &TenantSources) -> Result<Vec<HeldTenants>
     Ok(parts)
 }
 
-/// Carries the searches out, and reads each destination once. Blocks.
+/// Runs the searches for holders, reading each destination once. Returns the holders with the number of their archive
+/// in the job. Blocks.
 fn search_all(session: &Session, searches: Vec<PendingSearch>) -> Result<Vec<(usize, Holders)>> {
     let mut by_folder: BTreeMap<_, Vec<PendingSearch>> = BTreeMap::new();
     for search in searches {
@@ -246,7 +249,8 @@ fn search_all(session: &Session, searches: Vec<PendingSearch>) -> Result<Vec<(us
 }
 
 impl PendingSearch {
-    /// Finds the holders of the wanted tenants, and the counts of those that are left alone. Blocks.
+    /// Finds the holders of the wanted tenants, and the archived counts of the existing tenants that a merge leaves
+    /// unchanged. Blocks.
     fn run(mut self, session: &Session, stock: &Stock) -> Result<Holders> {
         let by_hash = |name: &String| (TenantHash::from_name(name), name.clone());
         let mut merged = BTreeSet::new();
@@ -314,8 +318,8 @@ pub(in crate::commands) fn holder_search<'a>(
     }
 }
 
-/// Why the objects of a holder do not fit the `newest` schema. They fit if it has their properties and vectors, with the same
-/// types and models.
+/// The reason why the objects of a holder do not fit the `newest` schema, or `None` if they fit. They fit if that
+/// schema has their properties and vectors, with the same types and models.
 fn misfit(holder: &Definition, newest: &Definition) -> Result<Option<String>> {
     if let Some(name) = first_misfit(&holder.properties()?, &newest.properties()?) {
         return Ok(Some(format!(

@@ -1,4 +1,5 @@
-//! The archives of a restore, and what a later run of its job must match.
+//! Builds the identity of a restore job, which a later attempt must match, and prepares each of its archives for its
+//! target.
 
 use serde_json::json;
 
@@ -18,13 +19,13 @@ use crate::weaviate::Collection;
 const DEFINITION: &str = "definition";
 /// A setting of the identity: how files of other programs are read, as JSON.
 const READING: &str = "reading";
-/// A setting of the identity: what the user says about their columns, as JSON.
+/// A setting of the identity: the user's options for the columns of other programs' files, as JSON.
 const COLUMNS: &str = "columns";
 
 /// A setting of the identity, set if cross-references are left out.
 const REFERENCES: &str = "references";
 
-/// One of the archives.
+/// One archive of a restore job, with the name and the schema that its target is to have.
 #[derive(Clone)]
 pub(super) struct Part {
     pub archive: Archive,
@@ -34,8 +35,8 @@ pub(super) struct Part {
 }
 
 impl Part {
-    /// Gives objects without a definition that of the collection they are merged into; refuses a new collection without
-    /// one.
+    /// This part with its final schema and the conversion of its objects. A file without a schema takes that of the
+    /// collection `there`, into which it is merged, and is refused if there is no such collection.
     pub fn completed(&self, request: &RestoreOptions, there: &Collection) -> Result<Part> {
         let mut part = self.clone();
         let (archived, reshape) = (self.archive.last_definition(), &request.reshape);
@@ -63,7 +64,7 @@ impl Part {
         if request.skip_data {
             part.archive = part.archive.without_objects();
         }
-        // An unknown state is found before anything is written.
+        // This call refuses a tenant with an unknown status before anything is written.
         foreign_tenants(&self.archive, &Selection::default())?;
         if !foreign.lacks_definition || request.reshape.schema.is_some() {
             return Ok(part);
@@ -109,7 +110,7 @@ impl Part {
     }
 }
 
-/// The definition with a property for each column of the file that it lacks; `None` if there is nothing to add.
+/// The `definition` with a new property for each column of `file` that it lacks; `None` if there is nothing to add.
 fn with_columns_of(definition: &Definition, file: &Archive) -> Result<Option<Definition>> {
     let Some(columns) = file.columns().filter(|it| !it.undeclared.is_empty()) else {
         return Ok(None);
@@ -129,7 +130,7 @@ fn with_columns_of(definition: &Definition, file: &Archive) -> Result<Option<Def
     Definition::parse(class.to_string()).map(Some)
 }
 
-/// The definition with the properties of another one.
+/// A copy of `definition` whose properties are replaced by those of `other`.
 fn with_properties_of(definition: &Definition, other: &Definition) -> Result<Definition> {
     let mut class = definition.value()?;
     set_member(
@@ -150,7 +151,7 @@ impl Everything {
     }
 }
 
-/// What a later run of the job must match.
+/// The identity of the job that restores these `parts`. A later attempt continues the job only if its identity matches.
 pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Identity> {
     let [request, ..] = requests else {
         return Err(Error::new(Kind::Usage, "no archive was named"));
@@ -183,7 +184,7 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
         // The backup before a replace is a job of its own.
         is_append_only: _,
         encrypt_to: _,
-        // These are results of the choice of the archives, and no wishes of the user.
+        // These options follow from the choice of the archives; the user has not asked for them.
         moved_aliases: _,
         superseded_by: _,
         backups_at: _,
@@ -245,7 +246,8 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
             .filter(|_| retry.is_none())
             .flat_map(Everything::settings),
     );
-    // Whether a collection is filled or created is no wish of the user.
+    // The program decides whether an empty collection is filled or a new one is created, so the identity is the same
+    // for both.
     let (merge, conflict) = match *fills {
         true => (false, ConflictPolicy::default()),
         false => (*merge, *on_conflict),
@@ -263,7 +265,7 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
     }))
 }
 
-/// Adds what any run of the job has asked for.
+/// Turns on `--verify` in `request` if any attempt of the job with this `state` has asked for it.
 pub(in crate::commands) fn with_noted_wishes(request: &mut RestoreOptions, state: &State) {
     // The backup of `--backup-to` records the restore as its request, and always verifies.
     request.verify |= state.spec.identity.kind == JobKind::Restore && stage::WANTED.is_in(state);

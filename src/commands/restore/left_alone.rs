@@ -1,8 +1,8 @@
 //! Decides what a merge does with the tenants that its archive has left out and that the server has.
 //!
-//! A tenant can wake, change and sleep between two backups, so it may be newer than its holder. A merge therefore leaves
-//! it alone, unless `--tenant` gives its exact name. There are two exceptions for merges that keep newer objects: an
-//! awaited tenant is added to, and so is a tenant that may be part of a loss after the restored archive.
+//! A tenant can be activated, changed and deactivated between two backups, so it may be newer than its holder. A merge
+//! therefore leaves it unchanged, unless `--tenant` gives its exact name. There are two exceptions for merges that keep
+//! newer objects: they add to an awaited tenant, and to a tenant that may be part of a loss after the restored archive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,8 +51,9 @@ impl ExistingTenants {
         }
     }
 
-    /// Takes out and returns the tenants that the restore of the archive `place` merges all the same. If that archive is
-    /// the last one before a loss, the tenants that no later backup has read are dropped, because they are no part of it.
+    /// Removes and returns the tenants that are merged although they exist. `place` is the index of the restored
+    /// archive in `stock`. If that archive is the last one before a loss, the inactive tenants that no later backup has
+    /// read are removed without being returned, because they are no part of the loss.
     pub fn take_merged(
         &mut self,
         session: &Session,

@@ -18,27 +18,27 @@ use crate::model::{CollectionName, Definition, Renames};
 use crate::storage::hurried;
 use crate::weaviate::with_names;
 
-/// What the user wants for all archives of one command.
+/// The options that the user has given for all archives of one restore command.
 pub(crate) struct Wishes<'a> {
-    /// Everything but the archive, the new name, the schema and the alias.
+    /// The options that all archives share: everything but the archive, the new name, the schema and the alias.
     pub options: RestoreOptions,
-    /// New names, each with the old one if that was given.
+    /// The values of `--name`: each new name, after the old one if that was given.
     pub names: Vec<(Option<String>, String)>,
     pub name_suffix: Option<&'a str>,
-    /// `ALIAS` or `ALIAS=COLLECTION`.
+    /// The values of `--switch-alias`, each `ALIAS` or `ALIAS=COLLECTION`.
     pub switch_aliases: &'a [String],
-    /// Refuses an existing collection that must not be changed.
+    /// A check that fails for an existing collection that must not be changed.
     pub check_target: &'a (dyn Fn(&CollectionName) -> Result<()> + Sync),
 }
 
-/// A request for each collection, and the files that the others can do without.
+/// The request for each collection that is restored, and the files that are left out because they cannot be used.
 #[derive(Default)]
 pub(crate) struct OpenedArchives {
     pub requests: Vec<RestoreOptions>,
     pub left_out: Vec<LeftOut>,
 }
 
-/// The name of an archived collection, and what is asked for.
+/// The result of opening one archive: the name of its collection, and the request that restores it.
 type Opened = Result<(CollectionName, RestoreOptions)>;
 
 impl Wishes<'_> {
@@ -79,7 +79,8 @@ impl Wishes<'_> {
         Ok(all)
     }
 
-    /// Fails unless the others among `count` collections can be restored without this one.
+    /// The record that `file` is left out because of `error`. Returns an error instead if the others among the `count`
+    /// collections cannot be restored without it.
     fn leave_out(
         &self,
         session: &Session,
@@ -94,11 +95,12 @@ impl Wishes<'_> {
                 .with_nothing_written()
                 .with_hint(hint));
         }
-        // Collections go back together or not at all.
+        // `--replace` and `--switch-alias` roll all collections back together, or none.
         if count == 1 || self.options.replace || !self.switch_aliases.is_empty() {
             return Err(error);
         }
-        // Without its name, references to its collection would keep the old name and lead to the original.
+        // The name of the unreadable collection is unknown, so references to it would keep the old name and lead to the
+        // original.
         if self.name_suffix.is_some() || !self.names.is_empty() {
             return Err(
                 error.with_kept("nothing was written, because collections are renamed together")
@@ -110,7 +112,7 @@ impl Wishes<'_> {
         Ok(LeftOut::of(&file.display().to_string(), &error))
     }
 
-    /// One entry for a file, or one for each collection of a document with several.
+    /// Opens `file`, and returns one result for it, or one for each collection if it is a document with several.
     fn collections_in(&self, session: &Session, file: &Path) -> Vec<Opened> {
         let request = RestoreOptions {
             archive: file.to_owned(),
@@ -176,7 +178,7 @@ impl Wishes<'_> {
         Ok((archived, request))
     }
 
-    /// True for `--name NEW`.
+    /// True if the user has passed `--name NEW` without an old name, which fits only a single collection.
     fn has_one_name(&self) -> bool {
         self.names.iter().any(|(old, _)| old.is_none())
     }
@@ -205,7 +207,8 @@ impl Wishes<'_> {
         }
     }
 
-    /// Refuses `--name OLD=NEW` without an archive of `OLD`: the collection that is meant would keep its name.
+    /// Refuses `--name OLD=NEW` if no archive has `OLD`, because the collection that the user means would keep its
+    /// name.
     fn check_old_names(&self, archived: &[CollectionName]) -> Result<()> {
         let mut old = self.names.iter().filter_map(|(old, _)| old.as_deref());
         let Some(old) = old.find(|old| !archived.iter().any(|name| is_name(old, name))) else {
@@ -266,7 +269,8 @@ impl OpenedArchives {
             .retain(|_| place.next().is_none_or(|place| !places.contains(&place)));
     }
 
-    /// Has the driver ask about the chosen archives that have no objects and come after a loss.
+    /// Marks the requests whose archives have no objects and come after a loss, so that the user is asked before they
+    /// are restored.
     pub fn mark_emptied(&mut self, chosen: &ChosenArchives) {
         for request in &mut self.requests {
             let name = archived_name(request).map(CollectionName::as_str);
@@ -297,7 +301,8 @@ fn archived_name(request: &RestoreOptions) -> Option<&CollectionName> {
     request.opened.as_ref().map(|it| &it.header().collection)
 }
 
-/// Gives each alias to its collection, which is named by its archived name or its new one.
+/// Gives each alias of `--switch-alias` to the request of its collection, which the user names by its archived name or
+/// its new one.
 fn assign_aliases(
     typed: &[String],
     archived: &[CollectionName],
@@ -360,7 +365,8 @@ fn rename_in_schemas(archived: &[CollectionName], requests: &mut [RestoreOptions
     Ok(())
 }
 
-/// The server capitalises the first letter of a name.
+/// True if the `typed` text means the collection `name`. The server capitalises the first letter of a name, so the two
+/// may differ in that.
 fn is_name(typed: &str, name: &CollectionName) -> bool {
     CollectionName::parse(typed).is_ok_and(|typed| typed == *name)
 }

@@ -6,12 +6,12 @@ use crate::commands::restore::{ArchivePlan, RestoreOptions, foreign_file_gaps};
 use crate::count::grouped;
 use crate::event::Plan;
 
-/// The plan for dry runs and questions.
+/// The plan that is shown before the restore of one archive, and with its questions.
 pub(super) fn plan(planned: &ArchivePlan) -> Plan {
     plan_with(planned, conflicts(planned), None)
 }
 
-/// The possible conflicts, as far as they are known without a comparison.
+/// The text for the plan about possible conflicts with existing objects, as far as they are known without a comparison.
 pub(super) fn conflicts(planned: &ArchivePlan) -> &'static str {
     let is_merged = planned.target.schema_to_merge_into().is_some();
     if is_merged && !planned.request.moves_objects(&planned.archive) {
@@ -20,7 +20,8 @@ pub(super) fn conflicts(planned: &ArchivePlan) -> &'static str {
     planned.target.describe_possible_conflicts()
 }
 
-/// `selected` is the number of objects that match the selection, if they were counted.
+/// The plan of the restore of one archive, with this text about `conflicts`. `selected` is the number of objects that
+/// match the selection, if they were counted.
 pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option<u64>) -> Plan {
     let request = &planned.request;
     let (archive, name) = (&planned.archive, &planned.target.name);
@@ -115,7 +116,7 @@ fn tenant_count(planned: &ArchivePlan) -> usize {
     }
 }
 
-/// The number of tenants that are created, and why others are not.
+/// The text for the plan that says how many tenants are created, and why others are not.
 fn tenants(request: &RestoreOptions, planned: &ArchivePlan) -> String {
     let archive = &planned.archive;
     if let Some(moved) = archive.tenant_move().filter(|it| it.from.name().is_some()) {

@@ -52,7 +52,8 @@ pub(in crate::commands) async fn merge_questions(
     Ok(questions)
 }
 
-/// One question for all archives that a loss has left empty.
+/// The question whether to restore the archives that a loss has left empty, one for all of them. `None` if there are
+/// none, or if the `earlier` job continues.
 pub(super) fn empty_question(group: &[ArchivePlan], earlier: Option<&Earlier>) -> Option<Question> {
     let (mut plan, mut flags) = (Plan::new("restore empty archives"), Vec::new());
     for planned in group.iter().filter(|it| !it.request.skip_data) {
@@ -74,7 +75,7 @@ pub(super) fn empty_question(group: &[ArchivePlan], earlier: Option<&Earlier>) -
     is_open.then(|| Risk::EmptyArchives(flags).into_question(plan))
 }
 
-/// One question for each collection that applications will no longer see.
+/// One question for each collection that applications will no longer see, because `--switch-alias` moves its alias.
 pub(super) fn switch_questions(group: &[ArchivePlan], earlier: Option<&Earlier>) -> Vec<Question> {
     // A new name that is taken is refused without a question.
     let possible = group.iter().filter(|it| {
@@ -100,7 +101,8 @@ pub(in crate::commands) async fn cost_questions(
     Ok(questions)
 }
 
-/// The vectors that the server would compute, unless the user has confirmed that.
+/// A description of the vectors that the server would compute. `None` if there are none, or if the user has confirmed
+/// the cost.
 pub(super) async fn cost(
     session: &Session,
     planned: &ArchivePlan,
@@ -138,14 +140,16 @@ pub(super) async fn cost(
     ))
 }
 
-/// The objects without `properties`, unless the user has said what their members are.
+/// A text with the number of objects without `properties` in a file of another program. `None` if there are none, or if
+/// the user has passed `--flat`.
 fn flat_objects(planned: &ArchivePlan) -> Option<String> {
     let (request, count) = (&planned.request, planned.archive.foreign()?.flat);
     let is_open = count > 0 && !request.reading.flat && request.moves_objects(&planned.archive);
     is_open.then(|| format!("{} without `properties`", counted(count, "object")))
 }
 
-/// Objects without `properties` may be anything; the user confirms what they are taken for.
+/// Refuses objects without `properties` unless the user has confirmed that their other members are their properties,
+/// because they might be anything.
 pub(super) fn check_flat(planned: &ArchivePlan) -> Result<()> {
     let Some(objects) = flat_objects(planned) else {
         return Ok(());

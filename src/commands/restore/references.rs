@@ -13,7 +13,7 @@ use crate::job::{Bounds, Cursor, Intent, Job, Lane, Pass, Written};
 use crate::model::Key;
 use crate::pipe::{Budget, Page, Source};
 
-/// The objects of an archive in the lanes of the first pass.
+/// A source that reads the objects of an archive for the references pass, in the same lanes as the first pass.
 pub(super) struct ReferenceSource {
     source: ArchiveSource,
     lanes: Vec<Bounds>,
@@ -65,7 +65,7 @@ impl Source for ReferenceSource {
         self.source.again(lane, intent, keys).await
     }
 
-    /// The second pass uses the lanes of the first.
+    /// Never splits a lane, because the second pass must use the lanes of the first.
     async fn split_point(&self, _: &Lane, _: &Page) -> Result<Option<Cursor>> {
         Ok(None)
     }

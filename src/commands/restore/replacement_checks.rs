@@ -1,5 +1,5 @@
-//! What `--replace` and `--switch-alias` refuse. Both put an archive in the place of live data, so applications lose
-//! whatever it lacks.
+//! Checks the options and archives that `--replace` and `--switch-alias` refuse. Both put an archive in the place of
+//! live data, so applications lose whatever it lacks.
 
 use crate::archive::{Archive, Contents};
 use crate::catalog::Verification;
@@ -16,7 +16,8 @@ fn flag(request: &RestoreOptions) -> Option<&'static str> {
 
 const RESHAPING: &str = "changes of the schema";
 
-/// The options that cannot be used with [`flag`], each after whether the request has it.
+/// The options that cannot be used with `--replace` or `--switch-alias`, each as a pair of whether the request has it
+/// and its name.
 fn excluded(request: &RestoreOptions) -> Vec<(bool, &'static str)> {
     let mut excluded = vec![
         (request.skip_data, "--skip-data"),
@@ -61,8 +62,8 @@ fn refuses(request: &RestoreOptions, option: AdvisedOption) -> bool {
     }
 }
 
-/// Completes a hint that advises options which this restore would refuse. The checks that write such hints serve every
-/// kind of restore and copy.
+/// If the hint of `error` advises options that this restore would refuse, adds how to use them all the same. The checks
+/// that write such hints do not know that, because they serve every kind of restore and copy.
 pub(super) fn complete_hint(request: &RestoreOptions, error: Error) -> Error {
     let (Some(_), Some(Remedy::UseOptions(advised))) = (flag(request), error.remedy()) else {
         return error;

@@ -19,11 +19,11 @@ use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Identity, JobId, JobKind};
 use crate::journal::{JobFolder, State, StateDir};
 
-/// A setting of the identity: the earlier job.
+/// The setting of a job's identity that names the earlier job whose rejects it sends again.
 const RETRIED: &str = "rejects of job";
 
 impl Retry {
-    /// The setting in the identity of the new job.
+    /// The setting that names the earlier job in the identity of the new job.
     pub(super) fn setting(&self) -> (String, String) {
         (RETRIED.to_owned(), self.job.to_string())
     }
@@ -34,7 +34,8 @@ impl RestoreOperation<'_> {
         self.requests.iter().any(|request| request.retry.is_some())
     }
 
-    /// Sending rejects again deletes nothing, so nobody has confirmed the removal of what another job has created.
+    /// Fails if `--retry-rejects` would restart an unfinished ordinary restore. Sending rejects again deletes nothing,
+    /// so nobody has confirmed the removal of what that job has created.
     pub(super) fn check_may_restart(&self, earlier: &Earlier) -> Result<()> {
         if !self.is_retry() || earlier.state.spec.identity.setting(RETRIED).is_some() {
             return Ok(());
@@ -72,7 +73,8 @@ pub(in crate::commands) fn for_rejects(
     Ok(())
 }
 
-/// Restricts the options of a job that sends rejects again to those in its folder. Other jobs are not changed.
+/// If the job with this `state` sends rejects again, restricts its `requests` to the rejects that are stored in its
+/// folder. The requests of other jobs are not changed.
 pub(in crate::commands) fn with_own_rejects(
     jobs: &StateDir,
     state: &State,
@@ -109,7 +111,7 @@ fn restrict(
     for (member, request) in (0..).zip(requests) {
         request.merge = true;
         (request.replace, request.backup_to, request.switch_alias) = (false, None, None);
-        // They were selected then.
+        // The earlier job has already applied `--ids`.
         request.subset.ids = None;
         if began.is_none() {
             request.on_conflict = ConflictPolicy::Skip;
@@ -124,7 +126,8 @@ fn restrict(
     Ok(())
 }
 
-/// The rejects of a finished restore.
+/// The text of the list of rejected objects of a finished restore. Fails for any other job, and for one without
+/// rejects.
 fn rejects_of(folder: &JobFolder, state: &State) -> Result<String> {
     let (id, kind) = (&state.job, state.spec.identity.kind);
     if kind != JobKind::Restore || state.spec.identity.is_repair() {
@@ -191,7 +194,8 @@ pub(super) async fn recognise(
     }
 }
 
-/// Copies what the new job needs from the folder of the earlier one.
+/// What a `--retry-rejects` job copies from the folder of the earlier job: the rejects, and what identifies the
+/// collections.
 pub(super) struct Copied {
     rejects: String,
     marks: Vec<IdentityMarks>,
@@ -199,7 +203,8 @@ pub(super) struct Copied {
 }
 
 impl Copied {
-    /// `None` if the job is an ordinary restore. Refuses collections that are not those of the earlier job.
+    /// Reads what the new job needs from the earlier one, or returns `None` for an ordinary restore. Refuses
+    /// collections that are not those of the earlier job.
     pub async fn of(
         session: &Session,
         identity: &Identity,
@@ -236,7 +241,8 @@ impl Copied {
     }
 }
 
-/// Refuses if the archive lacks some of the rejected objects: the job could not send them and would still succeed.
+/// Fails if only `found` of the rejected objects are in the archive and others are not, because the job could not send
+/// those and would still succeed.
 pub(super) fn check_found(retry: &Retry, found: u64) -> Result<()> {
     let listed = retry.objects.len() as u64;
     if found >= listed {

@@ -21,7 +21,8 @@ use crate::model::{CollectionName, Tenant};
 use crate::weaviate::TenantStatus;
 
 impl ArchivePlan {
-    /// Sets `aliased`, and refuses an alias that cannot be switched.
+    /// Looks up the collection that the alias of `--switch-alias` leads to now, and stores it in the plan of the
+    /// target. Refuses an alias that cannot be switched.
     pub(super) async fn plan_switch(&mut self, session: &Session) -> Result<()> {
         let (Some(alias), target) = (&self.request.switch_alias, &mut self.target) else {
             return Ok(());
@@ -38,7 +39,7 @@ impl ArchivePlan {
             return Err(refusal(Kind::Usage, message).with_hint("pass another name with --name"));
         }
         let Some(old) = &target.aliased else {
-            // With a typo, applications would keep the old collection.
+            // An unknown alias may be a typo, with which applications would keep the old collection.
 
             known.extend_from_slice(self.archive.aliases());
             if !known.is_empty() && !known.contains(alias) {
@@ -91,7 +92,8 @@ impl CollectionRestore<'_> {
         noted.as_deref().map(CollectionName::parse).transpose()
     }
 
-    /// Applications expect the tenants to be active that they use now, whatever their states were during the backup.
+    /// Activates the restored tenants that are active in the collection which the alias leaves. Applications expect the
+    /// tenants that they use now to be active, whatever their states were during the backup.
     pub(super) async fn activate_used_tenants(&self) -> Result<()> {
         let (Some(old), target) = (self.previous()?, &self.target) else {
             return Ok(());
@@ -111,7 +113,7 @@ impl CollectionRestore<'_> {
             &change::pair_tenant_names_with_status(&due, TenantStatus::Hot),
         )
         .await?;
-        // A tenant that can be counted is loaded.
+        // Counting the tenants waits until they are loaded.
         target
             .client
             .counts_of(&target.name, &Vec::from_iter(due))
@@ -119,7 +121,7 @@ impl CollectionRestore<'_> {
             .map(drop)
     }
 
-    /// Says how to return, or why the alias has stayed.
+    /// The verdict on `--switch-alias`. Adds to `notes` how to move the alias back, or why it was not moved.
     pub(super) fn judge_switch(
         &self,
         facts: &MemberFacts,

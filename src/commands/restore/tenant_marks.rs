@@ -45,7 +45,7 @@ struct Differences {
     differing: BTreeSet<Tenant>,
     /// For each tenant that comes from an archive of the target collection at this destination, that archive.
     sources: BTreeMap<Tenant, Arc<ArchiveRef>>,
-    /// The earlier marks of the same job, which the new one replaces.
+    /// The earlier marks of the same job, which its new mark replaces.
     replaced: Vec<RestoreMark>,
 }
 
@@ -67,13 +67,13 @@ impl RestoreOptions {
 }
 
 impl CollectionRestore<'_> {
-    /// Sets the mark before the first write of an attempt. Only the first attempt can see which tenants the job creates.
-    /// A failure is not reported here, but by the mark at the end.
+    /// Marks the tenants that the restore changes, before the first write of an attempt. Only the first attempt can see
+    /// which tenants the job creates. A failure is not reported here, but when the mark is set again at the end.
     pub(super) async fn mark_before_writing(&self, is_first_attempt: bool) {
         let _ = self.set_marks(is_first_attempt, false).await;
     }
 
-    /// Sets the mark at the end of the job, or says which backup must follow if that fails.
+    /// Marks the changed tenants again at the end of the job. If that fails, warns which backup must follow.
     pub(super) async fn mark_after_writing(&self, job: &Job) {
         let rejected = job.references.get(&self.number).map_or(0, |it| it.rejected);
         let is_whole = rejected + job.tally_of(self.number).rejected == 0
@@ -150,7 +150,8 @@ impl CollectionRestore<'_> {
 }
 
 impl Changes {
-    /// Compares the restore with the backups at each destination that has some of the target collection. Blocks.
+    /// The tenants that may differ from their holders, for each destination that has backups of the target collection.
+    /// Blocks.
     fn find_differences(&self) -> Result<Vec<Differences>> {
         let mut places = Vec::new();
         if self.archive.is_ours() {
@@ -170,7 +171,8 @@ impl Changes {
         each.filter_map(Result::transpose).collect()
     }
 
-    /// Returns `None` if no tenant needs a mark at this destination.
+    /// The tenants that may differ from their holders at the destination `storage`, or `None` if no tenant needs a mark
+    /// there.
     fn differences_at(&self, storage: Arc<dyn Storage>) -> Result<Option<Differences>> {
         let short_name = short_name(&self.target);
         let all = RestoreMark::read_all(&*storage, &short_name)?.into_iter();
@@ -277,7 +279,8 @@ impl Changes {
             let line = saved.tenants.get(&hash(tenant));
             let holders = match line.map(|it| &it.copy) {
                 Some(LastCopy::In(holder)) => std::slice::from_ref(&**holder),
-                // The restore has opened the candidates with their key.
+                // The restore has decrypted the possible holders with their key, so it knows which of them has the
+                // tenant.
                 Some(LastCopy::Unknown) => &saved.candidates[..],
                 _ => continue,
             };
@@ -297,7 +300,7 @@ impl Changes {
         let ours = digests(&self.archive);
         for (holder, tenants) in to_compare {
             let place = stock.holdings.find_named(holder);
-            // A holder that cannot be opened shows nothing, so its tenants are marked.
+            // A holder that cannot be opened proves nothing, so its tenants are marked.
             let opened = place.and_then(|at| stock.open(stock.holdings.entry_of_archive(at)).ok());
             let Some(opened) = opened.filter(Archive::is_readable) else {
                 continue;
@@ -320,7 +323,8 @@ impl Changes {
         is_whole: bool,
     ) -> Result<()> {
         let header = self.archive.header();
-        // Retention keeps this archive with its holders, if the single sources are not archives of the target.
+        // For tenants whose source is no archive of the target collection, the mark names the restored archive, so that
+        // retention keeps it with its holders.
         let named = self.archive.is_ours().then(|| ArchiveRef {
             started: header.started,
             id: header.options.job.clone(),
@@ -359,7 +363,7 @@ impl Changes {
             return Ok(());
         }
         mark.save(&*found.storage)?;
-        // An earlier mark that remains says nothing that the new one does not.
+        // A failure to remove an earlier mark is ignored, because it says nothing that the new one does not.
         found
             .replaced
             .iter()

@@ -1,4 +1,4 @@
-//! One tenant of an archive under another name, or as a collection without tenants.
+//! Restores one tenant of an archive under another name, or as a collection without tenants.
 
 use crate::archive::Archive;
 use crate::commands::live::lookup;
@@ -9,7 +9,8 @@ use crate::error::Result;
 use crate::model::Tenant;
 use crate::pipe::{Selection, TenantMove};
 
-/// The archive with only the tenant that the request moves, if it moves one.
+/// A view of `archive` that has only the tenant which the request moves, under its new name. If the request moves no
+/// tenant, the archive is returned as it is.
 pub(super) fn moved(request: &RestoreOptions, archive: Archive) -> Result<Archive> {
     let (definition, name) = (
         archive.last_definition(),
@@ -51,7 +52,7 @@ pub(super) fn moved(request: &RestoreOptions, archive: Archive) -> Result<Archiv
 }
 
 impl RestoreOptions {
-    /// The request for an archive that shows its moved tenant under the new name.
+    /// These options with the new name of the moved tenant in `tenants`, because `archive` shows it under that name.
     pub(super) fn for_shown_tenants(&self, archive: &Archive) -> RestoreOptions {
         let mut request = self.clone();
         if let Some(moved) = archive.tenant_move().filter(|it| it.from != Tenant::NONE) {

@@ -21,7 +21,8 @@ pub(super) async fn recognise(
     earlier: &Earlier,
 ) -> Result<Fate> {
     let request = &planned.request;
-    // It is still as it was found, and whatever it holds by now is kept.
+    // The job has committed no batch to the collection that it was to fill, so it continues and keeps whatever the
+    // collection holds by now.
     if request.fills
         && earlier
             .folder

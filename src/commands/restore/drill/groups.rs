@@ -10,11 +10,11 @@ use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::model::CollectionName;
 
-/// The archives of each group, by the names of their collections.
+/// The archives of one drill, by the names of their collections.
 type Group = BTreeMap<CollectionName, PathBuf>;
 
-/// One drill for each group among the archives at `paths`. `find` returns the archive of a collection that they refer to.
-/// Blocks while it opens the archives.
+/// The options of one drill for each group of collections that refer to each other, among the archives at `paths`.
+/// `find` returns the archive of a further collection that they refer to. Blocks while it opens the archives.
 pub(crate) fn drill_groups(
     session: &Session,
     destination: &Path,
@@ -39,7 +39,7 @@ pub(crate) fn drill_groups(
         }
         for (name, target) in links.iter().filter(|(_, it)| known.insert(it.clone())) {
             match find(target) {
-                // The drill of its group is refused; the others continue.
+                // Without an archive of `target`, the drill of this group is refused later; the other drills continue.
                 Err(error) if error.kind() == Kind::NotFound => continue,
                 found => paths.extend(found?),
             }

@@ -47,13 +47,13 @@ pub(in crate::commands) use scratch::is_scratch;
 use verb::Drill;
 pub(crate) use verb::DrillResult;
 
-/// The seconds that earlier runs of the job have worked.
+/// The seconds that earlier attempts of the drill have worked.
 const SPENT: Note<f64> = Note::named("seconds spent");
-/// The time from which [`SPENT`] is not counted yet.
+/// The time at which the current attempt began. [`SPENT`] has only the work before it.
 const SINCE: Note<Timestamp> = Note::named("working since");
-/// The results are recorded; only the deletion of the scratch collections is left.
+/// Set once the results of the drill are recorded, so that only the deletion of the scratch collections is left.
 const RECORDED: Flag = Flag::named("results recorded");
-/// A run has ended early and has begun to delete the scratch collections.
+/// Set once an attempt has ended early and has begun to delete the scratch collections.
 const ABANDONED: Flag = Flag::named("abandoned");
 /// The record of what a drill has found out about each of its collections.
 const RESULTS: JobRecord<OneFile, Vec<DrillResult>> = JobRecord {
@@ -65,7 +65,7 @@ const RESULTS: JobRecord<OneFile, Vec<DrillResult>> = JobRecord {
 /// The number of archived objects by which a collection with tenants is recognised.
 const WITNESSES: usize = 16;
 
-/// Drills one group.
+/// Runs the drill of one group of collections that refer to each other, and returns its outcome.
 pub(in crate::commands) fn drill<'a>(
     driver: &'a Driver<'a>,
     server: &'a Server,
@@ -96,7 +96,7 @@ fn key(options: &DrillOptions) -> Result<Identity> {
     let DrillOptions {
         collection,
         destination,
-        // These reach the job's identity through the options of its restore.
+        // The archives and the settings reach the job's identity through the options of its restore.
         archives: _,
         settings: _,
     } = options;
@@ -108,7 +108,8 @@ fn key(options: &DrillOptions) -> Result<Identity> {
     ))
 }
 
-/// A new name also means that no alias is created.
+/// The options that restore the archive at `path` into its scratch collection. Because that has a new name, no alias is
+/// created.
 fn restore_options(
     session: &Session,
     options: &DrillOptions,
@@ -225,7 +226,8 @@ impl DrillOperation<'_> {
         Ok(())
     }
 
-    /// Refuses a scratch collection that the earlier job has not left, unless the user starts over.
+    /// Makes sure that no scratch collection has this `name`. One that exists belongs to another drill, so it is
+    /// deleted with `--restart` and refused otherwise.
     async fn free_name(&self, name: &CollectionName) -> Result<()> {
         let (session, client) = (self.restore.session, &self.restore.client);
         let there = session.server_handle(client).collection(name);
@@ -301,7 +303,7 @@ impl Operation for DrillOperation<'_> {
             .decide_fate_of_earlier_job(group, earlier)
             .await
         {
-            // Nobody needs what is in a scratch collection, so a doubt only costs time.
+            // Nobody needs what is in a scratch collection, so starting over only costs time.
             Err(error) if matches!(error.kind(), Kind::Mismatch | Kind::TargetRefused) => {
                 Ok(starts_over(&earlier.state))
             }
@@ -371,7 +373,7 @@ fn starts_over(job: &State) -> Fate {
     Fate::Replaced(Some(why))
 }
 
-/// The seconds that the job has worked, if its last run has worked until `until`.
+/// The seconds that the drill has worked in all attempts, if the last one has worked until `until`.
 fn seconds_spent(job: &State, until: Option<Timestamp>) -> Result<f64> {
     let last_run = SINCE.of(job)?.zip(until);
     let last_run = last_run.map_or(0.0, |(since, until)| {
@@ -380,8 +382,8 @@ fn seconds_spent(job: &State, until: Option<Timestamp>) -> Result<f64> {
     Ok(SPENT.of(job)?.unwrap_or(0.0) + last_run.max(0.0))
 }
 
-/// True if the archive has this server's address, or if the server has the collection that was archived. A restored
-/// collection has other shards, and its objects have other creation times.
+/// True if the archive comes from the target server: it has this server's address, or the server has the very
+/// collection that was archived. A restored collection has other shards, and its objects have other creation times.
 async fn is_own_cluster(session: &Session, planned: &ArchivePlan) -> Result<bool> {
     let (header, client) = (planned.archive.header(), &planned.target.client);
     if header.options.cluster == client.address() {
@@ -401,7 +403,7 @@ async fn is_own_cluster(session: &Session, planned: &ArchivePlan) -> Result<bool
         }
     }
     match identify_collection(&policy, client, &header.collection, &marks).await {
-        // The key of a drill may be limited to the scratch collections.
+        // The API key of a drill may be limited to the scratch collections.
         Err(error) if error.kind() == Kind::Unauthorised => Ok(false),
         same => Ok(matches!(same?, IsSameCollection::Yes(_))),
     }

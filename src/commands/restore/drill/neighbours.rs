@@ -1,4 +1,5 @@
-//! Exact nearest neighbours: the distances as the server defines them, and how many true neighbours a search has found.
+//! Computes exact nearest neighbours, with the distances as the server defines them, and counts how many of them a
+//! search has found.
 
 use crate::model::{Key, ObjectId};
 use crate::weaviate::Embedding;
@@ -20,7 +21,7 @@ pub(super) enum Distance {
 }
 
 impl Distance {
-    /// The metric with this name in a definition.
+    /// The metric that has this `name` in a schema, or `None` if the name is unknown.
     pub fn named(name: &str) -> Option<Self> {
         Some(match name {
             "cosine" => Distance::Cosine,
@@ -32,14 +33,16 @@ impl Distance {
         })
     }
 
-    /// Must be applied to a stored vector before it is offered. The server takes the rows of a multi-vector as they are.
+    /// Normalises a stored vector as the server does, which [`Search::offer`] requires. The server takes the rows of a
+    /// multi-vector as they are.
     pub fn prepare(self, vector: &mut Embedding) {
         if vector.row_length.is_none() {
             self.prepare_query(vector);
         }
     }
 
-    /// Must be applied to a query before it is sent: the server normalises its rows only without MUVERA.
+    /// Normalises each row of a query if the metric is cosine. Every query needs this before it is sent, because the
+    /// server normalises its rows only without MUVERA.
     pub fn prepare_query(self, vector: &mut Embedding) {
         if self != Distance::Cosine {
             return;
@@ -53,7 +56,8 @@ impl Distance {
         }
     }
 
-    /// The server compares multi-vectors by the best dot product of each row of the query, whatever the metric (1.40).
+    /// The distance from `query` to `other`. The server compares multi-vectors by the best dot product of each row of
+    /// the query, whatever the metric (1.40).
     fn between(self, query: &Embedding, other: &Embedding) -> f32 {
         let dot = |one: &[f32], two: &[f32]| sum(one, two, |one, two| one * two);
         let (one, two) = (&query.numbers[..], &other.numbers[..]);
@@ -71,7 +75,8 @@ impl Distance {
     }
 }
 
-/// Adds in eight independent sums, which the compiler turns into SIMD instructions.
+/// The sum of `term` over the pairs of numbers of two vectors. It keeps eight independent sums, which the compiler
+/// turns into SIMD instructions.
 fn sum(one: &[f32], two: &[f32], term: impl Fn(f32, f32) -> f32) -> f32 {
     let ((one, one_rest), (two, two_rest)) = (one.as_chunks::<8>(), two.as_chunks::<8>());
     let mut sums = [0.0; 8];
@@ -85,14 +90,15 @@ fn sum(one: &[f32], two: &[f32], term: impl Fn(f32, f32) -> f32) -> f32 {
     sums.into_iter().chain(rest).sum()
 }
 
-/// A search with the vector of an object. The object itself does not count, because every index finds it.
+/// One search with the vector of an object, together with the true neighbours of that object. The object itself does
+/// not count, because every index finds it.
 pub(super) struct Search {
     pub key: Key,
     vector: Embedding,
     distance: Distance,
-    /// The server's answer, each with its exact distance once its vector was offered.
+    /// The objects that the server has found, each with its exact distance once [`Search::offer`] has seen its vector.
     found: Vec<(ObjectId, Option<f32>)>,
-    /// The smallest distances so far, ascending.
+    /// The distances of the nearest objects seen so far, in ascending order.
     nearest: Vec<f32>,
 }
 
@@ -108,7 +114,7 @@ impl Search {
         }
     }
 
-    /// Takes the prepared vector of an object into account.
+    /// Compares the normalised `vector` of an object with the query, and keeps its distance if it is among the nearest.
     pub fn offer(&mut self, key: &Key, vector: &Embedding) {
         if key.tenant != self.key.tenant
             || key.id == self.key.id
@@ -130,12 +136,13 @@ impl Search {
         }
     }
 
-    /// The number of true neighbours: fewer than ten in a small collection or tenant.
+    /// The number of true neighbours, which is less than ten in a small collection or tenant.
     pub fn expected(&self) -> usize {
         self.nearest.len()
     }
 
-    /// How many of them the server has found. An object as near as the last true neighbour is one, too.
+    /// The number of true neighbours that the server has found. An object as near as the last true neighbour counts as
+    /// one, too.
     pub fn hits(&self) -> usize {
         let Some(last) = self.nearest.last() else {
             return 0;

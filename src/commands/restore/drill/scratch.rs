@@ -12,7 +12,8 @@ const PREFIX: &str = "ELYSIACTL_drill_";
 /// How much of the archived name is kept, so that the whole name is short enough for the server.
 const KEPT_LETTERS: usize = 128;
 
-/// The same for every drill of a collection at a destination, so that one finds what another has left.
+/// The name of the scratch collection for the `archived` collection. It is the same for every drill of that collection
+/// at a destination, so that one drill finds what another has left.
 pub(super) fn name(destination: &str, archived: &CollectionName) -> Result<CollectionName> {
     let hash = blake3::hash(format!("{archived} {destination}").as_bytes()).to_hex();
     let own = without_namespace(archived.as_str());
@@ -24,7 +25,7 @@ pub(in crate::commands) fn is_scratch(name: &CollectionName) -> bool {
     without_namespace(name.as_str()).starts_with(PREFIX)
 }
 
-/// Records that the job must delete the collection with this name.
+/// Records the obligation of the job to delete the scratch collection with this name.
 pub(super) fn claim(client: &Client, folder: &JobFolder, name: &CollectionName) -> Result<()> {
     folder.save_obligation(&Obligation::ScratchCollection {
         url: client.address().to_owned(),
@@ -44,7 +45,8 @@ pub(super) async fn remove(session: &Session, client: &Client, folder: &JobFolde
     owed.iter().rev().try_for_each(|it| folder.discharge(it))
 }
 
-/// The server also answers with an empty 200 when its handler panics, so the deletion is checked.
+/// Deletes a scratch collection if it exists, and checks that it is gone, because the server also answers with an empty
+/// 200 when its handler panics.
 pub(super) async fn delete(
     session: &Session,
     client: &Client,

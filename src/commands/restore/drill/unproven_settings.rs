@@ -1,10 +1,11 @@
-//! What a drill has changed in a definition, and therefore has not proven.
+//! Tells which settings a drill has changed in the schema, and therefore has not proven to be restorable.
 
 use crate::error::Result;
 use crate::model::Definition;
 use crate::weaviate::definition_holds;
 
-/// One sentence, if the scratch collection differs from the `archived` one. The server has `made` it from `asked`.
+/// A sentence that lists how the schema of the scratch collection differs from the `archived` one, or `None` if it does
+/// not. `asked` is the schema that the drill has sent, and `made` is what the server has created from it.
 pub(super) fn unproven(
     archived: &Definition,
     asked: &Definition,

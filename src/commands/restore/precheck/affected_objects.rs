@@ -5,7 +5,7 @@ use crate::model::Key;
 /// The maximum number of keys in a message.
 const NAMED: usize = 10;
 
-/// The number of affected objects, and the first few keys.
+/// The number of objects that have one problem, and the keys of the first few.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::commands::restore) struct Affected {
     pub count: u64,
@@ -20,7 +20,7 @@ impl Affected {
         }
     }
 
-    /// The number and the first keys, as text.
+    /// The number of affected objects and their first keys, as text for a message.
     pub fn words(&self) -> String {
         let keys: Vec<String> = self.first.iter().map(Key::to_string).collect();
         let more = if self.count > NAMED as u64 {

@@ -1,4 +1,4 @@
-//! The dimensions of the archived vectors, and the dimensions that they must have.
+//! Compares the dimensions of the archived vectors with the dimensions that they must have.
 //!
 //! A vector index accepts only vectors with the dimensions of its first one. Every tenant has its own index, so
 //! dimensions may differ between tenants. A skipped index accepts any. In a new collection, the most frequent
@@ -29,7 +29,8 @@ const AT_ONCE: usize = 8;
 const LOOK: Budget = Budget::of(50, 1 << 20);
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
-/// The dimensions that were found, with their frequency. Compact, because there may be very many tenants.
+/// How often each number of dimensions occurs in the archive, by tenant and vector. It is stored compactly, because
+/// there may be very many tenants.
 #[derive(Clone, Debug, Default)]
 pub(in crate::commands::restore) struct Lengths {
     names: Vec<String>,
@@ -50,7 +51,7 @@ impl Lengths {
         self.add_many(tenant, name, numbers, 1);
     }
 
-    /// Adds the vectors of `count` objects.
+    /// Counts `count` objects of `tenant` whose vector `name` has `numbers` dimensions.
     pub fn add_many(&mut self, tenant: &Tenant, name: &str, numbers: u32, count: u64) {
         let name = self.place_of(name);
         if !self.tenants.contains_key(tenant) {
@@ -86,7 +87,8 @@ impl Lengths {
         of_it.map(|length| length.count).sum()
     }
 
-    /// The required dimensions of the vectors whose dimensions vary. `unindexed` vectors may have any.
+    /// The dimensions that each vector must have, for only those vectors of which some objects have other dimensions.
+    /// `there` has the dimensions in the existing collection. The `unindexed` vectors may have any.
     pub fn wanted(&self, there: &Known, unindexed: &[String]) -> Known {
         let mut wanted = Known::new();
         for (tenant, lengths) in &self.tenants {
@@ -107,7 +109,8 @@ impl Lengths {
     }
 }
 
-/// The required dimensions, if some of the found ones differ.
+/// The dimensions that a vector must have: those `there` in the existing collection, or else the most frequent ones.
+/// `None` if all that were `found` have them.
 fn must_be(found: &[&Length], there: Option<usize>) -> Option<usize> {
     let most = found
         .iter()
@@ -117,7 +120,8 @@ fn must_be(found: &[&Length], there: Option<usize>) -> Option<usize> {
     found.iter().any(is_other).then_some(kept)
 }
 
-/// The objects that do not match, as text by reason, and their number. Reads the archive again.
+/// Reads the archive again to find the objects with wrong vector dimensions. Returns one line of text for each reason,
+/// and the number of those objects.
 pub(super) async fn misfits(
     archive: &Archive,
     selection: &Selection,
@@ -147,7 +151,7 @@ pub(super) async fn misfits(
     Ok((words.collect(), found.values().map(|some| some.count).sum()))
 }
 
-/// The readable part of a collection to merge into.
+/// An existing collection to merge into, with those of its tenants that can be read.
 pub(in crate::commands::restore) struct There {
     pub live: CollectionHandle,
     /// The active tenants.
@@ -194,7 +198,8 @@ impl There {
         Ok((tenant, seen.0))
     }
 
-    /// The unnamed vector and the only named vector may each be written with the name of the other.
+    /// Adds the dimensions in `found` under the second name of a collection's only vector, because the unnamed vector
+    /// and the only named vector may each be written with the name of the other.
     fn with_other_names(&self, mut found: Known) -> Result<Known> {
         let vectors = self.live.definition.vectors()?;
         let (name, other) = match vectors.named.as_slice() {

@@ -27,7 +27,7 @@ use crate::weaviate::{Client, Collection};
 use contents::{Contents, Measure, read_contents};
 use selection::selection;
 
-/// What the check needs. It changes nothing.
+/// The check of one archive and its target before a restore writes. It changes nothing.
 pub(super) struct Precheck<'a> {
     pub session: &'a Session,
     pub request: &'a RestoreOptions,
@@ -36,7 +36,7 @@ pub(super) struct Precheck<'a> {
     pub name: &'a CollectionName,
     /// The wanted definition, with the target's name.
     pub definition: &'a Definition,
-    /// What the archive contains, once it was read.
+    /// The summary of the archived objects. It is empty until the archive has been read.
     pub contents: &'a OnceCell<Contents>,
 }
 
@@ -46,9 +46,9 @@ pub(super) struct SelectedPart {
     pub selection: Selection,
     /// What is not restored, one sentence each.
     pub left_out: Vec<String>,
-    /// The number of objects.
+    /// The number of objects that are to be restored.
     pub expected: u64,
-    /// The number of these that a later object with the same id overwrites.
+    /// The number of objects that a later object with the same id overwrites.
     pub repeated: u64,
     /// With `--ids`: how many of the ids the archive has.
     pub distinct_ids: Option<u64>,
@@ -61,7 +61,7 @@ pub(super) struct SelectedPart {
 }
 
 impl Precheck<'_> {
-    /// The definition of the collection to merge into.
+    /// The schema of the existing collection to merge into, or `None` if there is no merge or no such collection.
     async fn there(&self) -> Result<Option<Definition>> {
         let there = match self.request.merge {
             true => self.client.collection(self.name).await?,

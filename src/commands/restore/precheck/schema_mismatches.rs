@@ -10,7 +10,7 @@ use crate::format::values::json::some_of;
 use crate::model::{Definition, PropertyType};
 use crate::pipe::HINT_FOR_TYPES;
 
-/// Up to this number of undeclared columns, a refusal names some objects for each.
+/// The maximum number of undeclared columns for which a refusal names some objects of each column.
 const FEW_COLUMNS: usize = 2;
 
 /// The name of a vector, as text.
@@ -57,7 +57,8 @@ pub(super) fn check_fit(
             some.words()
         ));
     }
-    // A vector that the archived definition lacks, too, is not the fault of a change. It is left out.
+    // A vector that the archived schema lacks, too, was not lost by a change of the schema. It is left out and not
+    // refused.
     let archived = Declared::of(archive.last_definition())?;
     let is_unedited = archive.trailer().is_some_and(|it| !it.is_edited());
     let is_refused = |name: &str| is_reshaped && (!is_unedited || archived.has_vector(name));
@@ -72,7 +73,7 @@ pub(super) fn check_fit(
             some.words()
         ));
     }
-    // A value that cannot get its new type costs only its own object.
+    // A value that cannot get its new type causes only its own object to be rejected.
     let is_only_types = misfits.is_empty();
     if is_only_types && contents.misfit_objects < contents.count.max(1) {
         return Ok(());
@@ -97,7 +98,8 @@ pub(super) fn check_fit(
             "add them to the collection first, \
              or declare them with --schema <FILE> and pass --force-schema",
         ),
-        // The server's auto-schema would guess their types from the first value.
+        // The properties must be declared, because the server's auto-schema would guess their types from the first
+        // value.
         (true, _) => (
             PATCH,
             "add them to the collection first, \

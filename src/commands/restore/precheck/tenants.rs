@@ -52,7 +52,8 @@ impl Precheck<'_> {
         Ok(())
     }
 
-    /// Only its objects show whether a file of another program has the tenant that is moved.
+    /// Fails if a file of another program has no object of the tenant that is to be moved. Only its objects show that,
+    /// because such a file need not list its tenants.
     pub(super) fn check_moved_tenant(&self, contents: &Contents) -> Result<()> {
         let is_empty = contents.count == 0
             && !self.archive.is_ours()
@@ -69,13 +70,14 @@ impl Precheck<'_> {
         }
     }
 
-    /// False for a file without a definition that takes the one of the collection to merge into.
+    /// True if `--schema-patch` can be used. It cannot for a file without a schema, which takes the one of the
+    /// collection to merge into.
     fn can_be_patched(&self) -> bool {
         self.request.reshape.schema.is_some()
             || self.archive.foreign().is_none_or(|it| !it.lacks_definition)
     }
 
-    /// Objects with a tenant cannot be written to a collection without tenants.
+    /// Fails if any object has a tenant, because it cannot be written to a collection without tenants.
     fn refuse_tenants(&self, contents: &Contents) -> Result<()> {
         let Some(first) = contents.tenants.keys().find(|it| **it != Tenant::NONE) else {
             return Ok(());
@@ -107,7 +109,8 @@ impl Precheck<'_> {
         Err(incompatible_error(message, hint).advising(&[AdvisedOption::SchemaPatch]))
     }
 
-    /// Objects without a valid tenant cannot be written to a collection with tenants.
+    /// Fails if there are objects and none has a valid tenant, because they cannot be written to a collection with
+    /// tenants.
     fn refuse_without_tenants(&self, contents: &Contents) -> Result<()> {
         let mut names = contents.tenants.keys().filter_map(Tenant::name);
         if contents.count == 0 || names.any(is_tenant_name) {

@@ -32,7 +32,7 @@ fn fits_one(property: &PropertyType, value: &Value) -> bool {
         DataType::Boolean => value.is_boolean(),
         DataType::Number => value.is_number(),
         DataType::Int => value.as_f64().is_some_and(|number| {
-            // The limits of int64 are spelled as f64.
+            // The limits of int64 are compared as f64, because JSON may spell them that way.
             number.fract() == 0.0 && number.abs() <= -(i64::MIN as f64)
         }),
         DataType::GeoCoordinates => {
@@ -48,7 +48,7 @@ fn fits_one(property: &PropertyType, value: &Value) -> bool {
                 value.is_null() || property.is_some_and(|property| fits(property, value))
             })
         }),
-        // A type of a newer server.
+        // A type that only a newer server knows cannot be checked.
         DataType::Other(_) => true,
     }
 }

@@ -1,4 +1,4 @@
-//! The vectors that a restore leaves to the target: it neither writes nor compares them.
+//! Finds the vectors that a restore leaves to the target: it neither writes nor compares them.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::commands::restore::precheck::contents::Contents;
 use crate::error::Result;
 use crate::model::Definition;
 
-/// `there` is always the definition of the collection to merge into.
+/// In all these methods, `there` is the schema of the existing collection to merge into.
 impl Precheck<'_> {
     /// The restored vectors for which the target has another vectorizer than the archive.
     pub fn new_models(&self, there: Option<&Definition>) -> Result<Vec<VectorModelChange>> {
@@ -32,7 +32,7 @@ impl Precheck<'_> {
         )
     }
 
-    /// The vectors that the server computes with its new model.
+    /// The names of the vectors that the server computes again with its new model; none without `--revectorize`.
     pub fn computed_again(&self, there: Option<&Definition>) -> Result<BTreeSet<String>> {
         if !self.request.revectorize {
             return Ok(BTreeSet::new());
@@ -42,7 +42,8 @@ impl Precheck<'_> {
         ))
     }
 
-    /// The vectors of existing objects that the archive may lack. Our own archives hold all that their collection had.
+    /// The names of the target's vectors that the objects of the archive may lack. An archive of elysiactl holds all
+    /// vectors that its collection had.
     pub fn optional_vectors(&self, there: Option<&Definition>) -> Result<Vec<String>> {
         match there.filter(|_| self.request.moves_vectors(self.archive)) {
             None => Ok(Vec::new()),
@@ -53,7 +54,7 @@ impl Precheck<'_> {
         }
     }
 
-    /// Those of them that it lacks, each with the number of objects without it.
+    /// The vectors of the target that some archived objects lack, each with the number of those objects.
     pub fn missing_vectors(
         &self,
         contents: &Contents,

@@ -19,11 +19,13 @@ use crate::error::Result;
 use crate::job::Member;
 use crate::journal::{JobFolder, Note};
 
-/// Objects that were updated later are not overwritten: the question has not counted them, or `--backup-to` lacks them.
+/// A note with the latest update time that `--replace` may overwrite. Objects that were updated later are kept, because
+/// the user's confirmation has not counted them, or the archive of `--backup-to` lacks them.
 pub(super) const OVERWRITE_UNTIL: Note<i64> = Note::named("last update archived");
 
-/// The file with the versions of the objects that the survey has found equal to those in this archive. A job may continue
-/// with another archive, for which they do not count. Another machine and earlier releases lack the file.
+/// The path of the file with the versions of the target's objects that were found equal to those in `archive`. The name
+/// depends on the archive, because a job may continue with another one. The file is missing on another machine and in
+/// jobs of earlier releases.
 pub(super) fn equal_path(folder: &JobFolder, member: Member, archive: &Archive) -> Result<PathBuf> {
     let seal = blake3::hash(archive.hash().as_bytes()).to_hex();
     let extension = format!("equal-{}", &seal[..16]);

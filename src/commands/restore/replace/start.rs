@@ -1,4 +1,5 @@
-//! Between the question and the job: makes the backup of `--backup-to`, and hands the survey over to the job.
+//! The steps of `--replace` between the user's confirmation and the job: makes the backup of `--backup-to`, and stores
+//! the result of the comparison in the new job.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -32,7 +33,8 @@ pub(in crate::commands::restore) struct Start<'a> {
 }
 
 impl<'a> Start<'a> {
-    /// `None` if no existing collection is replaced. `driver` runs the backup.
+    /// Makes the backup of `--backup-to` with `driver`, and identifies the collection. Returns `None` if no existing
+    /// collection is replaced.
     pub async fn prepare(
         driver: &Driver<'_>,
         server: &Server,
@@ -68,7 +70,8 @@ impl<'a> Start<'a> {
         Ok(Some(start))
     }
 
-    /// Returns the time up to which the archive has every update.
+    /// Backs up the tenants that are replaced to `destination`. Returns the time up to which that archive has every
+    /// update.
     async fn back_up(
         &self,
         driver: &Driver<'_>,
@@ -136,7 +139,7 @@ impl<'a> Start<'a> {
             files.equal.copy_to(&equal_path(folder, member, archive)?)?;
         }
 
-        // This syncs the folder, and so the name of the list.
+        // Saving the marks syncs the folder, which also makes the names of the copied lists durable.
         self.marks.save(folder)
     }
 
