@@ -5,8 +5,10 @@
 //! files, not in the journal, because a journal may lose its last commits without an error. Examples are the
 //! definition of a collection that will be deleted, and the tenants to deactivate again.
 
+mod parsed_files;
+
 use std::path::{Path, PathBuf};
-use std::sync::MutexGuard;
+use std::sync::{Arc, MutexGuard};
 
 use super::lock::Lock;
 use super::{Hooks, KeptIds, Obligation, Opened, Rejects, Rollback, State, Store, StoreKind};
@@ -17,6 +19,7 @@ use crate::journal::store::record::{FirstRelease, damaged};
 use crate::journal::store::{file_store, sled_store};
 use crate::journal::{durable, obligation, space, stamp};
 use crate::sync::Mutex;
+use parsed_files::ParsedFiles;
 
 /// The folder of a job that this process has locked. Dropping it releases the lock.
 #[derive(Debug)]
@@ -27,6 +30,7 @@ pub struct JobFolder {
     writing: Mutex<()>,
     /// Held from the reading of a declared record until its changed content is written.
     updating_records: Mutex<()>,
+    parsed: ParsedFiles,
     hooks: Hooks,
     /// True while the job is created. The names of all its files are then synced at once.
     is_hidden: bool,
@@ -48,6 +52,7 @@ impl JobFolder {
             path,
             writing: Mutex::default(),
             updating_records: Mutex::default(),
+            parsed: ParsedFiles::default(),
             hooks,
             is_hidden: false,
             _lock: lock,
@@ -142,7 +147,23 @@ impl JobFolder {
 
     /// Reads `state.json`.
     pub fn state(&self) -> Result<State> {
-        read_state(&self.path, &self.id)
+        self.shared_state().map(Arc::unwrap_or_clone)
+    }
+
+    /// Like [`JobFolder::state`], without a copy. The state grows with the collections of a job, so use this in a step
+    /// for one of them.
+    pub(crate) fn shared_state(&self) -> Result<Arc<State>> {
+        self.parsed("state.json", || read_state(&self.path, &self.id))
+    }
+
+    /// The content of the file `name` of the job, as `parse` reads it. The result is kept until the file changes.
+    /// `parse` must not call this function.
+    pub(crate) fn parsed<T: Send + Sync + 'static>(
+        &self,
+        name: &str,
+        parse: impl FnOnce() -> Result<T>,
+    ) -> Result<Arc<T>> {
+        self.parsed.get(&self.file(name), parse)
     }
 
     /// Replaces `state.json` and sets its time of writing. `commit_number` may only name a commit that has returned.
@@ -171,8 +192,10 @@ impl JobFolder {
         let mut state = self.state()?;
         change(&mut state);
         state.updated = stamp::now();
-        write(&self.file("state.json"), &state.to_json()?)?;
-        Ok(state)
+        let path = self.file("state.json");
+        let written = write(&path, &state.to_json()?);
+        self.parsed.forget(&path);
+        written.map(|()| state)
     }
 
     /// Opens `rejects.jsonl`.
@@ -199,7 +222,12 @@ impl JobFolder {
 
     /// The obligations that are not discharged yet, in the order in which they were saved.
     pub fn obligations(&self) -> Result<Vec<Obligation>> {
-        read_obligations(&self.path)
+        self.shared_obligations().map(Arc::unwrap_or_clone)
+    }
+
+    /// Like [`JobFolder::obligations`], without a copy. A job has one for each collection that it creates.
+    pub(crate) fn shared_obligations(&self) -> Result<Arc<Vec<Obligation>>> {
+        self.parsed("obligations.json", || read_obligations(&self.path))
     }
 
     /// Records an obligation. Call this before the effect that must be undone. Saving the same obligation again
@@ -217,12 +245,28 @@ impl JobFolder {
         self.change_obligations(|all| all.retain(|other| other != obligation))
     }
 
+    /// Removes the `fulfilled` obligations and records those that are `left` of them, in one step.
+    pub(crate) fn exchange_obligations(
+        &self,
+        fulfilled: &[Obligation],
+        left: Option<Obligation>,
+    ) -> Result<()> {
+        self.change_obligations(|all| {
+            all.retain(|it| !fulfilled.contains(it));
+            all.extend(left.filter(|it| !all.contains(it)));
+        })
+    }
+
     fn change_obligations(&self, change: impl FnOnce(&mut Vec<Obligation>)) -> Result<()> {
         let _writing = self.writing();
-        let mut obligations = self.obligations()?;
+        let (path, obligations) = (self.file("obligations.json"), self.shared_obligations()?);
+        // Without another owner, the list is changed in place.
+        self.parsed.forget(&path);
+        let mut obligations = Arc::unwrap_or_clone(obligations);
         change(&mut obligations);
-        let bytes = obligation::encode(&obligations)?;
-        self.write(&self.file("obligations.json"), &bytes)
+        self.write(&path, &obligation::encode(&obligations)?)?;
+        self.parsed.keep(&path, Arc::new(obligations));
+        Ok(())
     }
 
     /// Replaces a file of the request, or a list for the user. A record that the job reads again is declared as a
@@ -233,10 +277,15 @@ impl JobFolder {
     }
 
     fn write(&self, path: &Path, bytes: &[u8]) -> Result<()> {
-        if self.is_hidden {
-            return durable::write_relaxed(path, bytes);
+        let written = if self.is_hidden {
+            durable::write_relaxed(path, bytes)
+        } else {
+            durable::write(path, bytes)
+        };
+        self.parsed.forget(path);
+        if written.is_err() || self.is_hidden {
+            return written;
         }
-        durable::write(path, bytes)?;
         self.hooks.tell(|it| it.changed(&self.path))
     }
 

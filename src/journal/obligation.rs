@@ -157,7 +157,7 @@ struct Document<T> {
 pub(super) fn encode(obligations: &[Obligation]) -> Result<Vec<u8>> {
     to_json(&Document {
         version: 1,
-        obligations: obligations.to_vec(),
+        obligations: Vec::from_iter(obligations),
     })
 }
 

@@ -68,22 +68,21 @@ pub struct Renames(BTreeMap<String, String>);
 impl Renames {
     /// Creates the map from pairs of an old and a new name. Two collections cannot get the same name.
     pub fn of(pairs: impl IntoIterator<Item = (CollectionName, CollectionName)>) -> Result<Self> {
-        let mut renames = Renames::default();
+        let (mut renames, mut old_names) = (BTreeMap::new(), BTreeMap::new());
         for (old, new) in pairs {
             let (old, new) = (old.as_str().to_owned(), new.as_str().to_owned());
-            let is_taken = renames
-                .0
-                .iter()
-                .any(|(other, name)| *name == new && *other != old);
-            if is_taken {
+            let other = old_names.insert(new.clone(), old.clone());
+            if other.is_some_and(|other| other != old && renames.get(&other) == Some(&new)) {
                 return Err(Error::new(
                     Kind::Usage,
                     format!("two collections cannot both be named `{new}`"),
                 ));
             }
-            renames.0.insert(old, new);
+            renames.insert(old, new);
         }
-        Ok(renames)
+        // Each collection of a job has a copy of the map, so the names that stay are left out.
+        renames.retain(|old, new| old != new);
+        Ok(Renames(renames))
     }
 
     /// True if no name changes.

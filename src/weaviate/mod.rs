@@ -58,7 +58,7 @@ pub(crate) use index::search::{Hit, Query};
 pub(crate) use index::state::ShardIndexes;
 pub use read::page::{ReadPlan, Wanted};
 pub use read::source::CollectionSource;
-pub(crate) use read::times::SKEW;
+pub(crate) use read::times::{SKEW, WatchedTenant};
 pub(crate) use references::with_tenants;
 pub use references::{
     ReferenceSink, referring, split_references, with_name, with_names, with_properties,

@@ -316,6 +316,7 @@ impl CollectionCopy<'_> {
             to_activate: TenantsToActivate {
                 tenants: self.seen.to_activate.clone(),
                 folder: self.target.folder.clone(),
+                visitor: None,
             },
         };
         let comparison = async {

@@ -3,12 +3,16 @@
 //!
 //! The server shows this only for active tenants, so a job adds the others when it activates them. The first answer for
 //! a tenant is kept, because a job that blocks writes may train its source later. No call retries, and each may be
-//! repeated.
+//! repeated. The record is divided into parts, so that a window of tenants rewrites only a small file.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures_util::future::join_all;
 
 use crate::archive::tenants_hash;
 use crate::commands::live::handle::CollectionHandle;
+use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::error::Result;
 use crate::job::JobKind;
 use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
@@ -19,7 +23,13 @@ use crate::weaviate::{Quantizers, Role};
 /// of an encrypted backup must name no tenant.
 type TrainedByTenant = BTreeMap<String, bool>;
 
-/// The record of the tenants of one source collection in which the vector compression is trained.
+/// The start of the names of the record's files.
+const TOPIC: &str = "quantizers";
+/// The number of tenants at which a part of the record is full.
+const TENANTS_PER_PART: usize = 1_000;
+
+/// One part of the record of the tenants of a source collection in which the vector compression is trained. The first
+/// part has the name of the collection, and the others add a dot and their number.
 const TRAINED_QUANTIZERS: JobRecord<FilePerCollection, TrainedByTenant> = JobRecord {
     file: FilePerCollection::Topic("quantizers"),
     encoding: Encoding::SORTED_JSON,
@@ -50,11 +60,14 @@ pub(crate) async fn fetch_training_states(
     let mut shards = client.shard_indexes(name).await?.unwrap_or_default();
     let unloaded = shards.iter().filter(|it| !it.is_loaded());
     let unloaded = &BTreeSet::from_iter(unloaded.map(|it| quantizers.tenant_of(it))) & tenants;
-    for tenant in &unloaded {
-        match client.first_keys(name, tenant, 1).await {
-            Err(error) if error.is_unavailable() => return Err(error),
-            // An application may have deleted or deactivated the tenant.
-            _ => {}
+    for some in Vec::from_iter(&unloaded).chunks(TENANTS_PER_WINDOW) {
+        let loads = some.iter().map(|it| client.first_keys(name, it, 1));
+        for loaded in join_all(Vec::from_iter(loads)).await {
+            match loaded {
+                Err(error) if error.is_unavailable() => return Err(error),
+                // An application may have deleted or deactivated the tenant.
+                _ => {}
+            }
         }
     }
     if !unloaded.is_empty() {
@@ -76,15 +89,20 @@ pub(crate) async fn record_training_states(
     if states.is_empty() {
         return Ok(());
     }
-    let file = TRAINED_QUANTIZERS.in_folder(folder, live.name.as_str());
-    file.update(|before| {
-        let known = states
-            .iter()
-            .filter_map(|it| Some((short_hash_of_tenant_name(it.0), (*it.1)?)));
-        let mut all = TrainedByTenant::from_iter(known);
-        all.extend(before.clone().unwrap_or_default());
-        Ok(Some(all).filter(|all| before.as_ref() != Some(all)))
-    })
+    let record = TrainingRecord::read(folder, &live.name)?;
+    let new = states.iter().filter(|it| record.state_of(it.0).is_none());
+    let new = new.filter_map(|it| Some((short_hash_of_tenant_name(it.0), (*it.1)?)));
+    let mut all = TrainedByTenant::from_iter(new);
+    if all.is_empty() && !record.0.is_empty() {
+        return Ok(());
+    }
+    let part = part_name(&live.name, record.open_part());
+    TRAINED_QUANTIZERS
+        .in_folder(folder, &part)
+        .update(|before| {
+            all.extend(before.unwrap_or_default());
+            Ok(Some(all))
+        })
 }
 
 /// Records whether the vector compression is trained in tenants that the job has just activated. Does nothing unless
@@ -94,12 +112,13 @@ pub(crate) async fn record_training_of_activated_tenants(
     folder: &JobFolder,
     tenants: &[Tenant],
 ) -> Result<()> {
-    let Some(known) = read_trained_tenants_record(folder, &live.name)? else {
+    let record = TrainingRecord::read(folder, &live.name)?;
+    if record.0.is_empty() {
         return Ok(());
-    };
+    }
     // The target of a copy may have the name of its source.
-    let is_copy = folder.state()?.spec.identity.kind == JobKind::Copy;
-    let is_known = |tenant: &Tenant| known.contains_key(&short_hash_of_tenant_name(tenant));
+    let is_copy = folder.shared_state()?.spec.identity.kind == JobKind::Copy;
+    let is_known = |tenant: &Tenant| record.state_of(tenant).is_some();
     if is_copy && live.client.role() == Role::Target || tenants.iter().all(is_known) {
         return Ok(());
     }
@@ -113,23 +132,51 @@ pub(crate) fn recorded_training_states(
     name: &CollectionName,
     tenants: &[Tenant],
 ) -> Result<BTreeMap<Tenant, Option<bool>>> {
-    let known = read_trained_tenants_record(folder, name)?.unwrap_or_default();
-    let state = |tenant: &Tenant| {
-        (
-            tenant.clone(),
-            known.get(&short_hash_of_tenant_name(tenant)).copied(),
-        )
-    };
+    let record = TrainingRecord::read(folder, name)?;
+    let state = |tenant: &Tenant| (tenant.clone(), record.state_of(tenant));
     Ok(tenants.iter().map(state).collect())
 }
 
-/// Reads the job's record of the tenants in which a collection's vector compression is trained; `None` if there is no
-/// record.
-fn read_trained_tenants_record(
-    folder: &JobFolder,
-    name: &CollectionName,
-) -> Result<Option<TrainedByTenant>> {
-    TRAINED_QUANTIZERS.in_folder(folder, name.as_str()).read()
+/// The parts of a job's record of the trained tenants of one collection; none if the job keeps no such record.
+struct TrainingRecord(Vec<Arc<Option<TrainedByTenant>>>);
+
+impl TrainingRecord {
+    fn read(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
+        let mut parts = Vec::new();
+        loop {
+            let part = part_name(name, parts.len());
+            let read = || TRAINED_QUANTIZERS.in_folder(folder, &part).read();
+            let part = folder.parsed(&JobFolder::file_about(TOPIC, &part), read)?;
+            if part.is_none() {
+                return Ok(TrainingRecord(parts));
+            }
+            parts.push(part);
+        }
+    }
+
+    fn parts(&self) -> impl Iterator<Item = &TrainedByTenant> {
+        self.0.iter().filter_map(|it| Option::as_ref(it))
+    }
+
+    /// The first answer that was recorded for a tenant.
+    fn state_of(&self, tenant: &Tenant) -> Option<bool> {
+        let key = short_hash_of_tenant_name(tenant);
+        self.parts().find_map(|it| it.get(&key).copied())
+    }
+
+    /// The number of the part that takes further tenants.
+    fn open_part(&self) -> usize {
+        let full = self.parts().take_while(|it| it.len() >= TENANTS_PER_PART);
+        full.count()
+    }
+}
+
+/// What follows the topic in the name of a file of the record. No collection has a dot in its name.
+fn part_name(name: &CollectionName, number: usize) -> String {
+    match number {
+        0 => name.to_string(),
+        _ => format!("{name}.{number}"),
+    }
 }
 
 /// The short hash that stands for a tenant's name in the record of trained quantizers.

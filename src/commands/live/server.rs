@@ -63,7 +63,7 @@ retried! {
     "list aliases": aliases(name: &CollectionName) -> Vec<String>;
     "find the alias": alias_target(alias: &CollectionName) -> Option<CollectionName>;
     "check the shards": shard_states(name: &CollectionName) -> Vec<ShardState>;
-    "list shards": is_indexing(name: &CollectionName) -> bool;
+    "list shards": is_indexing(name: &CollectionName, tenants: &BTreeSet<Tenant>) -> bool;
     "ask for the state of the indexes":
         shard_indexes(name: &CollectionName) -> Option<Vec<ShardIndexes>>;
     "check the replicas": obstacle_to_proof(name: &CollectionName) -> Option<String>;
@@ -80,6 +80,7 @@ retried! {
     "switch the alias": point_alias(alias: &str, name: &CollectionName) -> ();
     "find an object": has_object(name: &CollectionName, key: &Key) -> bool;
     "list the nodes": node_addresses() -> BTreeSet<String>;
+    "list the nodes": rules_out_queues() -> bool;
     "list the nodes": uptime() -> Option<Uptime>;
     "list the nodes": is_single_node() -> bool;
     "list the nodes": is_in_read_only_mode() -> bool;

@@ -40,7 +40,6 @@ impl Target<'_> {
     }
 
     /// Makes every stage work on these tenants again. Call this before the job writes to them after its passes.
-    #[allow(dead_code)]
     pub fn forget_progress<'t>(&self, tenants: impl IntoIterator<Item = &'t Tenant>) -> Result<()> {
         StageProgress::forget_tenants(&self.folder, self.name.as_str(), tenants)
     }

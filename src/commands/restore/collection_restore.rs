@@ -12,6 +12,8 @@ use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::lookup;
+use crate::commands::live::tenants::activation::TenantsToActivate;
+use crate::commands::live::tenants::visits::WindowVisitor;
 use crate::commands::receiver::{
     ContentHasher, RestoreOrCopyWording, SinkFactory, Supplier, Target, TargetFacts, conflict_error,
 };
@@ -27,6 +29,10 @@ use crate::job;
 use crate::model::Tenant;
 use crate::sync::erased;
 use crate::weaviate::{Requirements, with_names};
+
+/// The name under which the comparison of `--verify` records its progress.
+const VERIFY_STAGE: &str = "verify";
+const NOT_COMPARED: &str = "the collection was not compared with the archive";
 
 /// One collection of a restore.
 pub(super) struct CollectionRestore<'a> {
@@ -108,7 +114,7 @@ impl CollectionRestore<'_> {
             has_repeated_ids: taken.repeated > 0,
             updated_until: OVERWRITE_UNTIL
                 .of_member(self.number)
-                .of(&target.folder.state()?)?,
+                .of(&*target.folder.shared_state()?)?,
         })
     }
 
@@ -123,7 +129,7 @@ impl CollectionRestore<'_> {
 
     /// Refuses if an existing object differs, before anything is written.
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
-        let comparison = self.compare(facts, "check conflicts");
+        let comparison = self.compare(facts, "check conflicts", None);
         let found = self.session.stop.cuts_short(comparison).await?;
         let differs = |difference: &Difference| match difference {
             Difference::Object {
@@ -170,7 +176,7 @@ impl CollectionRestore<'_> {
             Some(counts) => counts,
             None => target.record_final_counts().await?,
         });
-        counts.extend(target.count_objects_in_inactive_tenants(&inactive).await?);
+        counts.extend(target.count_inactive_tenants(&inactive).await?);
         lookup::warn_of_slow_counts(self.session, &target.client);
         let restored = archived_tenants(&self.archive, &facts.taken()?.selection)?;
         let mut uncounted = facts.uncounted(&counts)?;
@@ -187,33 +193,54 @@ impl CollectionRestore<'_> {
 
     /// True if any run of the job has asked for the comparison.
     pub fn is_to_be_verified(&self) -> Result<bool> {
-        let state = self.target.folder.state()?;
+        let state = self.target.folder.shared_state()?;
         Ok(stage::WANTED.is_in(&state) && !self.request.skip_data)
     }
 
     pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
-        let comparison = self.compare(facts, "verify");
+        let comparison = async {
+            match self.target.take_early_comparison().await? {
+                Some(early) => Ok(early),
+                None => Box::pin(self.compare(facts, VERIFY_STAGE, None)).await,
+            }
+        };
         let made = stage::make(self.session, &self.target.folder, comparison).await;
-        made.map_err(|error| error.within("the collection was not compared with the archive"))
+        made.map_err(|error| error.within(NOT_COMPARED))
+    }
+
+    /// Makes the comparison of `--verify` ahead of its stage, and hands each window of tenants to the `visitor`.
+    pub async fn compare_early(
+        &self,
+        facts: &MemberFacts,
+        visitor: WindowVisitor,
+    ) -> Result<Comparison> {
+        let comparison = self.compare(facts, VERIFY_STAGE, Some(visitor));
+        let compared = self.session.stop.cuts_short(comparison).await;
+        compared.map_err(|error| error.within(NOT_COMPARED))
     }
 
     /// Compares the target with the archive, from where an earlier attempt of the named stage has stopped.
-    async fn compare(&self, facts: &MemberFacts, stage: &str) -> Result<Comparison> {
+    async fn compare(
+        &self,
+        facts: &MemberFacts,
+        stage: &str,
+        visitor: Option<WindowVisitor>,
+    ) -> Result<Comparison> {
         let taken = facts.taken()?;
         let progress = self
             .target
             .open_progress(stage, taken.expected, taken.tenants.len());
-        let progress = progress.await?;
-        let (target, to_activate) = (
-            &self.target,
-            Some(
-                self.target
-                    .inactive_tenants_for_reader_to_activate()
-                    .await?,
-            ),
-        );
+        let mut progress = progress.await?;
+        let target = &self.target;
+        let to_activate = Some(TenantsToActivate {
+            visitor,
+            ..target.inactive_tenants_for_reader_to_activate().await?
+        });
         let mut rejected = reconcile::read_rejected(&self.target.folder, self.number)?;
-        if self.target.objects_recorded_as_missing()?.count > 0 {
+        let missing = self.target.objects_recorded_as_missing()?.count;
+        if missing > 0 {
+            // An earlier comparison has taken the objects that are now excused for differences.
+            progress = progress.based_on(&missing)?;
             self.target
                 .add_missing_object_keys_to(&mut rejected)
                 .await?;

@@ -459,9 +459,13 @@ impl Group {
                 let later = MissingProperties::between_schemas(found, &fitted.definition)?;
                 fitted.definition = later.schema_with_these_properties_added(&fitted.definition)?;
             }
+            let selection = selection::selection(request, &part.archive, &fitted.definition)?;
+            if let Some(tenants) = &selection.tenants {
+                client.focus_on_tenants(&part.name, tenants);
+            }
             all.push(ArchivePlan {
                 request: request.clone(),
-                selection: selection::selection(request, &part.archive, &fitted.definition)?,
+                selection,
                 contents: OnceCell::new(),
                 survey: None,
                 target: TargetPlan {

@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use tokio::sync::OnceCell;
 
 use crate::archive::{Selection, Training};
+use crate::commands::compare::diff::Comparison;
 use crate::commands::listing::pages::Pages;
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::identity::replicas;
+use crate::commands::live::tenants::visits::WindowVisitor;
 use crate::commands::receiver::{IndexStageJob, Supplier, TargetFacts};
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
@@ -71,6 +73,7 @@ impl CollectionRestore<'_> {
             return Ok(());
         }
         let (target, keys) = (&self.target, OnceCell::new());
+        target.inactive.expect_objects(facts.objects_by_tenant()?);
         let restored = Restored {
             member: self,
             facts,
@@ -80,10 +83,12 @@ impl CollectionRestore<'_> {
         if target.has_replicas() {
             target.guard.require_same_collection().await?;
             replicas::record_missing_replicas(self.session, &target.client, &target.folder)?;
+            let progress =
+                target.open_progress("spread", restored.accepted, facts.taken()?.tenants.len());
+            let written = restored.written_keys().await?.between(None, None);
+            // The replicas of an inactive tenant are checked when it is activated for its indexes.
             target
-                .ensure_replicas_have_all_written_objects(
-                    restored.written_keys().await?.between(None, None),
-                )
+                .check_replicas_of_written(written, progress.await?, false)
                 .await?;
         }
         let tenants = match &self.request.retry {
@@ -157,6 +162,28 @@ impl IndexStageJob for Restored<'_> {
 
     fn source_training_state(&self) -> Result<Option<Training>> {
         self.member.source_training().map(Some)
+    }
+
+    fn shares_activations(&self) -> bool {
+        true
+    }
+
+    fn compare_with_visitor(
+        &self,
+        visitor: WindowVisitor,
+    ) -> Result<Option<Running<'_, Comparison>>> {
+        let member = self.member;
+        // A merge looks for deleted tenants before it compares, and the repair of a reference activates other tenants.
+        if member.request.merge || member.has_references() || !member.is_to_be_verified()? {
+            return Ok(None);
+        }
+        // The comparison excuses the objects that are recorded as missing, so it waits until that record is renewed.
+        if self.facts.shared.verification.is_some()
+            || member.target.objects_recorded_as_missing()?.count > 0
+        {
+            return Ok(None);
+        }
+        Ok(Some(Box::pin(member.compare_early(self.facts, visitor))))
     }
 
     fn write_again_from_source<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {

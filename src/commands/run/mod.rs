@@ -329,6 +329,10 @@ fn check(request: &Request) -> Result<()> {
     Err(Error::new(Kind::Usage, message))
 }
 
+/// The most collections of a run that the header of each archive names. In a larger run it names only its own, so that
+/// the size of an archive does not grow with the run.
+const MAX_NAMES_IN_HEADER: usize = 100;
+
 async fn run_member(
     driver: &Driver<'_>,
     server: &Server,
@@ -338,9 +342,13 @@ async fn run_member(
     let work = &driver.request.work;
     match work {
         Work::Backup(all) => {
-            let group = work.members().into_iter().filter(|_| all.len() > 1);
+            let group = match all.len() {
+                1 => Vec::new(),
+                2..=MAX_NAMES_IN_HEADER => work.members().into_iter().cloned().collect(),
+                _ => vec![all[number].collection.clone()],
+            };
             let options = BackupOptions {
-                group: group.cloned().collect(),
+                group,
                 ..all[number].clone()
             };
             let is_whole_request = driver.is_resumed_by_id && driver.run.is_none()

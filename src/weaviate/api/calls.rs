@@ -313,21 +313,13 @@ impl Client {
         Ok(shards)
     }
 
-    /// The tenants of a collection, sorted by name.
-    pub async fn tenants(&self, name: &CollectionName) -> Result<Vec<TenantState>> {
-        self.shared.abandoned.wait().await;
-        let reply = self.get(&format!("schema/{name}/tenants")).await?;
-        let mut tenants: Vec<TenantState> = self.parse("list tenants", &reply)?;
-        tenants.sort_by(|one, two| one.name.cmp(&two.name));
-        Ok(tenants)
-    }
-
     /// Creates tenants; existing ones are not changed.
     pub async fn create_tenants(
         &self,
         name: &CollectionName,
         tenants: &[TenantState],
     ) -> Result<()> {
+        (self.tenant_lists).widen_focus(name, tenants.iter().map(|it| &it.name));
         let reply = self
             .post(&format!("schema/{name}/tenants"), &json!(tenants))
             .await?;
@@ -340,6 +332,7 @@ impl Client {
             self.shared.abandoned.keep();
         }
         self.shared.abandoned.wait().await;
+        (self.tenant_lists).widen_focus(name, tenants.iter().map(|it| &it.name));
         for some in tenants.chunks(100) {
             let body = Bytes::from(json!(some).to_string());
             let reply = self

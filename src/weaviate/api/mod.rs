@@ -14,5 +14,6 @@ pub(super) mod restrictions;
 pub(super) mod schema;
 mod settings;
 pub(super) mod shards;
+pub(super) mod tenant_lists;
 pub(super) mod tenant_states;
 pub(super) mod tenants;

@@ -3,7 +3,7 @@
 //! A read-only shard refuses every write and deletion, and answers reads as before. The server sets a shard ready whenever
 //! it loads it: after a restart, and when a tenant is activated (1.40).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -11,12 +11,13 @@ use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use reqwest::Method;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::count::some_of;
 use crate::error::{Error, Remedy, Result};
-use crate::model::CollectionName;
+use crate::model::{CollectionName, Tenant};
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
+use crate::weaviate::api::tenants::for_each_tenant;
 use crate::weaviate::capabilities::Capability;
 use crate::weaviate::checks::mode::{END_THE_MODE, READ_ONLY_MODES};
 use crate::weaviate::http::client::Client;
@@ -152,13 +153,39 @@ impl Client {
         Ok(is_told.then(|| all.into_iter().map(|it| (it.class, it.name)).collect()))
     }
 
-    /// True while a replica has vectors that are not in its index yet.
-    pub(crate) async fn is_indexing(&self, name: &CollectionName) -> Result<bool> {
-        let listed = self.listed_shards(name).await?;
+    /// True while a replica has vectors that are not in its index yet. In a collection with many tenants, only the
+    /// shards of these active `tenants` are asked for.
+    pub(crate) async fn is_indexing(
+        &self,
+        name: &CollectionName,
+        tenants: &BTreeSet<Tenant>,
+    ) -> Result<bool> {
+        let listed = if self.is_cheaper_one_by_one(name, tenants.len()) {
+            let path = |tenant: &Tenant| format!("schema/{name}/shards?tenant={tenant}");
+            let lists = for_each_tenant(tenants.iter().map(|it| self.list_shards(path(it)))).await;
+            let lists: Vec<Vec<Listed>> = lists.into_iter().collect::<Result<_>>()?;
+            lists.into_iter().flatten().collect()
+        } else {
+            self.listed_shards(name).await?
+        };
         Ok(listed.iter().any(|shard| {
             let nodes = shard.per_node_status.iter().flat_map(BTreeMap::values);
             nodes.chain(&shard.status).any(|status| status == INDEXING)
         }))
+    }
+
+    /// True if every node says that it indexes each batch at once, so that no shard has an indexing queue.
+    pub(crate) async fn rules_out_queues(&self) -> Result<bool> {
+        let reply = match self.get("nodes").await {
+            Ok(reply) if reply.status.is_success() => reply,
+            Err(error) if error.is_transient() => return Err(error),
+            _ => return Ok(false),
+        };
+        let reply: Value = self.parse("list nodes", &reply)?;
+        // This is the queue of the workers that index at once.
+        let indexes_at_once = |node: &Value| node["batchStats"]["queueLength"].is_number();
+        let nodes = reply["nodes"].as_array().filter(|all| !all.is_empty());
+        Ok(nodes.is_some_and(|all| all.iter().all(indexes_at_once)))
     }
 
     /// A node asks the others for the shard of each inactive tenant, and gives up after 7 seconds for each of them (1.40).

@@ -1,8 +1,10 @@
 //! The states of selected tenants in a collection with many.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::{self, Buffered, Collect, Iter};
 use reqwest::{Method, StatusCode};
 use serde_json::json;
 
@@ -15,9 +17,25 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::reply::Reply;
 
+/// The number of requests in flight when each of several tenants needs its own.
+pub(in crate::weaviate) const TENANTS_AT_ONCE: usize = 16;
+
+/// Runs requests that are each about one tenant, several at a time, and returns their outcomes in the same order. Every
+/// request runs to its end, because one that is abandoned may activate its tenant later.
+pub(in crate::weaviate) fn for_each_tenant<F: Future>(
+    requests: impl IntoIterator<Item = F>,
+) -> TenantRequests<F> {
+    let requests = stream::iter(Vec::from_iter(requests));
+    requests.buffered(TENANTS_AT_ONCE).collect()
+}
+
+/// The future of [`for_each_tenant`].
+type TenantRequests<F> = Collect<Buffered<Iter<std::vec::IntoIter<F>>>, Vec<<F as Future>::Output>>;
+
 impl Client {
     /// Deletes tenants with their objects. Unknown ones are ignored.
     pub async fn delete_tenants(&self, name: &CollectionName, tenants: &[String]) -> Result<()> {
+        self.tenant_lists.widen_focus(name, tenants.iter());
         let body = Bytes::from(json!(tenants).to_string());
         let path = format!("schema/{name}/tenants");
         let reply = self.send(Method::DELETE, &path, Some(body), Patience::Write);
@@ -58,27 +76,33 @@ impl Client {
             return Ok(BTreeMap::new());
         };
         let states = told::read(&reply)?.into_iter();
+        let tenants = BTreeSet::from_iter(tenants);
         let asked_for = states.filter(|state| tenants.contains(&state.name));
         Ok(asked_for.map(|state| (state.name.clone(), state)).collect())
     }
 
-    /// Requests each tenant separately. If the server does not support that (up to 1.27), lists all tenants.
+    /// Requests each tenant separately, several at a time. If the server does not support that (up to 1.27), lists all
+    /// tenants.
     pub(crate) async fn asked_states(
         &self,
         name: &CollectionName,
         tenants: &[&String],
     ) -> Result<Vec<TenantState>> {
         let mut states = Vec::new();
-        for tenant in tenants {
-            let reply = self.get(&format!("schema/{name}/tenants/{tenant}")).await?;
-            match reply.status {
-                _ if is_unsupported(&reply) => {
-                    let mut all = self.tenants(name).await?;
-                    all.retain(|state| tenants.contains(&&state.name));
-                    return Ok(all);
+        for some in tenants.chunks(4 * TENANTS_AT_ONCE) {
+            let paths = Vec::from_iter(some.iter().map(|it| format!("schema/{name}/tenants/{it}")));
+            for reply in for_each_tenant(paths.iter().map(|path| self.get(path))).await {
+                let reply = reply?;
+                match reply.status {
+                    _ if is_unsupported(&reply) => {
+                        let mut all = self.list_all_tenants(name).await?;
+                        let tenants = BTreeSet::from_iter(tenants.iter().copied());
+                        all.retain(|state| tenants.contains(&state.name));
+                        return Ok(all);
+                    }
+                    StatusCode::NOT_FOUND => {}
+                    _ => states.push(self.parse("show a tenant", &reply)?),
                 }
-                StatusCode::NOT_FOUND => {}
-                _ => states.push(self.parse("show a tenant", &reply)?),
             }
         }
         Ok(states)

@@ -17,6 +17,7 @@ use reqwest::{Method, StatusCode, header};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::retry::Policy;
 use crate::sync::{Mutex, erased};
+use crate::weaviate::api::tenant_lists::TenantLists;
 use crate::weaviate::capabilities::Release;
 use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
 use crate::weaviate::http::connection::{Connection, Patience, Transport};
@@ -95,6 +96,7 @@ pub struct Client {
     pub(in crate::weaviate) missing: MissingReplicas,
     /// True once the server has kept a list of shards waiting for inactive tenants.
     pub(in crate::weaviate) lists_shards_late: AtomicBool,
+    pub(in crate::weaviate) tenant_lists: Arc<TenantLists>,
     pub(in crate::weaviate) loading: Loading,
     replicas: Replicas,
     /// A client for the address of each node, if they were given.
@@ -173,6 +175,7 @@ impl Client {
             count_methods: CountMethods::default(),
             missing: MissingReplicas::default(),
             lists_shards_late: AtomicBool::new(false),
+            tenant_lists: Arc::default(),
             loading: Loading::default(),
             replicas: Replicas::default(),
             nodes: Vec::new(),
@@ -247,7 +250,7 @@ impl Client {
     }
 
     /// A new client for the same server that may continue while replicas are missing. It shares what this one knows
-    /// about replicated collections.
+    /// about replicated collections and about the lists of tenants.
     pub(crate) fn allowing_degraded(&self) -> Result<Self> {
         let connection = Connection {
             allow_degraded: true,
@@ -255,6 +258,7 @@ impl Client {
         };
         Ok(Client {
             replicated: self.replicated.clone(),
+            tenant_lists: self.tenant_lists.clone(),
             gate: self.gate.clone(),
             policy: self.policy.clone(),
             shared: self.shared.clone(),

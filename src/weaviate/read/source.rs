@@ -5,11 +5,12 @@
 
 mod by_ids;
 mod ranges;
+mod small_tenants;
 mod split_point;
 mod unreadable;
 
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, MutexGuard};
 
@@ -19,9 +20,11 @@ use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Convert, Page, Selection, Source, StrayStamps, TenantMove};
 use crate::sync::{Mutex, erased};
 use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::api::tenants::for_each_tenant;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan, Wanted};
 use crate::weaviate::read::read_ahead::ReadAhead;
+use small_tenants::EarlyReplies;
 
 /// The objects of one collection.
 pub struct CollectionSource {
@@ -176,15 +179,27 @@ impl CollectionSource {
         is_cheap.then_some(fitting.clamp(LEAST, MAX_KEYS) as u32)
     }
 
+    /// The number of objects that a tenant had a moment ago. `recent` has counts that are newer than those of the
+    /// source.
+    fn count_of(&self, tenant: &Tenant, recent: &BTreeMap<Tenant, u64>) -> Option<u64> {
+        recent.get(tenant).or(self.counted.get(tenant)).copied()
+    }
+
     /// True if a page from the start of a tenant proves its end: it is short and has the counted number of objects.
-    fn is_whole(&self, tenant: &Tenant, asked: u32, given: usize) -> bool {
+    fn is_whole(
+        &self,
+        tenant: &Tenant,
+        asked: u32,
+        given: usize,
+        recent: &BTreeMap<Tenant, u64>,
+    ) -> bool {
         let asked = asked.min(self.cap.load(Ordering::Relaxed));
         // Only the ids of all replicas show what lies beyond the page, unless the count is that of their majority.
         let client = &self.client;
         let is_credible = client.checked(&self.name).is_none_or(|collection| {
             client.counts_majority() && !client.lists_each_node() && !collection.is_blocked()
         });
-        is_credible && given < asked as usize && self.counted.get(tenant) == Some(&(given as u64))
+        is_credible && given < asked as usize && self.count_of(tenant, recent) == Some(given as u64)
     }
 
     async fn list(
@@ -286,18 +301,22 @@ impl CollectionSource {
         if client.checked(name).is_none() || client.lists_each_node() {
             return Ok(());
         }
-        for tenant in &self.tenants {
-            let Some(listed) = self.count_by_listing(tenant).await? else {
-                // The read itself finds the object that is the cause.
-                return Ok(());
-            };
-            let count = client.count(name, tenant).await?;
-            if count != listed {
-                return Err(Error::transient(format!(
-                    "a replica of `{name}` is stale: it lists {listed} of {count} objects in tenant `{tenant}`"
-                ))
-                .with_hint("pass the address of each node with --node-url"));
-            }
+        let checks = self.tenants.iter().map(|it| self.check_replica_of(it));
+        for_each_tenant(checks).await.into_iter().collect()
+    }
+
+    async fn check_replica_of(&self, tenant: &Tenant) -> Result<()> {
+        let name = &self.name;
+        let Some(listed) = self.count_by_listing(tenant).await? else {
+            // The read itself finds the object that is the cause.
+            return Ok(());
+        };
+        let count = self.client.count(name, tenant).await?;
+        if count != listed {
+            return Err(Error::transient(format!(
+                "a replica of `{name}` is stale: it lists {listed} of {count} objects in tenant `{tenant}`"
+            ))
+            .with_hint("pass the address of each node with --node-url"));
         }
         Ok(())
     }
@@ -328,19 +347,46 @@ impl CollectionSource {
 
     /// The tenants in a range, starting with the one to continue. A tenant that was read up to the largest possible
     /// id is skipped, and need not be active any more.
-    fn tenants_from<'a>(
-        &'a self,
-        from: Option<&'a Key>,
-        until: Option<&'a Key>,
-    ) -> impl Iterator<Item = &'a Tenant> {
-        self.tenants
-            .iter()
-            .skip_while(move |tenant| {
-                from.is_some_and(|from| {
-                    **tenant < from.tenant || **tenant == from.tenant && from.id == ObjectId::MAX
-                })
+    fn tenants_from(&self, from: Option<&Key>, until: Option<&Key>) -> &[Tenant] {
+        let is_read = |tenant: &Tenant| {
+            from.is_some_and(|from| {
+                *tenant < from.tenant || *tenant == from.tenant && from.id == ObjectId::MAX
             })
-            .take_while(move |tenant| until.is_none_or(|until| **tenant <= until.tenant))
+        };
+        let rest = &self.tenants[self.tenants.partition_point(is_read)..];
+        &rest[..rest.partition_point(|it| until.is_none_or(|until| *it <= until.tenant))]
+    }
+
+    /// Like [`Source::fetch`], with the `counts` of tenants that were just activated. If there are any, the small
+    /// tenants of the page are read at the same time.
+    pub(crate) async fn fetch_counted(
+        &self,
+        lane: &Lane,
+        cursor: &Cursor,
+        budget: Budget,
+        counts: &BTreeMap<Tenant, u64>,
+    ) -> Result<Page> {
+        let (from, until) = range(lane, cursor)?;
+        if let Some(ids) = self.few_ids() {
+            return self.page_of_ids(ids, (from, until), budget).await;
+        }
+        let mut read_ahead = self.read_aheads().remove(&lane.id).unwrap_or_default();
+        let objects = budget.objects.max(1);
+        let budget = Budget { objects, ..budget };
+        let page = self
+            .page_after(from, until, budget, &mut read_ahead, counts)
+            .await;
+        if let Ok(page) = &page {
+            if let (Some(_), Some(key)) = (self.later_plan, page.keys.last()) {
+                self.client
+                    .retry_grpc(&self.name, &key.tenant, page.bytes)
+                    .await;
+            }
+            self.count_listed(page)?;
+            read_ahead.saw(page);
+        }
+        self.read_aheads().insert(lane.id, read_ahead);
+        Ok(self.shown(self.selection.of(page?)?))
     }
 
     async fn page_after(
@@ -349,12 +395,14 @@ impl CollectionSource {
         until: Option<&Key>,
         budget: Budget,
         read_ahead: &mut ReadAhead,
+        counts: &BTreeMap<Tenant, u64>,
     ) -> Result<Page> {
         let mut pages = Vec::new();
         let mut position = from.cloned();
         let (mut objects, mut bytes) = (0, 0);
-        let mut tenants = self.tenants_from(from, until).peekable();
-        while let Some(tenant) = tenants.next() {
+        let tenants = self.tenants_from(from, until);
+        let mut early = EarlyReplies::default();
+        for (at, tenant) in tenants.iter().enumerate() {
             loop {
                 let after = position
                     .as_ref()
@@ -363,14 +411,25 @@ impl CollectionSource {
                 let end = until
                     .filter(|until| until.tenant == *tenant)
                     .map(|until| until.id);
-                let limit = read_ahead.limit(tenant, after, end, budget.objects - objects);
-                if budget.prefetch_next {
-                    read_ahead
-                        .allow_next(end, budget.objects.min(self.cap.load(Ordering::Relaxed)));
+                let room = budget.objects.saturating_sub(objects).max(1);
+                if !counts.is_empty() && early.is_empty() && after.is_none() {
+                    let small = self.read_small_tenants(&tenants[at..], counts, until, room);
+                    early = erased(small).await;
                 }
-                let listed = self
-                    .list_in_turn(tenant, after, limit, Purpose::Page(&mut *read_ahead))
-                    .await;
+                let (limit, listed) = if let Some(reply) = early.take(tenant, after) {
+                    (reply.limit, reply.page)
+                } else {
+                    let limit = read_ahead.limit(tenant, after, end, room);
+                    if budget.prefetch_next {
+                        let most = budget.objects.min(self.cap.load(Ordering::Relaxed));
+                        read_ahead.allow_next(end, most);
+                    }
+                    let purpose = Purpose::Page(&mut *read_ahead);
+                    (
+                        limit,
+                        self.list_in_turn(tenant, after, limit, purpose).await,
+                    )
+                };
                 let mut page = match listed {
                     Ok(page) => page,
                     // Keep what was read. If the error is permanent, the next page reports it.
@@ -385,7 +444,7 @@ impl CollectionSource {
                     .keys()
                     .take_while(|key| until.is_none_or(|until| *key <= until))
                     .count();
-                let is_whole = after.is_none() && self.is_whole(tenant, limit, read);
+                let is_whole = after.is_none() && self.is_whole(tenant, limit, read, counts);
                 let last = page.last_given().cloned();
                 let is_beyond = last
                     .as_ref()
@@ -416,7 +475,8 @@ impl CollectionSource {
                 }
             }
             let is_full = objects >= budget.objects || bytes >= budget.bytes;
-            if is_full && tenants.peek().is_some() {
+            // Replies that have arrived are kept, although their objects may be larger than expected.
+            if is_full && early.is_empty() && at + 1 < tenants.len() {
                 return Ok(collect(pages, position, bytes, false));
             }
         }
@@ -502,25 +562,8 @@ impl Source for CollectionSource {
     }
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
-        let (from, until) = range(lane, cursor)?;
-        if let Some(ids) = self.few_ids() {
-            return self.page_of_ids(ids, (from, until), budget).await;
-        }
-        let mut read_ahead = self.read_aheads().remove(&lane.id).unwrap_or_default();
-        let objects = budget.objects.max(1);
-        let budget = Budget { objects, ..budget };
-        let page = self.page_after(from, until, budget, &mut read_ahead).await;
-        if let Ok(page) = &page {
-            if let (Some(_), Some(key)) = (self.later_plan, page.keys.last()) {
-                self.client
-                    .retry_grpc(&self.name, &key.tenant, page.bytes)
-                    .await;
-            }
-            self.count_listed(page)?;
-            read_ahead.saw(page);
-        }
-        self.read_aheads().insert(lane.id, read_ahead);
-        Ok(self.shown(self.selection.of(page?)?))
+        self.fetch_counted(lane, cursor, budget, &BTreeMap::new())
+            .await
     }
 
     async fn again(&self, _: &Lane, _: &Intent, keys: &[Key]) -> Result<Page> {

@@ -1,5 +1,6 @@
 //! Finds out whether a tenant was written to, by the update times of its objects. A deletion leaves no time.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
@@ -7,30 +8,91 @@ use jiff::Timestamp;
 use crate::error::{Reaction, Result};
 use crate::model::{CollectionName, Key, Tenant};
 use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::api::tenants::{TENANTS_AT_ONCE, for_each_tenant};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::search_page::Parts;
 
 /// The server loads the whole objects of a page, and their size is not known here.
 const PAGE: u32 = 960;
+/// The size of all pages that are requested at the same time, as far as the size of the objects is known.
+const PAGES_BYTES: usize = 16 << 20;
 
 /// The clocks of the nodes of one server may differ by this, in milliseconds.
 pub(crate) const SKEW: i64 = 60_000;
 
-/// Gets sorted keys with their update times, and moves back those times that the caller's own writes explain.
-type Excuse<'a> = dyn Fn(&[Key], &mut [i64]) -> Result<()> + Sync + 'a;
+/// Gets sorted keys with their update times, and moves back those times that the caller's own writes explain. The last
+/// argument is the time after which writes count.
+type Excuse<'a> = dyn Fn(&[Key], &mut [i64], i64) -> Result<()> + Sync + 'a;
+
+/// An active tenant that may have been written to.
+pub(crate) struct WatchedTenant {
+    pub tenant: Tenant,
+    /// The time of our own clock after which writes count, in Unix milliseconds.
+    pub since: i64,
+    /// The number of its objects at some moment. A short page with that many objects needs no further request.
+    pub count: Option<u64>,
+}
+
+/// The milliseconds by which the server's clock may be ahead of ours, according to one reply; `None` if the server does
+/// not tell its time.
+struct ClockOffset(Option<Range<i64>>);
+
+impl ClockOffset {
+    /// Whether a time of the server's clock is later than one of ours; `None` if the two are too close to tell.
+    fn is_later(&self, theirs: i64, ours: i64) -> Option<bool> {
+        let distance = theirs.saturating_sub(ours);
+        let Some(ahead) = &self.0 else {
+            return Some(distance > 0);
+        };
+        // Clocks that may agree usually do.
+        let is_clear = !ahead.contains(&distance) || ahead.contains(&0) && distance <= 0;
+        is_clear.then_some(distance >= ahead.end)
+    }
+}
 
 impl Client {
-    /// True if an object of an active tenant was stored after this time of our own clock, in Unix milliseconds.
-    pub(crate) async fn is_written_since(
+    /// For each of these tenants, whether one of its objects was stored after its time. The tenants are listed at the
+    /// same time, and the server's clock is read once for all that have only older objects.
+    pub(crate) async fn are_written_since(
         &self,
         name: &CollectionName,
-        tenant: &Tenant,
-        since: i64,
+        tenants: &[WatchedTenant],
+        excuse: &Excuse<'_>,
+    ) -> Vec<Result<bool>> {
+        if tenants.is_empty() {
+            return Vec::new();
+        }
+        let bytes = PAGES_BYTES / tenants.len().min(TENANTS_AT_ONCE);
+        let limit = (bytes / self.usual_object().max(1)).clamp(1, PAGE as usize) as u32;
+        let listings =
+            (tenants.iter()).map(|it| self.newest_update(name, it, i64::MAX, limit, excuse));
+        let (offset, newest) = tokio::join!(self.clock_offset(), for_each_tenant(listings));
+        let offset = offset.ok();
+        let checks = tenants.iter().zip(newest).map(|(watched, newest)| {
+            let is_old = |time: i64| {
+                let is_later = offset
+                    .as_ref()
+                    .and_then(|it| it.is_later(time, watched.since));
+                is_later == Some(false)
+            };
+            let suspect = newest.map(|newest| newest.filter(|time| !is_old(*time)));
+            self.confirm_write(name, watched, suspect, limit, excuse)
+        });
+        for_each_tenant(checks).await
+    }
+
+    /// True if the update time `suspect`, or an earlier one in the same tenant, shows a write since the tenant's time.
+    async fn confirm_write(
+        &self,
+        name: &CollectionName,
+        watched: &WatchedTenant,
+        mut suspect: Result<Option<i64>>,
+        limit: u32,
         excuse: &Excuse<'_>,
     ) -> Result<bool> {
-        let mut until = i64::MAX;
+        let since = watched.since;
         loop {
-            let Some(newest) = self.newest_update(name, tenant, until, excuse).await? else {
+            let Some(newest) = suspect? else {
                 return Ok(false);
             };
             if !self.is_later(newest, since).await? {
@@ -38,7 +100,11 @@ impl Client {
             }
             // A time that no node has reached yet was left by a wrong clock. It would count as a new write every night.
             match self.server_time().await?.map(|it| it + 1_000 + SKEW) {
-                Some(latest) if newest > latest => until = latest,
+                Some(latest) if newest > latest => {
+                    suspect = self
+                        .newest_update(name, watched, latest, limit, excuse)
+                        .await;
+                }
                 _ => return Ok(true),
             }
         }
@@ -66,19 +132,19 @@ impl Client {
         }
     }
 
-    /// The last update time that is not after `until`.
+    /// The last update time that is not after `until`. The tenant is listed in pages of `limit` objects.
     async fn newest_update(
         &self,
         collection: &CollectionName,
-        tenant: &Tenant,
+        watched: &WatchedTenant,
         until: i64,
+        limit: u32,
         excuse: &Excuse<'_>,
     ) -> Result<Option<i64>> {
-        let fitting = (16 << 20) / self.usual_object().max(1);
-        let (mut newest, limit) = (None, fitting.clamp(1, PAGE as usize) as u32);
+        let mut newest = None;
         let mut request = PageRequest {
             collection,
-            tenant,
+            tenant: &watched.tenant,
             after: None,
             limit,
         };
@@ -98,9 +164,13 @@ impl Client {
                     request.limit /= 2
                 }
                 Ok((keys, mut times)) if keys.last().map(|it| it.id) > request.after => {
-                    excuse(&keys, &mut times)?;
-                    request.after = keys.last().map(|it| it.id);
+                    excuse(&keys, &mut times, watched.since)?;
                     newest = newest.max(times.into_iter().filter(|it| *it <= until).max());
+                    let is_short = request.after.is_none() && keys.len() < request.limit as usize;
+                    if is_short && watched.count == Some(keys.len() as u64) {
+                        return Ok(newest);
+                    }
+                    request.after = keys.last().map(|it| it.id);
                 }
                 end => return end.map(|_| newest),
             }
@@ -110,21 +180,25 @@ impl Client {
     /// True if a time of the server's clock is later than one of ours. The server tells its time in whole
     /// seconds, so a close case waits for its next second.
     async fn is_later(&self, theirs: i64, ours: i64) -> Result<bool> {
-        let (began, distance) = (Instant::now(), theirs.saturating_sub(ours));
+        let began = Instant::now();
         let mut may_agree = true;
         while began.elapsed() < Duration::from_millis(1_100) {
-            let asked = Timestamp::now().as_millisecond();
-            let Some(second) = self.server_time().await? else {
-                return Ok(distance > 0);
-            };
-            let ahead = second - Timestamp::now().as_millisecond()..second + 1_000 - asked;
-            // Clocks that may agree usually do.
-            if !ahead.contains(&distance) || ahead.contains(&0) && distance <= 0 {
-                return Ok(distance >= ahead.end);
+            let offset = self.clock_offset().await?;
+            if let Some(is_later) = offset.is_later(theirs, ours) {
+                return Ok(is_later);
             }
-            may_agree &= ahead.contains(&0);
+            may_agree &= offset.0.is_some_and(|ahead| ahead.contains(&0));
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         Ok(may_agree)
+    }
+
+    async fn clock_offset(&self) -> Result<ClockOffset> {
+        let asked = Timestamp::now().as_millisecond();
+        let second = self.server_time().await?;
+        let answered = Timestamp::now().as_millisecond();
+        Ok(ClockOffset(
+            second.map(|it| it - answered..it + 1_000 - asked),
+        ))
     }
 }

@@ -2,6 +2,7 @@
 
 mod findings;
 mod position;
+mod queues;
 mod training;
 
 use elysiactl::sandbox::{Settings, sample_definition};

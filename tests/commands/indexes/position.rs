@@ -1,5 +1,6 @@
 //! The check of the indexes continues where a killed run has left it, and shows how far it is.
 
+use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use elysiactl::commands;
@@ -14,6 +15,15 @@ use super::{back_up, world_with};
 const SEARCH: (&str, &str) = ("POST", "/v1/graphql");
 /// Two steps of the check.
 const OBJECTS: usize = 4_100;
+
+fn has_recorded_search(job: &Path) -> bool {
+    let files = std::fs::read_dir(job.join("facts"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let mut texts = files.filter_map(|it| std::fs::read_to_string(it.path()).ok());
+    texts.any(|it| it.contains(r#""finished":[]"#))
+}
 
 /// Kills the command at its first search after it has saved a position. Then the object at this place in the order of ids
 /// vanishes from the index, as only a crash of the server could make it.
@@ -35,7 +45,7 @@ fn killed_in_the_check(is_copy: bool, hole: usize) -> (World, String) {
         world.at_request(number, SEARCH, move || {
             let mut jobs = std::fs::read_dir(jobs).into_iter().flatten().flatten();
             let pid: &Mutex<Option<Pid>> = victim.wait();
-            if jobs.any(|job| job.path().join("searched-Copy").exists())
+            if jobs.any(|job| has_recorded_search(&job.path()))
                 && let Some(pid) = pid.lock().unwrap().take()
             {
                 kill_process(pid, Signal::KILL).unwrap();

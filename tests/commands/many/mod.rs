@@ -1,7 +1,8 @@
-//! What a night costs with many collections, and after many nights.
+//! What a night costs with many collections or tenants, and after many nights.
 
 mod old_jobs;
 mod requests;
+mod tenants;
 
 use elysiactl::sandbox::Settings;
 use support::program::World;

@@ -179,16 +179,15 @@ fn a_time_in_the_future_keeps_no_tenant_active_and_hides_no_write() {
 #[test]
 fn an_insertion_behind_the_last_listing_keeps_a_tenant_active() {
     let world = world_with(&["e"], false);
-    at(
-        &world,
-        2,
-        ("GET", "/v1/objects?class=Article&limit=960&"),
-        |store| {
+    let store = world.store().clone();
+    world.sandbox.on_request(move |request| {
+        let is_listing = request.matches("GET", "/v1/objects?class=Article&limit=960&");
+        if is_listing && request.status.is_some() {
             let old = store.dump(NAME).pop().unwrap();
             let object = (*store.object(NAME, "e", old.id).unwrap()).clone();
             store.put(NAME, "e", uuid::Uuid::from_u128(1), Some(object));
-        },
-    );
+        }
+    });
     world
         .run(&NIGHT.replace("--verify --keep-last 1", ""))
         .with(0);

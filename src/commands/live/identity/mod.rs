@@ -51,6 +51,9 @@ pub(crate) use witness::{
 pub(crate) use witness_renewal::WitnessRenewalRule;
 pub(crate) use writers::{unfinished_jobs_writing_to_collection, warn_of_unfinished_writers};
 
+/// The number of tenants with witnesses whose states are requested together over REST.
+const TENANTS_ASKED_TOGETHER: usize = 16;
+
 /// The answer to the question whether the collection on the server is still the one that a job has worked on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum IsSameCollection {
@@ -219,7 +222,7 @@ async fn has_schema_and_tenants_of_last_deletion(
         return Ok(false);
     }
     let tenants = match found.has_tenants()? {
-        true => client.tenants(name).await?,
+        true => client.list_all_tenants(name).await?,
         false => Vec::new(),
     };
     let names: Vec<String> = tenants.into_iter().map(|tenant| tenant.name).collect();
@@ -245,11 +248,15 @@ async fn identify_by_witnesses(
     } else {
         vec![String::new()]
     };
-    // Over REST the state of each tenant takes a request, so the tenants are checked one by one until a witness
-    // matches.
-    let at_once = if client.has_grpc() { usize::MAX } else { 1 };
+    // Over REST the state of each tenant takes a request, and the first witness usually matches. So the other tenants
+    // are asked for only after it, in groups.
+    let at_first = if client.has_grpc() { tenants.len() } else { 1 };
+    let (first, others) = tenants.split_at(at_first.min(tenants.len()));
     let mut asked = 0;
-    for some in tenants.chunks(at_once) {
+    for some in [first]
+        .into_iter()
+        .chain(others.chunks(TENANTS_ASKED_TOGETHER))
+    {
         let mut active = some.to_vec();
         if has_tenants {
             active = tenants_with_status(client, name, some, TenantStatus::Hot).await?;

@@ -14,8 +14,9 @@ use crate::commands::live::indexes::{
 };
 use crate::error::{Reaction, Result};
 use crate::job::Bounds;
-use crate::model::{Key, ObjectId};
+use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Page, Suspicion};
+use crate::sync::erased;
 use crate::weaviate::{Client, CollectionSource, Embedding, Index, Points, VectorIndex};
 
 /// The size of a page when the index check reads a range of objects with their vectors.
@@ -41,6 +42,24 @@ fn split_keys_into_pages_per_tenant(keys: &[Key]) -> Vec<&[Key]> {
     tenants
         .flat_map(|of_tenant| of_tenant.chunks(IDS_PER_SEARCH))
         .collect()
+}
+
+/// Groups consecutive pages that together fit into one search, and so are checked at the same time. The pages of a group
+/// belong to different tenants.
+fn group_small_pages<'k>(pages: Vec<&'k [Key]>) -> Vec<Vec<&'k [Key]>> {
+    let mut groups: Vec<Vec<&[Key]>> = Vec::new();
+    let mut keys = 0;
+    for page in pages {
+        keys += page.len();
+        match groups.last_mut() {
+            Some(group) if keys <= IDS_PER_SEARCH => group.push(page),
+            _ => {
+                groups.push(vec![page]);
+                keys = page.len();
+            }
+        }
+    }
+    groups
 }
 
 /// The objects that have a finite vector or coordinates for this index, each with that value. Only such objects can be
@@ -84,49 +103,62 @@ impl IndexCheck<'_> {
         found: &mut Findings,
     ) -> Result<()> {
         self.wait_for_indexes_to_settle().await?;
-        let expires = self.live.definition.has_ttl()?;
-        for page in split_keys_into_pages_per_tenant(keys) {
-            let mut stored =
-                self.new_stored_object_reader(self.keys_not_confirmed_by_page_search(page).await?);
-            let before = found.misses.len();
-            while let Some(objects) = stored.next().await? {
-                let mut misses = BTreeSet::new();
-                for node in self.live.client.searchers(&self.live.name) {
-                    misses.extend(
-                        self.objects_missing_from_indexes_of_node(node, &objects, expires)
-                            .await?,
-                    );
-                }
-                found.misses.extend(misses);
+        for pages in group_small_pages(split_keys_into_pages_per_tenant(keys)) {
+            let is_examined = |tenant: &Tenant| pages.iter().any(|it| it[0].tenant == *tenant);
+            self.probes.lock().retain(|key, _| is_examined(&key.0));
+            self.reached.lock().retain(|tenant, _| is_examined(tenant));
+            let examined =
+                map_concurrently(&pages, |page| erased(self.examine_page(page, are_suspects)));
+            for mut of_page in examined.await? {
+                found.misses.append(&mut of_page.misses);
+                found.absent.append(&mut of_page.absent);
+                found.around.append(&mut of_page.around);
             }
-            if found.misses.len() > before {
-                found.around.extend_from_slice(page);
-            }
-            if expires {
-                continue;
-            }
-            let mut suspects = if are_suspects {
-                page.iter().cloned().collect()
-            } else {
-                Box::pin(self.keys_unreachable_in_small_graphs(page)).await?
-            };
-            for key in found.misses[before..]
-                .iter()
-                .map(|it| &it.key)
-                .chain(&stored.absent)
-            {
-                suspects.remove(key);
-            }
-            found.misses.extend(
-                Box::pin(self.find_unreachable_objects_in_tenant(
-                    suspects,
-                    &self.graphs_that_must_reach_every_object(),
-                ))
-                .await?,
-            );
-            found.absent.append(&mut stored.absent);
         }
         Ok(())
+    }
+
+    /// Finds those objects of a page of one tenant that searches miss or that are not stored.
+    async fn examine_page(&self, page: &[Key], are_suspects: bool) -> Result<Findings> {
+        let expires = self.live.definition.has_ttl()?;
+        let mut found = Findings::default();
+        let mut stored =
+            self.new_stored_object_reader(self.keys_not_confirmed_by_page_search(page).await?);
+        while let Some(objects) = stored.next().await? {
+            let mut misses = BTreeSet::new();
+            for node in self.live.client.searchers(&self.live.name) {
+                misses.extend(
+                    self.objects_missing_from_indexes_of_node(node, &objects, expires)
+                        .await?,
+                );
+            }
+            found.misses.extend(misses);
+        }
+        if !found.misses.is_empty() {
+            found.around.extend_from_slice(page);
+        }
+        if expires {
+            return Ok(found);
+        }
+        let mut suspects = if are_suspects {
+            page.iter().cloned().collect()
+        } else {
+            Box::pin(self.keys_unreachable_in_small_graphs(page)).await?
+        };
+        for key in found.misses.iter().map(|it| &it.key).chain(&stored.absent) {
+            suspects.remove(key);
+        }
+        let graphs = self.graphs_that_must_reach_every_object();
+        let unreachable = Box::pin(self.find_unreachable_objects_in_tenant(suspects, &graphs));
+        found.misses.extend(unreachable.await?);
+        found.absent = stored.absent;
+        Ok(found)
+    }
+
+    /// The vector with which an index of a tenant was searched, if that tenant is among those examined last.
+    pub(super) fn remembered_probe(&self, tenant: &Tenant, index: &Index) -> Option<Embedding> {
+        let key = (tenant.clone(), index.clone());
+        self.probes.lock().get(&key).cloned()
     }
 
     /// The keys of a page that need a closer check, because searches with the remembered probe vectors do not show them
@@ -134,8 +166,8 @@ impl IndexCheck<'_> {
     async fn keys_not_confirmed_by_page_search(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
         let probe = |it: &VectorIndex| {
             let index = Index::Vector(it.name.clone());
-            let (tenant, probe) = self.probes.lock().get(&index)?.clone();
-            (tenant == page[0].tenant).then_some((index, probe))
+            let probe = self.remembered_probe(&page[0].tenant, &index)?;
+            Some((index, probe))
         };
         let probes: Option<Vec<_>> = self.indexes.vectors.iter().map(probe).collect();
         let Some(mut probes) = probes.filter(|_| self.indexes.geo.is_empty()) else {
@@ -172,8 +204,8 @@ impl IndexCheck<'_> {
             let values = objects_with_finite_vector_or_geo(objects, &index);
             let keys = match values.first() {
                 Some((first, probe)) if can_check_page_in_one_search(vector) => {
-                    let known = (first.key.tenant.clone(), (*probe).clone());
-                    self.probes.lock().insert(index.clone(), known);
+                    let place = (first.key.tenant.clone(), index.clone());
+                    self.probes.lock().insert(place, (*probe).clone());
                     let keys: Vec<Key> = values.iter().map(|it| it.0.key.clone()).collect();
                     not_by_id.retain(|key| keys.binary_search(key).is_err());
                     self.keys_not_found_by_id_filter(node, (&index, probe), keys)

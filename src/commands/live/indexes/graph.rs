@@ -27,7 +27,7 @@ impl IndexCheck<'_> {
     /// Forgets which objects the small graphs were seen to lead to. Call this before the same objects are checked
     /// again.
     pub fn clear_cache_of_reachable_ids(&self) {
-        *self.reached.lock() = None;
+        self.reached.lock().clear();
     }
 
     /// The keys of a page that a small graph index did not lead to when the check first searched their tenant. A graph
@@ -38,14 +38,14 @@ impl IndexCheck<'_> {
         page: &[Key],
     ) -> Result<BTreeSet<Key>> {
         let tenant = &page[0].tenant;
-        let known = self.reached.lock().take().filter(|it| it.0 == *tenant);
+        let known = self.reached.lock().remove(tenant);
         let reached = match known {
-            Some((_, reached)) => reached,
+            Some(reached) => reached,
             None => self.reachable_ids_per_small_graph(&page[0]).await?,
         };
         let is_outside = |key: &&Key| reached.iter().any(|ids| !ids.contains(&key.id));
         let outside = page.iter().filter(is_outside).cloned().collect();
-        *self.reached.lock() = Some((tenant.clone(), reached));
+        self.reached.lock().insert(tenant.clone(), reached);
         Ok(outside)
     }
 
@@ -54,8 +54,7 @@ impl IndexCheck<'_> {
     async fn reachable_ids_per_small_graph(&self, key: &Key) -> Result<Vec<HashSet<ObjectId>>> {
         let mut all = Vec::new();
         for index in self.graphs_that_must_reach_every_object() {
-            let probe = self.probes.lock().get(&index).cloned();
-            let Some((_, probe)) = probe.filter(|it| it.0 == key.tenant) else {
+            let Some(probe) = self.remembered_probe(&key.tenant, &index) else {
                 continue;
             };
             for node in self.live.client.searchers(&self.live.name) {

@@ -172,11 +172,14 @@ pub(crate) struct IndexCheck<'a> {
     indexes: Indexes,
     /// The most results that a search may ask for. It is lowered when the server refuses a search as too large.
     limit: AtomicUsize,
-    /// For each index, a vector to search it with (a probe), and the tenant that was examined last, from which the
-    /// vector comes.
-    probes: Mutex<BTreeMap<Index, (Tenant, Embedding)>>,
-    /// The tenant that was examined last, and for each of its small graph indexes the ids that the graph leads to.
-    reached: Mutex<Option<(Tenant, Vec<HashSet<ObjectId>>)>>,
+    /// For each of the tenants that were examined last and each index, a vector to search it with (a probe).
+    probes: Mutex<BTreeMap<(Tenant, Index), Embedding>>,
+    /// For each of the tenants that were examined last and each of its small graph indexes, the ids that the graph
+    /// leads to.
+    reached: Mutex<BTreeMap<Tenant, Vec<HashSet<ObjectId>>>>,
+    /// Whether the server has ruled out an indexing queue, with the job's number of retries at that time. The answer
+    /// holds until the next retry, which may follow a restart with other settings.
+    has_no_queue: Mutex<Option<(bool, u64)>>,
     /// The pairs of server address and index for which searches are refused or keep failing, and are no longer tried.
     given_up: Mutex<BTreeSet<(String, Index)>>,
     /// For each tenant and index, the cached size of its largest group of equal vectors; 0 if that group is harmless.
@@ -188,6 +191,8 @@ pub(crate) struct IndexCheck<'a> {
     /// True while the index check is the last stage that was announced to the user, so that it need not be announced
     /// again.
     is_announced: AtomicBool,
+    /// True while the display shows the progress of another stage, which runs at the same time.
+    is_hidden: AtomicBool,
     /// True if objects were written since the last search, so that the next search must wait for the indexes to settle.
     is_unsettled: AtomicBool,
 }
@@ -202,12 +207,14 @@ impl<'a> IndexCheck<'a> {
             limit: AtomicUsize::new(MAX_RESULTS),
             reached: Mutex::default(),
             probes: Mutex::default(),
+            has_no_queue: Mutex::default(),
             given_up: Mutex::default(),
             gaps: Mutex::default(),
             duplicates: Mutex::default(),
             checked: AtomicU64::new(0),
             shown: Mutex::default(),
             is_announced: AtomicBool::new(false),
+            is_hidden: AtomicBool::new(false),
             is_unsettled: AtomicBool::new(false),
             session,
             live,
@@ -222,6 +229,11 @@ impl<'a> IndexCheck<'a> {
     /// Makes the progress display of the index check continue from `done` of `total` objects.
     pub fn set_progress(&self, done: u64, total: Option<u64>) {
         *self.shown.lock() = (done, total);
+    }
+
+    /// Stops or resumes the display of the index check's progress.
+    pub fn hide_progress(&self, is_hidden: bool) {
+        self.is_hidden.store(is_hidden, Ordering::Relaxed);
     }
 
     /// What the index check has been unable to verify so far, as sentences for the user.
@@ -290,7 +302,8 @@ impl<'a> IndexCheck<'a> {
                 return Ok((!is_clean).then_some(found));
             }
             self.checked.fetch_add(some.len() as u64, Ordering::Relaxed);
-            if !self.is_announced.load(Ordering::Relaxed) {
+            let is_shown = !self.is_hidden.load(Ordering::Relaxed);
+            if is_shown && !self.is_announced.load(Ordering::Relaxed) {
                 self.announce_stage(&format!(
                     "check that searches find the objects of `{}`",
                     self.live.name
@@ -310,9 +323,11 @@ impl<'a> IndexCheck<'a> {
                 shown.0 += some.len() as u64;
                 *shown
             };
-            self.session
-                .reporter
-                .event(&Event::Compared { objects, total });
+            if is_shown {
+                self.session
+                    .reporter
+                    .event(&Event::Compared { objects, total });
+            }
         }
         Ok(Some(found))
     }

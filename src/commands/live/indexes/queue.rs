@@ -64,10 +64,14 @@ impl IndexingQueueBacklog {
 
 impl IndexCheck<'_> {
     /// The state of the indexes in each replica of the shards of these tenants; `None` if the API key may not see that.
+    /// The list is empty if the server is known to have no indexing queue.
     async fn fetch_index_status_of_tenant_shards(
         &self,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<Option<Vec<ShardIndexes>>> {
+        if self.is_queue_ruled_out().await? {
+            return Ok(Some(Vec::new()));
+        }
         let shards = self
             .live
             .server_handle()
@@ -79,10 +83,31 @@ impl IndexCheck<'_> {
         Ok(shards.map(|all| all.into_iter().filter(is_wanted).collect()))
     }
 
+    /// True if the server has said that it has no indexing queue. It is asked only for a collection with many tenants,
+    /// where it would walk all of them to show the queues of each window.
+    async fn is_queue_ruled_out(&self) -> Result<bool> {
+        if !self.live.client.has_many_tenants(&self.live.name) {
+            return Ok(false);
+        }
+        let retries = self.live.policy.progress.retries();
+        let known = self.has_no_queue.lock().filter(|it| it.1 == retries);
+        if let Some((answer, _)) = known {
+            return Ok(answer);
+        }
+        let answer = self.live.server_handle().rules_out_queues().await?;
+        *self.has_no_queue.lock() = Some((answer, retries));
+        Ok(answer)
+    }
+
     /// True if the server says that it is still indexing the collection. This is the fallback for an API key that may
     /// not see the lengths of the queues. If the key may not ask this either, the answer is false and a note says so.
-    async fn is_server_still_indexing(&self) -> Result<bool> {
-        match self.live.server_handle().is_indexing(&self.live.name).await {
+    async fn is_server_still_indexing(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        match self
+            .live
+            .server_handle()
+            .is_indexing(&self.live.name, tenants)
+            .await
+        {
             Err(error) if error.reaction() == Reaction::Forbidden => {
                 let note = "not checked whether the server still builds the index: the key lacks \
                     the permission read_nodes";
@@ -97,7 +122,7 @@ impl IndexCheck<'_> {
     /// do but their number is unknown.
     pub async fn queued_vector_count(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<u64>> {
         let Some(shards) = self.fetch_index_status_of_tenant_shards(tenants).await? else {
-            return Ok(self.is_server_still_indexing().await?.then_some(0));
+            return Ok(self.is_server_still_indexing(tenants).await?.then_some(0));
         };
         let left = IndexingQueueBacklog::default().update_and_count_waiting_vectors(shards);
         Ok((left > 0).then_some(left))
@@ -116,21 +141,28 @@ impl IndexCheck<'_> {
         let mut before = None;
         let mut moved = began;
         let mut said = None::<Instant>;
+        let mut was_retried = false;
         loop {
             let retries = self.live.policy.progress.retries();
             let shards = self.fetch_index_status_of_tenant_shards(tenants).await?;
             let has_queue = shards.iter().flatten().any(|it| it.has_queue);
+            let are_loaded = shards.iter().flatten().all(ShardIndexes::is_loaded);
             let left = shards.map(|it| backlog.update_and_count_waiting_vectors(it));
-            if self.live.policy.progress.retries() > retries {
-                // After a restart, a shard reports an empty queue until a request has loaded it.
+            let is_retried = self.live.policy.progress.retries() > retries;
+            let is_retried_again = std::mem::replace(&mut was_retried, is_retried) && is_retried;
+            // After a restart, a shard reports an empty queue until a request has loaded it. If every request needs a
+            // retry, the shards must say themselves that they are loaded.
+            if is_retried && !(is_retried_again && are_loaded) {
                 self.make_server_load_shards(tenants).await?;
                 backlog = IndexingQueueBacklog::default();
-                continue;
-            }
-            if left == Some(0) || left.is_none() && !self.is_server_still_indexing().await? {
+                if !is_retried_again {
+                    continue;
+                }
+            } else if left == Some(0)
+                || left.is_none() && !self.is_server_still_indexing(tenants).await?
+            {
                 return Ok(has_queue || said.is_some());
-            }
-            if std::mem::replace(&mut before, left) != left {
+            } else if std::mem::replace(&mut before, left) != left {
                 moved = Instant::now();
             }
             let vectors = left.map_or("some vectors".to_owned(), |it| counted(it, "vector"));

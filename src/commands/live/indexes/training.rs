@@ -113,15 +113,9 @@ impl CompressionTrainer {
             // The server does not show which tenants are trained, so every sync would request the training again.
             return Ok(outcome);
         }
-        let mut untrained = BTreeSet::from([Tenant::NONE]);
-        if self.live.definition.has_tenants()? {
-            untrained = BTreeSet::from_iter(active_tenants_among(
-                &self.live.server_handle().tenants(name).await?,
-            ));
-        }
-        untrained = &untrained - &trained.unwrap_or_default();
-        let open = untrained.iter().filter(|it| is_wanted(it));
-        let open = open.filter(|it| only.is_none_or(|only| only.contains(*it)));
+        let trained = trained.unwrap_or_default();
+        let open = &self.active_tenants(only).await? - &trained;
+        let open = open.iter().filter(|it| is_wanted(it));
         let has_queue = shards.iter().flatten().any(|it| it.has_queue);
         let limit = self.quantizers.limit();
         let mut due = BTreeSet::new();
@@ -160,6 +154,7 @@ impl CompressionTrainer {
             }
         }
         if !due.is_empty() {
+            let untrained = &self.active_tenants(None).await? - &trained;
             let spared = Vec::from_iter(&untrained - &due);
             outcome.is_changed = true;
             match Box::pin(self.train_with_other_tenants_deactivated(&due, spared, filled)).await {
@@ -173,6 +168,21 @@ impl CompressionTrainer {
             }
         }
         Ok(outcome)
+    }
+
+    /// The active tenants of the collection, or those among `only`.
+    async fn active_tenants(&self, only: Option<&BTreeSet<Tenant>>) -> Result<BTreeSet<Tenant>> {
+        let CollectionHandle { client, name, .. } = &self.live;
+        if !self.live.definition.has_tenants()? {
+            return Ok(BTreeSet::from([Tenant::NONE]));
+        }
+        let names = only.map(|it| BTreeSet::from_iter(it.iter().map(Tenant::to_string)));
+        let list = async || match &names {
+            Some(names) => client.states_among(name, names).await,
+            None => client.list_all_tenants(name).await,
+        };
+        let states = self.live.policy.run("list tenants", list).await?;
+        Ok(BTreeSet::from_iter(active_tenants_among(&states)))
     }
 
     /// Activates the tenants that were deactivated to keep them out of a training, including those that an interrupted

@@ -36,12 +36,22 @@ pub(crate) fn obligations_at_server(
     folder: &JobFolder,
     client: &Client,
 ) -> Result<Vec<Obligation>> {
-    let mut owed = folder.obligations()?;
-    if folder.state()?.spec.identity.kind == JobKind::Copy {
-        let is_source = client.role() == Role::Source;
-        owed.retain(|owed| concerns_copy_source(owed) == is_source);
-    }
-    Ok(owed)
+    matching_obligations(folder, client, |_| true)
+}
+
+/// Those of a job's obligations at the server of `client` for which `is_wanted` returns true.
+pub(crate) fn matching_obligations(
+    folder: &JobFolder,
+    client: &Client,
+    is_wanted: impl Fn(&Obligation) -> bool,
+) -> Result<Vec<Obligation>> {
+    let is_copy = folder.shared_state()?.spec.identity.kind == JobKind::Copy;
+    let is_source = client.role() == Role::Source;
+    let all = folder.shared_obligations()?;
+    let here = all
+        .iter()
+        .filter(|owed| !is_copy || concerns_copy_source(owed) == is_source);
+    Ok(here.filter(|owed| is_wanted(owed)).cloned().collect())
 }
 
 /// The recorded obligations of a job that concern the collection `name` on the server of `client`. In a job with
@@ -51,11 +61,10 @@ pub(crate) fn obligations_in_collection(
     client: &Client,
     name: &CollectionName,
 ) -> Result<Vec<Obligation>> {
-    let mut owed = obligations_at_server(folder, client)?;
-    if folder.state()?.spec.identity.is_group() {
-        owed.retain(|owed| owed.place().is_some_and(|(_, of)| of == name.as_str()));
-    }
-    Ok(owed)
+    let is_group = folder.shared_state()?.spec.identity.is_group();
+    matching_obligations(folder, client, |owed| {
+        !is_group || owed.place().is_some_and(|(_, of)| of == name.as_str())
+    })
 }
 
 /// True for the kinds of obligation that a copy has at its source: activated tenants and blocked writes.

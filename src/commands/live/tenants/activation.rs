@@ -6,15 +6,16 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::IdentityGuard;
-use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::presence::{TenantObstacle, TenantStateTracker};
+use crate::commands::live::tenants::visits::WindowVisitor;
 use crate::commands::live::tenants::window::TenantWindow;
+use crate::commands::live::tenants::window_size::WindowSize;
 use crate::error::Result;
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId, Receipt};
 use crate::journal::{Flag, JobFolder, Note};
@@ -41,6 +42,8 @@ pub(crate) const TENANT_CUT_SHORT: Flag = Flag::named("tenant cut short");
 pub(crate) struct TenantsToActivate {
     pub tenants: BTreeSet<Tenant>,
     pub folder: Arc<JobFolder>,
+    /// The stage that works on each window before it is read, if there is one.
+    pub visitor: Option<WindowVisitor>,
 }
 
 /// What a reader does when it reaches a tenant that has been deactivated and that the job may not activate.
@@ -66,6 +69,17 @@ pub(crate) trait CollectionBackedSource: Source {
     fn stored_tenant<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {
         tenant
     }
+
+    /// Like [`Source::fetch`], with the numbers of objects in the tenants that were just activated.
+    fn fetch_counted(
+        &self,
+        lane: &Lane,
+        cursor: &Cursor,
+        budget: Budget,
+        _counts: &BTreeMap<Tenant, u64>,
+    ) -> impl Future<Output = Result<Page>> + Send {
+        self.fetch(lane, cursor, budget)
+    }
 }
 
 impl CollectionBackedSource for CollectionSource {
@@ -75,6 +89,16 @@ impl CollectionBackedSource for CollectionSource {
 
     fn stored_tenant<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {
         CollectionSource::stored_tenant(self, tenant)
+    }
+
+    fn fetch_counted(
+        &self,
+        lane: &Lane,
+        cursor: &Cursor,
+        budget: Budget,
+        counts: &BTreeMap<Tenant, u64>,
+    ) -> impl Future<Output = Result<Page>> + Send {
+        CollectionSource::fetch_counted(self, lane, cursor, budget, counts)
     }
 }
 
@@ -95,6 +119,9 @@ pub(crate) struct ActivatingSource<S = CollectionSource> {
     pages: Option<AtomicU64>,
     /// For each lane, the inactive tenants that it has activated and is reading.
     windows: tokio::sync::Mutex<HashMap<LaneId, TenantWindow>>,
+    /// The rule for the size of these windows. It is set when the first one is opened.
+    window_size: OnceLock<WindowSize>,
+    visitor: Option<WindowVisitor>,
     /// The guard that checks before each page that the collection was not replaced, and collects witnesses from the
     /// pages.
     guard: Option<Arc<IdentityGuard>>,
@@ -152,6 +179,8 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             if_unreadable: IfUnreadable::Fail,
             pages: None,
             windows: tokio::sync::Mutex::default(),
+            window_size: OnceLock::new(),
+            visitor: None,
             guard: None,
             is_counting: true,
             numbers: Mutex::default(),
@@ -190,6 +219,11 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     /// same name.
     pub fn with_identity_guard(self, guard: Option<Arc<IdentityGuard>>) -> Self {
         ActivatingSource { guard, ..self }
+    }
+
+    /// Makes the source hand each window to `visitor` before it reads the window.
+    pub fn with_window_visitor(self, visitor: Option<WindowVisitor>) -> Self {
+        ActivatingSource { visitor, ..self }
     }
 
     /// Turns off the comparison of the objects read in each activated tenant with the server's count. This suits a pass
@@ -277,12 +311,16 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         self.presence.obstacle_to_reading_tenant(tenant) == Some(TenantObstacle::Inactive)
     }
 
-    /// Chooses the next inactive tenants to activate together, from the tenants `ahead`. `page` is the number of
-    /// objects in a page.
+    /// Chooses the next window of inactive tenants from the tenants `ahead`. `page` is the number of objects in a page.
     ///
     /// If applications may use the tenants, the window covers only as many tenants as fill about one page. While the
     /// job keeps a tenant active, nobody can tell that an application has activated it too.
-    fn next_tenants_to_activate(&self, ahead: &[Tenant], page: u32) -> Vec<Tenant> {
+    fn next_window(&self, ahead: &[Tenant], page: u32) -> TenantWindow {
+        let own_size = || WindowSize::among(self.presence.count_inactive());
+        let size = match &self.visitor {
+            Some(visitor) => &*visitor.size,
+            None => self.window_size.get_or_init(own_size),
+        };
         let reach = if self.is_following {
             let numbers = self.numbers.lock();
             (u64::from(page) * numbers.read.len() as u64 / numbers.total.max(1)).max(1) as usize
@@ -293,11 +331,15 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             .iter()
             .take(reach)
             .take_while(|it| !self.presence.is_deleted_or_unreadable(it));
-        reached
-            .filter(|it| self.needs_activation(it))
-            .take(TENANTS_PER_WINDOW)
-            .cloned()
-            .collect()
+        let inactive = reached.filter(|it| self.needs_activation(it));
+        let tenants = Vec::from_iter(inactive.take(size.most_tenants()).cloned());
+        let enough_objects = if self.is_following {
+            u64::from(page)
+        } else {
+            u64::MAX
+        };
+        let size = size.limited_to(&tenants);
+        TenantWindow::growing(tenants, size, enough_objects)
     }
 
     /// Finds the next part of a lane, and activates its tenants. `page` is the number of objects in a page.
@@ -342,9 +384,9 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         };
         let next = || {
             if self.needs_activation(first) {
-                self.next_tenants_to_activate(ahead, page)
+                self.next_window(ahead, page)
             } else {
-                Vec::new()
+                TenantWindow::new(Vec::new())
             }
         };
         let open = Box::pin(self.keep_or_replace_activated_tenants(lane, fits, next)).await?;
@@ -369,13 +411,13 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         Ok(part)
     }
 
-    /// Keeps the lane's window of activated tenants if it `fits`, and otherwise replaces it by the tenants that `next`
+    /// Keeps the lane's window of activated tenants if it `fits`, and otherwise replaces it by the one that `next`
     /// returns. Makes sure that the tenants of the window are active, and returns them.
     async fn keep_or_replace_activated_tenants(
         &self,
         lane: &Lane,
         fits: impl FnOnce(&[Tenant]) -> bool,
-        next: impl FnOnce() -> Vec<Tenant>,
+        next: impl FnOnce() -> TenantWindow,
     ) -> Result<Vec<Tenant>> {
         let is_whole = |it: &TenantWindow| {
             !it.tenants
@@ -390,12 +432,9 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             .is_some_and(|it| is_whole(it) && fits(&it.tenants));
         if !is_kept {
             self.check_counts_and_deactivate_tenants(lane, None).await?;
-            let tenants = next();
-            if !tenants.is_empty() {
-                self.windows
-                    .lock()
-                    .await
-                    .insert(lane.id, TenantWindow::new(tenants));
+            let window = next();
+            if !window.tenants.is_empty() {
+                self.windows.lock().await.insert(lane.id, window);
             }
         }
         let mut windows = self.windows.lock().await;
@@ -403,7 +442,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             return Ok(Vec::new());
         };
         window
-            .activate_tenants_and_check_replicas(&self.live, &self.folder)
+            .activate_tenants_and_check_replicas(&self.live, &self.folder, self.visitor.as_ref())
             .await?;
         Ok(window.tenants.clone())
     }
@@ -583,7 +622,11 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         let part = self
             .activate_tenants_of_next_lane_part(lane, cursor, budget.objects)
             .await?;
-        let page = self.source.fetch(&part.lane, &part.cursor, budget).await?;
+        let counts = (self.windows.lock().await.get(&lane.id)).map(|it| it.counts.clone());
+        let counts = counts.unwrap_or_default();
+        let page = (self.source)
+            .fetch_counted(&part.lane, &part.cursor, budget, &counts)
+            .await?;
         if let Some(guard) = self.guard.as_ref().filter(|_| !page.keys.is_empty()) {
             let is_first = |window: &mut TenantWindow| std::mem::take(&mut window.is_unseen);
             if self
@@ -654,8 +697,12 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         );
         inactive.retain(|it| self.needs_activation(it));
         let inactive = Vec::from_iter(inactive);
-        self.keep_or_replace_activated_tenants(lane, |open| open == inactive, || inactive.clone())
-            .await?;
+        self.keep_or_replace_activated_tenants(
+            lane,
+            |open| open == inactive,
+            || TenantWindow::new(inactive.clone()),
+        )
+        .await?;
         let page = self.source.again(lane, intent, &keys).await?;
         key_counts_by_tenant(&page.keys)
             .for_each(|(tenant, count)| self.add_to_read_count_of_tenant(tenant, count));

@@ -18,8 +18,8 @@ use crate::job::JobKind;
 use crate::journal::{
     Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart, OneFile,
 };
-use crate::model::CollectionName;
-use crate::weaviate::{Client, Role, TenantStatus};
+use crate::model::{CollectionName, Tenant};
+use crate::weaviate::{Client, Role, TenantStatus, WatchedTenant};
 
 /// The record of the tenants that a job has borrowed, by the names of their collections.
 const BORROWED_TENANTS: JobRecord<OneFile, BTreeMap<String, BorrowedTenants>> = JobRecord {
@@ -55,7 +55,7 @@ pub(super) struct BorrowedTenants {
 /// True if the job records its activations at this server as borrowed tenants, as a restore or a copy does at its
 /// target unless it is a repair. All other activations are recorded as obligations.
 pub(super) fn records_activations_as_borrowed(folder: &JobFolder, client: &Client) -> Result<bool> {
-    let job = folder.state()?.spec.identity;
+    let job = &folder.shared_state()?.spec.identity;
     Ok(client.role() == Role::Target
         && matches!(job.kind, JobKind::Restore | JobKind::Copy)
         && !job.is_repair())
@@ -73,9 +73,12 @@ pub(super) fn read_borrowed_tenants_by_collection(
 fn read_borrowed_tenants_in_old_format(
     folder: &JobFolder,
 ) -> Result<BTreeMap<String, BorrowedTenants>> {
-    let job = folder.state()?.spec.identity;
+    let job = &folder.shared_state()?.spec.identity;
     let mut entries = BTreeMap::<_, BorrowedTenants>::new();
-    for name in job.targets().filter(|_| job.kind == JobKind::Copy) {
+    if job.kind != JobKind::Copy {
+        return Ok(entries);
+    }
+    for name in job.targets() {
         let tenants = ACTIVATED_TENANTS.in_folder(folder, name).read()?;
         for tenant in tenants.unwrap_or_default() {
             let entry = entries.entry(name.to_owned()).or_default();
@@ -174,7 +177,7 @@ async fn tenants_written_by_others(
     };
     let mut names = Vec::from_iter(tenants.keys().cloned());
     if folder
-        .state()?
+        .shared_state()?
         .spec
         .identity
         .targets()
@@ -190,15 +193,17 @@ async fn tenants_written_by_others(
             .then(|| OwnWritesFile::open(folder, name))
             .transpose()?;
     }
-    let mut in_use = Vec::new();
     // Without that file, any write may be the job's own, so no tenant counts as used by others.
-    for tenant in names {
-        if let Some((own, Activation { time, .. })) =
-            own.or(opened.as_ref()).zip(activation(&tenant))
-            && own.has_writes_by_others(client, name, &tenant, time).await
-        {
-            in_use.push(tenant);
-        }
-    }
-    Ok(in_use)
+    let Some(own) = own.or(opened.as_ref()) else {
+        return Ok(Vec::new());
+    };
+    let watched = names.iter().filter_map(|tenant| {
+        Some(WatchedTenant {
+            tenant: Tenant::named(tenant),
+            since: activation(tenant)?.time,
+            count: None,
+        })
+    });
+    let watched = Vec::from_iter(watched);
+    Ok(own.written_by_others(client, name, &watched).await)
 }

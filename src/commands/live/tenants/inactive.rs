@@ -15,6 +15,7 @@ use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::change::{self, pair_tenant_names_with_status};
 use crate::commands::live::tenants::presence::visible_tenants;
 use crate::commands::live::tenants::record::CreatedTenantsRecord;
+use crate::commands::live::tenants::window_size::{MAX_WINDOW_TENANTS, WindowSize};
 use crate::commands::live::tenants::writes::OwnWritesFile;
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, borrowed, temporary_activation};
 use crate::commands::session::shares::{PLANNED, SHARE, SHARES};
@@ -43,8 +44,12 @@ pub(crate) struct InactiveTenants {
     /// True if this process does one share of a partitioned job. Other processes then write to the collection too, and
     /// may be using a tenant that is idle here.
     is_share: bool,
-    /// Limits how many tenants are activated at once: each tenant in use takes one permit.
+    /// The rule for the size of a window, with the created tenants that are known to be small.
+    size: Mutex<Arc<WindowSize>>,
+    /// Limits how many tenants that may be large are activated at once: each one in use takes a permit.
     room: Arc<Semaphore>,
+    /// Limits how many tenants of any size are activated at once. A whole window takes all permits.
+    shares_of_window: Arc<Semaphore>,
     /// The managed tenants that may be active now. `None` until the server was asked which ones an earlier attempt has
     /// left active.
     activated: tokio::sync::Mutex<Option<ActivatedTenants>>,
@@ -79,7 +84,7 @@ struct ActivatedTenant {
 /// A guard that keeps activated tenants from being deactivated until it is dropped.
 pub(crate) struct TenantsInUse {
     _uses: Vec<Arc<()>>,
-    _room: OwnedSemaphorePermit,
+    _room: [OwnedSemaphorePermit; 2],
 }
 
 impl InactiveTenants {
@@ -94,8 +99,10 @@ impl InactiveTenants {
         Ok(Arc::new(InactiveTenants {
             record: Mutex::new(CreatedTenantsRecord::read(&folder, name)?),
             existing: Mutex::default(),
-            is_share: SHARE.is_in(&folder.state()?),
+            is_share: SHARE.is_in(&*folder.shared_state()?),
+            size: Mutex::default(),
             room: Arc::new(Semaphore::new(TENANTS_PER_WINDOW)),
+            shares_of_window: Arc::new(Semaphore::new(MAX_WINDOW_TENANTS)),
             activated: tokio::sync::Mutex::default(),
             name: name.clone(),
             client,
@@ -120,7 +127,7 @@ impl InactiveTenants {
         listed.retain(|it| it.status == TenantStatus::Cold || own.contains_key(&it.name));
         let mut inactive = BTreeSet::from_iter(listed.iter().map(|it| Tenant::named(&it.name)));
         inactive.retain(|it| !self.is_created_by_job(it));
-        let state = self.folder.state()?;
+        let state = self.folder.shared_state()?;
         if SHARES.is_in(&state) && !PLANNED.is_in(&state) {
             // All processes of a partitioned job must know these tenants, and only this record reaches them all.
             self.update_record_of_created_tenants(|record| {
@@ -245,11 +252,8 @@ impl InactiveTenants {
         if wanted.is_empty() {
             return Ok(None);
         }
-        let permits = wanted.len().min(TENANTS_PER_WINDOW) as u32;
-        let room = self.room.clone().acquire_many_owned(permits).await;
-        let room = room.map_err(|cause| {
-            Error::new(Kind::Failed, "cannot activate tenants").with_cause(cause)
-        })?;
+        let size = self.window_size();
+        let room = self.wait_for_room(&wanted, &size).await?;
         let mut activated = self.activated.lock().await;
         self.check_collection_identity_if_stale().await?;
         if activated.is_none() {
@@ -261,7 +265,7 @@ impl InactiveTenants {
             .iter()
             .map(|tenant| activated.entry(tenant.clone()).or_default().users.clone())
             .collect();
-        if activated.len() > TENANTS_PER_WINDOW && !self.is_share {
+        if size.fitting(activated.keys()) < activated.len() && !self.is_share {
             let all: Vec<Tenant> = activated.keys().cloned().collect();
             self.deactivate_idle_tenants_under_lock(activated, &all)
                 .await?;
@@ -286,6 +290,42 @@ impl InactiveTenants {
             _uses: uses,
             _room: room,
         }))
+    }
+
+    /// Waits until the tenants in use leave room for the `wanted` ones, and returns the permits for that room.
+    async fn wait_for_room(
+        &self,
+        wanted: &BTreeSet<Tenant>,
+        size: &WindowSize,
+    ) -> Result<[OwnedSemaphorePermit; 2]> {
+        let large = wanted.iter().filter(|it| !size.is_small(it)).count();
+        let shares = (wanted.len() * MAX_WINDOW_TENANTS).div_ceil(size.most_tenants());
+        let acquire =
+            |from: &Arc<Semaphore>, permits: usize| from.clone().acquire_many_owned(permits as u32);
+        let failed = |cause| Error::new(Kind::Failed, "cannot activate tenants").with_cause(cause);
+        let room = acquire(&self.room, large.min(TENANTS_PER_WINDOW));
+        let room = room.await.map_err(failed)?;
+        let shares = acquire(&self.shares_of_window, shares.min(MAX_WINDOW_TENANTS));
+        Ok([room, shares.await.map_err(failed)?])
+    }
+
+    /// Learns how many objects the job writes to each tenant. That is the whole size of a tenant that the job creates,
+    /// so more of the small ones may be active together.
+    pub fn expect_objects(&self, counts: &[(Tenant, u64)]) {
+        // In a partitioned job and in a merge, the recorded tenants may hold other objects too.
+        if self.is_share || self.own_writes.is_some() {
+            return;
+        }
+        let record = self.record.lock();
+        let mut size = WindowSize::among(record.tenants.len());
+        let created = counts.iter().filter(|it| record.tenants.contains(&it.0));
+        size.learn(created.map(|(tenant, count)| (tenant, count)));
+        *self.size.lock() = Arc::new(size);
+    }
+
+    /// The rule for how many of these tenants may be active together.
+    pub fn window_size(&self) -> Arc<WindowSize> {
+        self.size.lock().clone()
     }
 
     /// Keeps all lanes from activating or deactivating a tenant until the returned guard is dropped.
@@ -501,17 +541,5 @@ pub(crate) fn group_tenants_to_activate_together<'t>(
     tenants: impl Iterator<Item = &'t Tenant>,
     is_inactive: impl Fn(&Tenant) -> bool,
 ) -> Vec<Vec<Tenant>> {
-    let mut windows = Vec::new();
-    let mut window = Vec::new();
-    let mut inactive = 0;
-    for tenant in tenants.collect::<BTreeSet<_>>() {
-        inactive += usize::from(is_inactive(tenant));
-        if inactive > TENANTS_PER_WINDOW {
-            windows.push(std::mem::take(&mut window));
-            inactive = 1;
-        }
-        window.push(tenant.clone());
-    }
-    windows.push(window);
-    windows
+    WindowSize::default().divide(tenants, is_inactive)
 }

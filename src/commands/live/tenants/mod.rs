@@ -7,7 +7,8 @@
 //!
 //! `activation` and `window` activate tenants for a job that reads. `inactive` and `sink` share a few active tenants
 //! among the lanes of a job that writes. `scope` does one piece of work with tenants active, and `paused` makes tenants
-//! inactive for a moment. `undo` puts back the states that a job has left changed in its targets.
+//! inactive for a moment. `undo` puts back the states that a job has left changed in its targets. `window_size` decides
+//! how many tenants may be active together, and `visits` lets a stage use the windows of a reader.
 
 pub(crate) mod activation;
 mod borrowed;
@@ -20,8 +21,10 @@ pub(crate) mod scope;
 pub(crate) mod sink;
 pub(crate) mod temporary_activation;
 pub(crate) mod undo;
+pub(crate) mod visits;
 mod window;
+pub(crate) mod window_size;
 pub(crate) mod writes;
 
-/// The size of a window: the maximum number of inactive tenants that are activated together.
+/// The maximum number of inactive tenants that are activated together, apart from those that are known to be small.
 pub(crate) const TENANTS_PER_WINDOW: usize = 8;

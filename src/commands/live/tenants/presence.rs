@@ -215,6 +215,15 @@ impl TenantStateTracker {
             .is_some_and(|it| it != TenantObstacle::Inactive)
     }
 
+    /// The number of tenants that are inactive, so that the job must activate them to read them.
+    pub fn count_inactive(&self) -> usize {
+        let known = self.known.lock();
+        let obstacles = known.obstacles.values();
+        obstacles
+            .filter(|it| **it == TenantObstacle::Inactive)
+            .count()
+    }
+
     /// True if at least one tenant is inactive, so that the job must activate it to read it.
     pub fn has_tenants_to_activate(&self) -> bool {
         self.known
@@ -224,15 +233,16 @@ impl TenantStateTracker {
             .any(|it| *it == TenantObstacle::Inactive)
     }
 
-    /// Asks the server which tracked tenants were deactivated or deleted, and remembers that. Returns the tenants that
-    /// the server lists as active, except those that already count as absent.
+    /// Asks the server which tracked tenants were deactivated or deleted, and remembers that. Returns those that the
+    /// server shows as active, except those that already count as absent.
     pub async fn refresh_deactivations_and_deletions(&self) -> Result<Vec<Tenant>> {
         let CollectionHandle { client, name, .. } = &self.live;
         let mut unlisted = self.tenants();
         if unlisted.is_empty() {
             return Ok(Vec::new());
         }
-        let listed = client.tenants(name).await?.into_iter();
+        let names = BTreeSet::from_iter(unlisted.iter().map(Tenant::to_string));
+        let listed = client.states_among(name, &names).await?.into_iter();
         let listed = BTreeMap::from_iter(listed.map(|it| (Tenant::named(&it.name), it.status)));
         unlisted.retain(|it| !listed.contains_key(it) && !self.is_deleted(it));
         for tenant in deleted_tenants(client, name, &unlisted).await? {

@@ -6,6 +6,7 @@
 //! no entry, all its tenants are active until the end, as in the jobs of earlier releases.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -40,11 +41,28 @@ impl CreatedTenantsRecord {
         Ok(entries.unwrap_or_default())
     }
 
+    /// Like [`CreatedTenantsRecord::read_all`], but the file is parsed only if it has changed.
+    fn shared_entries(folder: &JobFolder) -> Result<Arc<Entries>> {
+        folder.parsed(INACTIVE_TENANTS.file.0, || Self::read_all(folder))
+    }
+
     /// Reads the record of the inactive tenants that the job creates in one collection. It is empty if none was saved.
     pub fn read(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
-        Ok(Self::read_all(folder)?
-            .remove(name.as_str())
-            .unwrap_or_default())
+        let all = Self::shared_entries(folder)?;
+        Ok(all.get(name.as_str()).cloned().unwrap_or_default())
+    }
+
+    /// Splits `tenants` of a collection into those that the job creates as inactive, and all others.
+    pub(super) fn split(
+        folder: &JobFolder,
+        name: &CollectionName,
+        tenants: &[String],
+    ) -> Result<(Vec<String>, Vec<String>)> {
+        let all = Self::shared_entries(folder)?;
+        let record = all.get(name.as_str());
+        let is_created =
+            |it: &String| record.is_some_and(|all| all.tenants.contains(&Tenant::named(it)));
+        Ok(tenants.iter().cloned().partition(is_created))
     }
 
     /// Saves this record of created tenants as the entry of the collection `name`. A record without tenants removes the

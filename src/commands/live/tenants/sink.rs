@@ -7,9 +7,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use crate::commands::live::tenants::inactive::{
-    InactiveTenants, TenantsInUse, group_tenants_to_activate_together,
-};
+use crate::commands::live::tenants::inactive::{InactiveTenants, TenantsInUse};
 use crate::commands::live::tenants::writes::OwnWritesFile;
 use crate::error::{Error, Kind, Result};
 use crate::job::Lane;
@@ -83,6 +81,7 @@ impl<K: Sink> ActivatingSink<K> {
     /// Tells the sink how many objects it will get for each tenant. A share of a partitioned job deactivates a tenant
     /// only after it has written all of those objects, because until then another share may be writing to the tenant.
     pub fn with_expected_objects_per_tenant(self, counts: &[(Tenant, u64)]) -> Self {
+        self.target.expect_objects(counts);
         self.unwritten.lock().extend(counts.iter().cloned());
         self
     }
@@ -139,7 +138,12 @@ impl<K: Sink> Sink for ActivatingSink<K> {
         let tenants = page.keys.iter().chain(unreadable).map(|key| &key.tenant);
         let is_inactive =
             |tenant: &Tenant| self.collections.iter().any(|it| it.manages_tenant(tenant));
-        for window in group_tenants_to_activate_together(tenants, is_inactive) {
+        // Nothing is known about the sizes of the tenants in other collections.
+        let size = match &self.collections[..] {
+            [only] => only.window_size(),
+            _ => Arc::default(),
+        };
+        for window in size.divide(tenants, is_inactive) {
             let part = TenantMask(window.clone()).filter_page(page);
             batch.windows.push_back((window, part));
         }

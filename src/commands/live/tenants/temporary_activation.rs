@@ -4,7 +4,7 @@
 //! tenant stays active if an application had activated it before, or has written to it since. No call retries, and each
 //! may be repeated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
@@ -39,6 +39,39 @@ pub(crate) async fn record_and_activate_tenants(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<()> {
+    activate_and_watch(folder, client, name, tenants)
+        .await
+        .map(drop)
+}
+
+/// Like [`record_and_activate_tenants`], and returns the number of objects in each of the tenants. The result is empty
+/// if they cannot be counted.
+pub(super) async fn activate_and_count(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+    tenants: &[String],
+) -> Result<BTreeMap<Tenant, u64>> {
+    let counts = activate_and_watch(folder, client, name, tenants).await?;
+    if counts.len() == tenants.len() {
+        return Ok(counts);
+    }
+    let counts = object_counts_or_empty(client, name, tenants).await;
+    Ok(tenants
+        .iter()
+        .map(|it| Tenant::named(it))
+        .zip(counts)
+        .collect())
+}
+
+/// Records and activates those of `tenants` that are inactive now. Returns their numbers of objects, if the job needs
+/// these to notice the writes of applications.
+async fn activate_and_watch(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+    tenants: &[String],
+) -> Result<BTreeMap<Tenant, u64>> {
     // The time is taken first: an application may activate a tenant and write to it between our request for its state
     // and our own activation.
     let time = Timestamp::now().as_millisecond();
@@ -78,8 +111,13 @@ pub(crate) async fn record_and_activate_tenants(
     if is_watched && client.replication(name).is_none() {
         let counts = object_counts_or_empty(client, name, &inactive).await;
         record_activation_times(folder, name, &inactive, time, &counts)?;
+        return Ok(inactive
+            .iter()
+            .map(|it| Tenant::named(it))
+            .zip(counts)
+            .collect());
     }
-    Ok(())
+    Ok(BTreeMap::new())
 }
 
 /// Deactivates those of `tenants` that the job has activated with [`record_and_activate_tenants`] or has created as
@@ -98,19 +136,17 @@ pub(crate) async fn undo_tenant_activations_of_job(
     if borrowed::records_activations_as_borrowed(folder, client)? {
         borrowed::deactivate_borrowed_unless_written(folder, client, name, tenants, None).await?;
     }
-    for all in tenants_to_deactivate_per_obligation(folder, client, name)? {
-        let (own, others): (Vec<String>, Vec<String>) =
-            all.iter().cloned().partition(|it| tenants.contains(it));
-        if own.is_empty() {
-            continue;
-        }
-        deactivate_tenants_not_used_by_others(folder, client, name, &own).await?;
-        if !others.is_empty() {
-            folder.save_obligation(&obligation_to_deactivate(client, name, others))?;
-        }
-        folder.discharge(&obligation_to_deactivate(client, name, all))?;
+    let mut owed = tenants_to_deactivate_per_obligation(folder, client, name)?;
+    owed.retain(|all| all.iter().any(|it| tenants.contains(it)));
+    if owed.is_empty() {
+        return Ok(());
     }
-    Ok(())
+    let all = BTreeSet::from_iter(owed.concat()).into_iter();
+    let (own, others): (Vec<String>, Vec<String>) = all.partition(|it| tenants.contains(it));
+    deactivate_tenants_not_used_by_others(folder, client, name, &own).await?;
+    let obligation = |tenants| obligation_to_deactivate(client, name, tenants);
+    let left = (!others.is_empty()).then(|| obligation(others));
+    folder.exchange_obligations(&Vec::from_iter(owed.into_iter().map(obligation)), left)
 }
 
 /// The tenants of a collection that the job has activated and must still deactivate, according to its obligations.
@@ -172,20 +208,16 @@ pub(super) fn split_created_from_existing_tenants(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<(Vec<String>, Vec<String>)> {
-    let record = match client.role() {
-        Role::Target => CreatedTenantsRecord::read(folder, name)?,
-        Role::Source => CreatedTenantsRecord::default(),
-    };
-    Ok(tenants
-        .iter()
-        .cloned()
-        .partition(|it| record.tenants.contains(&Tenant::named(it))))
+    match client.role() {
+        Role::Target => CreatedTenantsRecord::split(folder, name, tenants),
+        Role::Source => Ok((Vec::new(), tenants.to_vec())),
+    }
 }
 
 /// True if the job only reads at this server, as a backup and the source of a copy do. Every write there then comes
 /// from another program.
 fn job_only_reads_at_server(folder: &JobFolder, client: &Client) -> Result<bool> {
-    let kind = folder.state()?.spec.identity.kind;
+    let kind = folder.shared_state()?.spec.identity.kind;
     Ok(kind == JobKind::Backup || kind == JobKind::Copy && client.role() == Role::Source)
 }
 
@@ -209,10 +241,12 @@ fn tenants_to_deactivate_per_obligation(
     client: &Client,
     name: &CollectionName,
 ) -> Result<Vec<Vec<String>>> {
-    let all = folder.obligations()?.into_iter();
-    let here = all.filter(|owed| owed.place() == Some((client.address(), name.as_str())));
+    let all = folder.shared_obligations()?;
+    let here = all
+        .iter()
+        .filter(|owed| owed.place() == Some((client.address(), name.as_str())));
     let tenants = here.filter_map(|owed| match owed {
-        Obligation::WokenTenants { tenants, .. } => Some(tenants),
+        Obligation::WokenTenants { tenants, .. } => Some(tenants.clone()),
         _ => None,
     });
     Ok(tenants.collect())
@@ -258,7 +292,7 @@ fn record_activation_times(
 
 /// Reads the times and object counts of the job's activations from its state. A job of an earlier release has none.
 fn read_activation_times(folder: &JobFolder) -> Result<Activations> {
-    let text = ACTIVATIONS.of(&folder.state()?)?;
+    let text = ACTIVATIONS.of(&*folder.shared_state()?)?;
     Ok(text
         .and_then(|text| serde_json::from_str(&text).ok())
         .unwrap_or_default())

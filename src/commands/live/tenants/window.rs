@@ -1,19 +1,34 @@
 //! A window: the few inactive tenants that one lane activates together in order to read them.
 //!
-//! Opening a window records and activates its tenants and checks their replicas, and closing it deactivates them.
-//! `activation` decides which tenants form a window.
+//! Opening a window records, activates and counts its tenants and checks their replicas, and closing it deactivates
+//! them. `activation` decides which tenants may form a window. The window takes the first few of them, and then more for
+//! as long as the counts show that its tenants are small.
+
+use std::collections::BTreeMap;
 
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::quantizers;
-use crate::commands::live::tenants::temporary_activation;
+use crate::commands::live::tenants::visits::WindowVisitor;
+use crate::commands::live::tenants::window_size::WindowSize;
+use crate::commands::live::tenants::{TENANTS_PER_WINDOW, temporary_activation};
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::Tenant;
+
+/// A window grows only by at least this many tenants, because each step takes three round trips.
+const MIN_GROWTH: usize = TENANTS_PER_WINDOW / 2;
 
 /// The few inactive tenants that one lane activates together in order to read them.
 pub(super) struct TenantWindow {
     /// The tenants that are activated together, sorted.
     pub tenants: Vec<Tenant>,
+    /// The number of objects in each tenant right after its activation, as far as the server has told it.
+    pub counts: BTreeMap<Tenant, u64>,
+    /// The following inactive tenants by which the window may grow, sorted.
+    candidates: Vec<Tenant>,
+    size: WindowSize,
+    /// The number of objects at which the window stops growing.
+    enough_objects: u64,
     /// True if the tenants of the window are known to be active. It is reset after a failed read, because the job or an
     /// application may have deactivated them.
     pub is_active: bool,
@@ -25,33 +40,47 @@ pub(super) struct TenantWindow {
 }
 
 impl TenantWindow {
+    /// A window of exactly these tenants.
     pub fn new(tenants: Vec<Tenant>) -> Self {
         TenantWindow {
             tenants,
+            counts: BTreeMap::new(),
+            candidates: Vec::new(),
+            size: WindowSize::default(),
+            enough_objects: 0,
             is_active: false,
             is_unseen: true,
             is_checked: false,
         }
     }
 
+    /// A window of as many of the first `tenants` as `size` allows. It grows by the others while its tenants turn out
+    /// to be small, until they hold `enough_objects`.
+    pub fn growing(mut tenants: Vec<Tenant>, size: WindowSize, enough_objects: u64) -> Self {
+        TenantWindow {
+            candidates: tenants.split_off(size.fitting(&tenants)),
+            size,
+            enough_objects,
+            ..TenantWindow::new(tenants)
+        }
+    }
+
     /// Activates the tenants of the window, unless they are known to be active. Until it has succeeded once, it also
-    /// checks their replicas and records whether their vector compression is trained.
+    /// hands them to the `visitor`, checks their replicas and records whether their vector compression is trained.
     pub async fn activate_tenants_and_check_replicas(
         &mut self,
         live: &CollectionHandle,
         folder: &JobFolder,
+        visitor: Option<&WindowVisitor>,
     ) -> Result<()> {
         if !self.is_active {
-            temporary_activation::record_and_activate_tenants(
-                folder,
-                &live.client,
-                &live.name,
-                &self.tenant_names(),
-            )
-            .await?;
+            Box::pin(self.activate_and_grow(live, folder)).await?;
             self.is_active = true;
         }
         if !self.is_checked {
+            if let Some(visitor) = visitor {
+                visitor.visit(self.tenants.clone()).await?;
+            }
             live.new_object_source(Fields::KeysOverRest, self.tenants.clone())
                 .check_replica()
                 .await?;
@@ -64,6 +93,32 @@ impl TenantWindow {
             self.is_checked = true;
         }
         Ok(())
+    }
+
+    /// Activates and counts the tenants of the window, and then those candidates for which the counts leave room.
+    async fn activate_and_grow(
+        &mut self,
+        live: &CollectionHandle,
+        folder: &JobFolder,
+    ) -> Result<()> {
+        // After a failure, the window does not grow any more.
+        let mut candidates = std::mem::take(&mut self.candidates);
+        let mut active = 0;
+        loop {
+            let names = self.tenant_names().split_off(active);
+            let counts =
+                temporary_activation::activate_and_count(folder, &live.client, &live.name, &names)
+                    .await?;
+            self.size.learn(&counts);
+            self.counts.extend(counts);
+            active = self.tenants.len();
+            let fitting = self.size.fitting(self.tenants.iter().chain(&candidates));
+            let more = fitting.saturating_sub(active);
+            if more < MIN_GROWTH || self.counts.values().sum::<u64>() >= self.enough_objects {
+                return Ok(());
+            }
+            self.tenants.extend(candidates.drain(..more));
+        }
     }
 
     /// Deactivates those tenants of the window that the job has activated.

@@ -12,7 +12,7 @@ use crate::commands::listing::versions::{Version, Versions};
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Key, Tenant};
-use crate::weaviate::{Client, Collection};
+use crate::weaviate::{Client, Collection, WatchedTenant};
 
 /// The number of milliseconds by which the clocks of the server's nodes may differ from each other. The difference
 /// between the server's clock and ours is measured instead.
@@ -43,19 +43,18 @@ pub(super) async fn tenants_written_since_activation(
         Some(first) => (true, first),
         None => (false, object_counts_or_empty(client, name, tenants).await),
     };
-    let mut written = Vec::new();
-    for tenant in tenants {
-        if let Some(Activation { time, .. }) = activation(tenant)
-            && matches!(
-                client
-                    .is_written_since(name, &Tenant::named(tenant), time, &|_, _| Ok(()))
-                    .await,
-                Ok(true)
-            )
-        {
-            written.push(tenant.clone());
-        }
-    }
+    let watched = tenants.iter().enumerate().filter_map(|(at, tenant)| {
+        Some(WatchedTenant {
+            tenant: Tenant::named(tenant),
+            since: activation(tenant)?.time,
+            count: before.get(at).copied(),
+        })
+    });
+    let watched = Vec::from_iter(watched);
+    let answers = client
+        .are_written_since(name, &watched, &|_, _, _| Ok(()))
+        .await;
+    let mut written = names_of_written(&watched, answers);
     // The listings take a while, so the single request that counts all tenants comes last.
     let after = object_counts_or_empty(client, name, tenants).await;
     for (tenant, (before, after)) in tenants.iter().zip(before.into_iter().zip(after)) {
@@ -64,6 +63,15 @@ pub(super) async fn tenants_written_since_activation(
         }
     }
     written
+}
+
+/// The names of those of the `watched` tenants for which the answer is that they were written to.
+fn names_of_written(watched: &[WatchedTenant], answers: Vec<Result<bool>>) -> Vec<String> {
+    let written = watched
+        .iter()
+        .zip(answers)
+        .filter(|it| matches!(it.1, Ok(true)));
+    written.map(|it| it.0.tenant.to_string()).collect()
 }
 
 /// The number of objects in each of `tenants`, in their order. The list is empty if the request fails.
@@ -131,16 +139,15 @@ impl OwnWritesFile {
         self.0.among(keys).map(Vec::from_iter)
     }
 
-    /// True if another program has written to an active tenant after the time `since`, in Unix milliseconds. The job's
-    /// recorded writes do not count, and a request that fails counts as no write.
-    pub(super) async fn has_writes_by_others(
+    /// The names of those active tenants that another program has written to. The job's recorded writes do not count,
+    /// and a request that fails counts as no write.
+    pub(super) async fn written_by_others(
         &self,
         client: &Client,
         name: &CollectionName,
-        tenant: &str,
-        since: i64,
-    ) -> bool {
-        let excuse = |keys: &[Key], times: &mut [i64]| {
+        watched: &[WatchedTenant],
+    ) -> Vec<String> {
+        let excuse = |keys: &[Key], times: &mut [i64], since: i64| {
             let mut recorded = self.0.around(keys);
             for (key, time) in keys.iter().zip(times) {
                 match recorded.of(key)? {
@@ -151,10 +158,9 @@ impl OwnWritesFile {
             }
             Ok(())
         };
-        let tenant = Tenant::named(tenant);
-        matches!(
-            client.is_written_since(name, &tenant, since, &excuse).await,
-            Ok(true)
+        names_of_written(
+            watched,
+            client.are_written_since(name, watched, &excuse).await,
         )
     }
 }

@@ -99,7 +99,7 @@ impl Target<'_> {
     pub(super) fn read_search_check_result(&self) -> Result<SearchCheckResult> {
         let text = FINDABILITY
             .of_member(self.member)
-            .of(&self.folder.state()?)?;
+            .of(&*self.folder.shared_state()?)?;
         serde_json::from_str(text.as_deref().unwrap_or("{}")).map_err(|cause| {
             Error::new(
                 Kind::JournalDamaged,

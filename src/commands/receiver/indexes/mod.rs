@@ -9,3 +9,4 @@ pub(super) mod searchable;
 pub(super) mod state;
 pub(super) mod training;
 mod vanished_objects;
+mod windows;

@@ -1,90 +1,93 @@
-//! Saves how far a job has come with searching for its written objects, so that a resumed job continues there.
+//! Records how far a job has come with searching for its written objects and with counting its inactive tenants, so
+//! that a resumed job continues there.
 //!
-//! Only objects that searches have found count, and only while nothing can have changed that: any later write of the
-//! job and any restart of the server void the record. The record is a file in the job's folder, and its loss costs only
-//! time.
+//! Only objects that searches have found count, and only while nothing can have changed that: a later write of the job
+//! to their tenant and any restart of the server void the record. `receiver::progress` stores the steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::commands::live::indexes::CheckGaps;
 use crate::commands::receiver::Target;
 use crate::error::Result;
-use crate::journal::{Encoding, FilePerCollection, JobRecord, OnDamage, OnRestart, RecordFile};
-use crate::model::{Key, Tenant};
-use crate::weaviate::Uptime;
+use crate::job::Bounds;
+use crate::journal::StageProgress;
+use crate::model::{Key, ObjectId, Tenant};
 
-/// The minimum number of found objects between two saves of the search check's progress. A check of at most this many
-/// objects saves no progress at all.
-const MIN_OBJECTS_BETWEEN_SAVES: u64 = 4_000;
-/// About how many times, at most, the progress is saved during one search check.
-const MAX_SAVES_PER_CHECK: u64 = 100;
-
-/// The record of how far the search check has come in one target. If it cannot be read, the check starts again.
-const SEARCH_PROGRESS: JobRecord<FilePerCollection, SavedProgress> = JobRecord {
-    file: FilePerCollection::Topic("searched"),
-    encoding: Encoding::SORTED_JSON,
-    on_restart: OnRestart::Dropped,
-    on_damage: OnDamage::Ignore,
-};
-
-/// The progress of the search check in one target, as it is saved in the job's folder.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct SavedProgress {
-    /// The server's uptime before the first search. The record is void if the server has restarted since.
-    server: Uptime,
+/// One recorded step of the search check: a group of found objects, or a window whose checks have all passed.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct SearchStep {
     /// For each tenant, the key up to which searches have found all written objects.
     found: Vec<Key>,
-    notes: BTreeSet<String>,
+    /// The tenants of the window.
+    finished: Vec<Tenant>,
+    /// The number of written objects in the window.
+    objects: u64,
+    gaps: CheckGaps,
 }
 
-/// How far the search for the written objects has come in one target: the last found key of each tenant.
+/// How far the search for the written objects has come in one target.
 pub(super) struct SearchProgress<'a> {
     target: &'a Target<'a>,
-    /// The server's uptime before the first search; `None` if the progress is not saved.
-    server: Option<Uptime>,
+    /// `None` if the progress is not recorded.
+    record: Option<StageProgress>,
+    /// The last found key of each tenant that is not finished.
     found: BTreeMap<Tenant, Key>,
-    /// The notes on what the searches could not check for the objects that were found so far.
-    pub notes: BTreeSet<String>,
-    /// The number of found objects between two saves of the progress.
-    step: u64,
-    /// The number of objects that were found since the progress was last saved.
-    unsaved: u64,
+    /// The tenants that earlier attempts have finished, and the number of their written objects.
+    finished: (BTreeSet<Tenant>, u64),
+    /// What the searches of earlier attempts could not check for the objects that they have found.
+    pub gaps: CheckGaps,
 }
 
 impl<'a> SearchProgress<'a> {
-    /// Creates an empty search progress that is never saved to the job's folder.
-    pub fn new_without_saving(target: &'a Target<'a>) -> Self {
+    /// Creates an empty search progress, which is not recorded until it is opened.
+    pub fn new(target: &'a Target<'a>) -> Self {
         SearchProgress {
-            server: None,
+            record: None,
             found: BTreeMap::new(),
-            notes: BTreeSet::new(),
-            step: u64::MAX,
-            unsaved: 0,
+            finished: Default::default(),
+            gaps: CheckGaps::default(),
             target,
         }
     }
 
-    /// Loads the saved progress of a search check over `total` objects. The progress is empty if there are few objects,
-    /// if no record can be read, or if the server may have restarted since the record was saved.
-    pub async fn open(target: &'a Target<'a>, total: u64) -> Result<Self> {
-        let mut searched = SearchProgress::new_without_saving(target);
-        if total <= MIN_OBJECTS_BETWEEN_SAVES {
-            return Ok(searched);
-        }
-        searched.server = target
-            .session
-            .server_handle(&target.client)
-            .uptime()
+    /// Loads the recorded progress of a search check over this many objects and tenants, and records from now on.
+    pub async fn open(&mut self, objects: u64, tenants: usize) -> Result<()> {
+        let record = self
+            .target
+            .open_progress("search", objects, tenants)
             .await?;
-        searched.step = MIN_OBJECTS_BETWEEN_SAVES.max(total / MAX_SAVES_PER_CHECK);
-        let record = target.search_progress_file().read()?;
-        if let Some(record) = record.filter(|it| Some(&it.server) == searched.server.as_ref()) {
-            let found = record.found.into_iter();
-            searched.found = found.map(|key| (key.tenant.clone(), key)).collect();
-            searched.notes = record.notes;
+        record.replay(|_, step: SearchStep| {
+            self.advance(step.found);
+            for tenant in step.finished {
+                self.found.remove(&tenant);
+                self.finished.0.insert(tenant);
+            }
+            self.finished.1 += step.objects;
+            self.gaps.add(step.gaps);
+        })?;
+        // The repair of an interrupted write changes the index.
+        for key in self.target.indexing.mender.doubted() {
+            self.finished.0.remove(&key.tenant);
         }
-        Ok(searched)
+        self.record = Some(record).filter(StageProgress::is_recorded);
+        Ok(())
+    }
+
+    pub fn is_recorded(&self) -> bool {
+        self.record.is_some()
+    }
+
+    /// True if an earlier attempt has done all checks of this tenant, without a finding.
+    pub fn is_finished(&self, tenant: &Tenant) -> bool {
+        self.finished.0.contains(tenant)
+    }
+
+    /// The number of written objects in the tenants that earlier attempts have finished.
+    pub fn objects_in_finished_windows(&self) -> u64 {
+        self.finished.1
     }
 
     /// For each of these tenants, the key up to which searches have found all written objects. A tenant without
@@ -97,61 +100,111 @@ impl<'a> SearchProgress<'a> {
         tenants.iter().filter_map(last).collect()
     }
 
-    /// Advances the progress over objects that searches have found, and saves it from time to time. The keys must be
-    /// sorted, and follow the earlier ones without a gap.
-    pub fn add_found_keys(&mut self, keys: &[Key], notes: BTreeSet<String>) -> Result<()> {
-        if self.server.is_none() {
+    /// Advances the progress over objects that searches have found. The keys must be sorted, and follow the earlier
+    /// ones without a gap.
+    pub fn add_found_keys(&mut self, keys: &[Key], gaps: CheckGaps) -> Result<()> {
+        let (Some(record), Some(first)) = (&self.record, keys.first()) else {
             return Ok(());
-        }
+        };
         let runs = keys.chunk_by(|one, two| one.tenant == two.tenant);
-        let last = runs.filter_map(<[Key]>::last);
-        self.found
-            .extend(last.map(|key| (key.tenant.clone(), key.clone())));
-        self.notes.extend(notes);
-        self.unsaved += keys.len() as u64;
-        if self.unsaved >= self.step {
-            self.save()?;
-        }
+        let step = SearchStep {
+            found: runs.filter_map(<[Key]>::last).cloned().collect(),
+            gaps,
+            ..SearchStep::default()
+        };
+        let range = Bounds::Keys {
+            after: Some(Key::of(ObjectId::NIL).in_tenant(&first.tenant)),
+            until: keys.last().cloned(),
+        };
+        record.record(&range, &step)?;
+        self.advance(step.found);
         Ok(())
     }
 
-    /// Forgets the search progress of these tenants, and discards the saved record. Call this before objects of the
-    /// tenants are indexed again, because that can make other objects unreachable.
-    pub fn reset_for_tenants(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
-        self.found.retain(|tenant, _| !tenants.contains(tenant));
-        self.target.discard_saved_search_progress()
-    }
-
-    /// Saves the search progress in the job's folder, if objects were found since the last save.
-    pub fn save(&mut self) -> Result<()> {
-        let Some(server) = self.server.clone().filter(|_| self.unsaved > 0) else {
+    /// Records that all checks of these sorted tenants, which have this many written `objects`, have passed.
+    pub fn finish_window(
+        &mut self,
+        window: &[Tenant],
+        objects: u64,
+        gaps: CheckGaps,
+    ) -> Result<()> {
+        let Some(record) = &self.record else {
             return Ok(());
         };
-        let record = SavedProgress {
-            found: self.found.values().cloned().collect(),
-            notes: self.notes.clone(),
-            server,
+        for tenant in window {
+            self.found.remove(tenant);
+        }
+        let step = SearchStep {
+            finished: window.to_vec(),
+            objects,
+            gaps,
+            ..SearchStep::default()
         };
-        self.unsaved = 0;
-        *self.target.indexing.may_have_searched.lock() = true;
-        self.target.search_progress_file().save(&record)
+        record.record_tenants(window, &step)
+    }
+
+    /// Forgets the search progress of these tenants, and all other results for them. Call this before objects of the
+    /// tenants are indexed again, because that can make other objects unreachable.
+    pub fn reset_for_tenants(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        for tenant in tenants {
+            self.found.remove(tenant);
+        }
+        self.target.forget_results(tenants)
+    }
+
+    fn advance(&mut self, found: Vec<Key>) {
+        self.found
+            .extend(found.into_iter().map(|key| (key.tenant.clone(), key)));
+    }
+}
+
+/// The record of the counts of a target's inactive tenants.
+pub(super) struct CountProgress(StageProgress);
+
+impl CountProgress {
+    /// The recorded counts that still hold.
+    pub fn earlier_counts(&self) -> Result<Vec<(Tenant, u64)>> {
+        let mut all = Vec::new();
+        self.0
+            .replay(|_, counts: Vec<(Tenant, u64)>| all.extend(counts))?;
+        Ok(all)
+    }
+
+    /// Counts the objects in each of these sorted tenants, which are active now, and records the counts.
+    pub async fn count_and_record(
+        &self,
+        target: &Target<'_>,
+        window: &[Tenant],
+    ) -> Result<Vec<(Tenant, u64)>> {
+        let server = target.session.server_handle(&target.client);
+        let counts = server.counts_of(&target.name, window).await?;
+        let counts = Vec::from_iter(window.iter().cloned().zip(counts));
+        self.0.record_tenants(window, &counts)?;
+        Ok(counts)
     }
 }
 
 impl Target<'_> {
-    /// Discards the saved progress of the target's search check. Call this before objects are written, because a write
-    /// can change what searches find.
-    pub(super) fn discard_saved_search_progress(&self) -> Result<()> {
-        let mut may_exist = self.indexing.may_have_searched.lock();
-        if *may_exist {
-            self.search_progress_file().clear()?;
-        }
-        *may_exist = false;
-        Ok(())
+    /// Opens the record of the counts of this many inactive tenants.
+    pub(super) async fn open_count_progress(&self, tenants: usize) -> Result<CountProgress> {
+        self.open_progress("count", 0, tenants)
+            .await
+            .map(CountProgress)
     }
 
-    /// The file in the job's folder that holds the progress of this target's search check.
-    fn search_progress_file(&self) -> RecordFile<'_, SavedProgress> {
-        SEARCH_PROGRESS.in_folder(&self.folder, self.name.as_str())
+    /// Forgets what the checks have found in these tenants, in this attempt and in earlier ones. Call this before
+    /// objects are written to them.
+    pub(in crate::commands::receiver) fn forget_results(
+        &self,
+        tenants: &BTreeSet<Tenant>,
+    ) -> Result<()> {
+        {
+            let mut early = self.indexing.early.lock();
+            early.comparison = None;
+            for tenant in tenants {
+                early.counts.remove(tenant);
+            }
+        }
+        self.forget_progress(tenants)
     }
 }

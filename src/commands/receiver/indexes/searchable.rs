@@ -3,13 +3,15 @@
 //! The stage waits for the server's indexing queues, searches for the written objects if some may be missing from the
 //! indexes, and has the missed ones indexed or written again. The indexes are flushed first, so that a later crash of
 //! the server takes nothing away from what the check has seen. The stage can run several times in a job; after its
-//! first run in an attempt, it checks only what was written since. The searches themselves are in `live::indexes`, and
-//! the verdict in `findability`.
+//! first run in an attempt, it checks only what was written since. The searches themselves are in `live::indexes`, the
+//! order of the tenants in `windows`, and the verdict in `findability`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use crate::archive::Training;
+use crate::commands::compare::diff::Comparison;
 use crate::commands::listing::key_merge::{KeyStream, Next};
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
 use crate::commands::live::indexes::{
@@ -17,9 +19,10 @@ use crate::commands::live::indexes::{
     UNSTABLE_INDEX_MESSAGE, keys_of_misses,
 };
 use crate::commands::live::tenants::paused;
+use crate::commands::live::tenants::visits::WindowVisitor;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::indexes::findability::SearchCheckResult;
-use crate::commands::receiver::indexes::search_progress::SearchProgress;
+use crate::commands::receiver::indexes::search_progress::{CountProgress, SearchProgress};
 use crate::commands::receiver::indexes::state::RecentWrites;
 use crate::commands::session::Running;
 use crate::commands::session::notes::SKIPS_INDEX_WAIT;
@@ -54,6 +57,17 @@ pub(in crate::commands) trait IndexStageJob: Sync {
     /// objects. The job's written keys then include deleted and refused objects.
     fn copies_missing_objects_itself(&self) -> bool {
         false
+    }
+
+    /// True if the stage also checks the replicas of each tenant that it activates, and counts its objects.
+    fn shares_activations(&self) -> bool {
+        false
+    }
+
+    /// The job's comparison of the target with its source, if that may run during this stage. It must hand each window
+    /// of inactive tenants to the visitor.
+    fn compare_with_visitor(&self, _: WindowVisitor) -> Result<Option<Running<'_, Comparison>>> {
+        Ok(None)
     }
 
     /// Tells the job that these objects are about to be indexed again, which gives them new update times. The keys are
@@ -101,22 +115,8 @@ impl Target<'_> {
                     .policy
                     .run("activate tenants", end_pause)
                     .await?;
-                Box::pin(stage.count_keys_and_load_search_progress()).await?;
             }
-            for mut window in self.divide_tenants_into_activation_windows().await? {
-                window.retain(|it| {
-                    *it == Tenant::NONE || only.as_ref().is_none_or(|only| only.contains(it))
-                });
-                if !window.is_empty() {
-                    let tenants = window.iter().cloned().collect();
-                    self.with_tenants_active(
-                        &window,
-                        Box::pin(stage.check_and_repair_indexes_of_tenants(&tenants)),
-                    )
-                    .await?;
-                }
-            }
-            stage.searched.save()?;
+            Box::pin(stage.check_all_windows(only.as_ref())).await?;
             stage.save_findings_in_job_state()?;
             self.indexing.mender.forget_outages()?;
             *self.indexing.recent.lock() = Some(RecentWrites::default());
@@ -163,7 +163,9 @@ impl Target<'_> {
         Ok(MakeSearchableStage {
             check,
             result: self.read_search_check_result()?,
-            searched: SearchProgress::new_without_saving(self),
+            searched: SearchProgress::new(self),
+            counting: None,
+            source_training: OnceLock::new(),
             done: 0,
             total: None,
             refilled: 0,
@@ -176,38 +178,31 @@ impl Target<'_> {
 
 /// One run of the stage `MakeSearchable` for one target: it searches for the written objects, repairs the indexes and
 /// collects the findings.
-struct MakeSearchableStage<'a> {
-    target: &'a Target<'a>,
-    writer: &'a dyn IndexStageJob,
+pub(super) struct MakeSearchableStage<'a> {
+    pub target: &'a Target<'a>,
+    pub writer: &'a dyn IndexStageJob,
     /// If set, the keys that were written since the stage last ran. Only these are checked, and not all written
     /// objects.
-    recent: Option<&'a Versions>,
-    check: IndexCheck<'a>,
-    result: SearchCheckResult,
-    searched: SearchProgress<'a>,
+    pub recent: Option<&'a Versions>,
+    pub check: IndexCheck<'a>,
+    pub result: SearchCheckResult,
+    pub searched: SearchProgress<'a>,
     /// The number of written objects in the tenants that are already checked.
-    done: u64,
+    pub done: u64,
     /// The number of objects to check in all tenants, if they were counted.
-    total: Option<u64>,
+    pub total: Option<u64>,
+    /// The record of the counts of inactive tenants, if this run of the stage counts them.
+    pub counting: Option<CountProgress>,
+    /// How far the quantizers of the source are trained, once the job was asked.
+    source_training: OnceLock<Option<Training>>,
     /// The number of objects that were missing from an index and have been repaired.
     refilled: u64,
 }
 
 impl<'a> MakeSearchableStage<'a> {
-    /// If the job must search for its objects, counts them and loads how far an earlier attempt has come with the
-    /// search.
-    async fn count_keys_and_load_search_progress(&mut self) -> Result<()> {
-        if self.target.needs_search_check()? {
-            let total = self.keys_to_check().await?.count().await?;
-            self.searched = SearchProgress::open(self.target, total).await?;
-            self.total = Some(total);
-        }
-        Ok(())
-    }
-
     /// Makes the written objects of these active tenants searchable. Resolves the doubts and waits for the indexing
     /// queues; then searches and repairs in rounds, until a round repairs nothing or the rounds stop converging.
-    async fn check_and_repair_indexes_of_tenants(
+    pub async fn check_and_repair_indexes_of_tenants(
         &mut self,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<()> {
@@ -221,7 +216,7 @@ impl<'a> MakeSearchableStage<'a> {
                 .await?;
             Box::pin(self.check.repair_interrupted_writes(mender, &doubted)).await?;
         }
-        if SKIPS_INDEX_WAIT.of(&target.folder.state()?)? == Some(true) {
+        if SKIPS_INDEX_WAIT.of(&*target.folder.shared_state()?)? == Some(true) {
             self.check.flush_indexes(tenants).await?;
             if let Some(queued) = self.check.queued_vector_count(tenants).await? {
                 *self.result.queued.get_or_insert(0) += queued;
@@ -293,13 +288,19 @@ impl<'a> MakeSearchableStage<'a> {
         let Some(trainer) = trainer.filter(|_| self.recent.is_none()) else {
             return Ok(false);
         };
-        let source = self.writer.source_training_state()?;
+        let source = match self.source_training.get() {
+            Some(source) => source,
+            None => {
+                let source = self.writer.source_training_state()?;
+                self.source_training.get_or_init(|| source)
+            }
+        };
         let is_created = target.is_created_by_job_and_not_handed_over()?;
-        let Some(source) = source.filter(|_| is_created) else {
+        let Some(source) = source.as_ref().filter(|_| is_created) else {
             return Ok(false);
         };
         let outcome = trainer
-            .train_tenants_that_are_due(&source, Some(tenants), FillProgress::Wholly)
+            .train_tenants_that_are_due(source, Some(tenants), FillProgress::Wholly)
             .await?;
         outcome
             .notes
@@ -399,6 +400,8 @@ impl<'a> MakeSearchableStage<'a> {
     /// activates their tenants in the referenced collections, and tells the job. Those tenants stay active until others
     /// must be activated in their place.
     async fn record_writes_and_activate_referred_tenants(&self, keys: &[Key]) -> Result<()> {
+        self.target
+            .forget_results(&keys.iter().map(|it| it.tenant.clone()).collect())?;
         self.target.inactive.record_intended_writes(keys)?;
         let tenants = Vec::from_iter(keys.iter().map(|it| it.tenant.clone()));
         self.target
@@ -446,7 +449,7 @@ impl<'a> MakeSearchableStage<'a> {
                 if is_changed || !gaps.failures.is_empty() || !gaps.refusals.is_empty() {
                     return Ok(());
                 }
-                searched.add_found_keys(keys, gaps.notes)
+                searched.add_found_keys(keys, gaps)
             };
             let Some(found) =
                 Box::pin(check.check_next_portion_of_keys(&mut keys, &mut on_found)).await?
@@ -601,14 +604,16 @@ impl<'a> MakeSearchableStage<'a> {
         self.result
             .gaps
             .add(self.check.notes_on_what_was_not_checked());
-        self.result.gaps.notes.append(&mut self.searched.notes);
+        self.result
+            .gaps
+            .add(std::mem::take(&mut self.searched.gaps));
         self.result.unmended = self.target.indexing.mender.unmended();
         self.target.save_search_check_result(&self.result)
     }
 }
 
 /// A stream of the written keys that belong to some tenants, without those that searches have already found.
-struct WrittenKeysToSearchFor<'a> {
+pub(super) struct WrittenKeysToSearchFor<'a> {
     keys: VersionReader<'a>,
     tenants: &'a BTreeSet<Tenant>,
     /// For each tenant, the last key that searches have already found. The stream skips the keys up to and including
@@ -619,7 +624,7 @@ struct WrittenKeysToSearchFor<'a> {
 }
 
 impl<'a> WrittenKeysToSearchFor<'a> {
-    fn new(all: &'a Versions, tenants: &'a BTreeSet<Tenant>) -> Self {
+    pub fn new(all: &'a Versions, tenants: &'a BTreeSet<Tenant>) -> Self {
         let end_of = |tenant: &Tenant| Key::of(ObjectId::MAX).in_tenant(tenant);
         // The first tenant's name without its last letter sorts shortly before that name.
         let before = tenants.first().and_then(Tenant::name).map(|name| {

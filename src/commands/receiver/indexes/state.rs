@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use crate::commands::compare::verify::stage;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::indexes::open_mender;
+use crate::commands::receiver::indexes::windows::EarlyResults;
 use crate::commands::receiver::{CreatedCollection, Target};
 use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT};
 use crate::error::Result;
@@ -29,9 +30,8 @@ pub(in crate::commands) struct IndexingState {
     /// What the job has written since the stage `MakeSearchable` last ran; `None` until that stage has run in this
     /// attempt.
     pub(super) recent: Mutex<Option<RecentWrites>>,
-    /// False once the job's folder is known to hold no saved progress of the search check, so that a write need not
-    /// discard any.
-    pub(super) may_have_searched: Mutex<bool>,
+    /// What that stage has found for the later ones.
+    pub(super) early: Mutex<EarlyResults>,
 }
 
 /// The tenants and keys of the objects that a job has written since the stage `MakeSearchable` last ran. The next run
@@ -53,7 +53,7 @@ impl IndexingState {
             mender: open_mender(client, folder, definition)?,
             uptime: OnceLock::new(),
             recent: Mutex::default(),
-            may_have_searched: Mutex::new(true),
+            early: Mutex::default(),
         })
     }
 }
@@ -64,10 +64,11 @@ impl Target<'_> {
     pub(in crate::commands::receiver) fn is_created_by_job_and_not_handed_over(
         &self,
     ) -> Result<bool> {
-        Ok(
-            CreatedCollection::find_record_of_creation(&self.folder.obligations()?, &self.name)
-                .is_some(),
+        Ok(CreatedCollection::find_record_of_creation(
+            &self.folder.shared_obligations()?[..],
+            &self.name,
         )
+        .is_some())
     }
 
     /// Opens a file in the job's folder that holds a set of this target's object keys; `name` is the file's extension.
@@ -88,10 +89,10 @@ impl Target<'_> {
         self.open_key_file("absent")
     }
 
-    /// Records that these objects are about to be written outside the passes, and discards the saved progress of the
-    /// search check. If the stage `MakeSearchable` has already run, its next run checks these objects.
+    /// Records that these objects are about to be written outside the passes, and forgets what the checks have
+    /// found in their tenants. If the stage `MakeSearchable` has already run, its next run checks these objects.
     pub fn record_upcoming_writes(&self, keys: &[Key]) -> Result<()> {
-        self.discard_saved_search_progress()?;
+        self.forget_results(&keys.iter().map(|key| key.tenant.clone()).collect())?;
         self.inactive.record_intended_writes(keys)?;
         let mut recent = self.indexing.recent.lock();
         let Some(recent) = recent.as_mut() else {
@@ -117,7 +118,7 @@ impl Target<'_> {
     /// True if this attempt has yet to check that searches find the objects which were written before it. That is
     /// necessary after a resume, after the job has replaced an unfinished one, and with `--verify`.
     pub fn must_still_search_for_earlier_writes(&self) -> Result<bool> {
-        let state = self.folder.state()?;
+        let state = self.folder.shared_state()?;
         let is_later = RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state);
         Ok((is_later || stage::WANTED.is_in(&state))
             && !self.has_run_make_searchable_in_this_attempt())
@@ -143,7 +144,7 @@ impl Target<'_> {
     /// True if the job has been out of touch with the server: between two attempts, unless the indexes were checked
     /// since, or through a retried request or a node's outage in this attempt.
     fn was_job_out_of_touch_with_server(&self) -> Result<bool> {
-        let state = self.folder.state()?;
+        let state = self.folder.shared_state()?;
         Ok((RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state))
             && !self.has_run_make_searchable_in_this_attempt()
             || self.session.policy.progress.retries() > 0
@@ -169,7 +170,7 @@ impl Target<'_> {
     pub(super) fn needs_search_check(&self) -> Result<bool> {
         Ok(self.was_job_out_of_touch_with_server()?
             || self.is_rate_limited()
-            || stage::WANTED.is_in(&self.folder.state()?)
+            || stage::WANTED.is_in(&*self.folder.shared_state()?)
             || self.rules.merge
             || self.client.searchers(&self.name).len() > 1)
     }

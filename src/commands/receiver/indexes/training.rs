@@ -85,7 +85,7 @@ impl Target<'_> {
         source: SourceTraining,
         totals: &[(Tenant, u64)],
     ) -> Result<ActivatingSink<TrainingSink<K>>> {
-        self.discard_saved_search_progress()?;
+        self.forget_all_progress()?;
         // The other processes of a partitioned job would not wait.
         let may_train = self.is_created_by_job_and_not_handed_over()?
             && !self.inactive.is_share_of_partitioned_job();

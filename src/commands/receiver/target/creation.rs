@@ -107,12 +107,10 @@ impl Target<'_> {
             .await?;
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         if !self.rules.merge {
+            let shards = self.guard.current_identity_marks().shards;
+            let claim = [self.record_of_creation(Vec::new())];
             self.folder
-                .save_obligation(&Obligation::CreatedCollection {
-                    url: self.client.address().to_owned(),
-                    name: self.name.to_string(),
-                    shards: self.guard.current_identity_marks().shards,
-                })?;
+                .exchange_obligations(&claim, Some(self.record_of_creation(shards)))?;
         }
         // Only a merge counts existing objects: those in the job's own collection come from an earlier attempt.
         let mut counts = Vec::new();
@@ -128,6 +126,15 @@ impl Target<'_> {
             active: counts.into_iter().map(|(tenant, _)| tenant).collect(),
             inactive,
         })
+    }
+
+    /// The obligation which says that the job has created the target with these shards, or is about to create it.
+    fn record_of_creation(&self, shards: Vec<String>) -> Obligation {
+        Obligation::CreatedCollection {
+            url: self.client.address().to_owned(),
+            name: self.name.to_string(),
+            shards,
+        }
     }
 
     /// Takes an existing collection as the target and returns its completed schema. It must be the collection to merge
@@ -182,7 +189,7 @@ impl Target<'_> {
         // Only a plain overwrite would erase the values of a new property without the user's consent.
         let is_replace = self
             .folder
-            .state()?
+            .shared_state()?
             .spec
             .identity
             .setting("replace")
@@ -257,11 +264,7 @@ impl Target<'_> {
     ) -> Result<()> {
         let is_first_attempt = !self.is_created_by_job_and_not_handed_over()?;
         self.folder
-            .save_obligation(&Obligation::CreatedCollection {
-                url: self.client.address().to_owned(),
-                name: self.name.to_string(),
-                shards: Vec::new(),
-            })?;
+            .save_obligation(&self.record_of_creation(Vec::new()))?;
         match self.client.create(definition).await {
             Err(error) if is_first_attempt && is_name_taken(&error) => {
                 // Another client has created the collection first. A later attempt must not take it for the job's own.
@@ -359,11 +362,11 @@ impl Target<'_> {
             owed.place()
                 .is_some_and(|(_, name)| name == self.name.as_str())
         };
-        let owed = obligations::obligations_at_server(&self.folder, &self.client)?;
-        for owed in owed.iter().filter(|owed| is_of_it(owed)) {
-            self.folder.discharge(owed)?;
+        let owed = obligations::matching_obligations(&self.folder, &self.client, is_of_it)?;
+        if owed.is_empty() {
+            return Ok(());
         }
-        Ok(())
+        self.folder.exchange_obligations(&owed, None)
     }
 
     /// Completes the schema of the job's own empty collection with `add_remaining_schema_parts_and_check`. If the

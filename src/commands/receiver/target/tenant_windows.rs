@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::live::obligations::definition::active_tenants_among;
-use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::inactive::{InactiveTenants, TenantsInUse};
 use crate::commands::receiver::Target;
@@ -18,25 +17,31 @@ use crate::model::Tenant;
 impl Target<'_> {
     /// Divides the target's tenants into windows, the groups that a stage works on together with `with_tenants_active`.
     /// The first window has all tenants that are active anyway, if there are any; each of the others has a few of the
-    /// job's inactive tenants, which this call deactivates if they are still active. Each window is sorted, and none is
-    /// empty.
+    /// job's inactive tenants. Each window is sorted, and none is empty.
     pub async fn divide_tenants_into_activation_windows(&self) -> Result<Vec<Vec<Tenant>>> {
-        if !self.definition.has_tenants()? {
-            return Ok(vec![vec![Tenant::NONE]]);
-        }
-        let inactive = Vec::from_iter(self.deactivate_and_list_inactive_tenants().await?);
-        let mut first = active_tenants_among(
-            &self
-                .session
-                .server_handle(&self.client)
-                .tenants(&self.name)
-                .await?,
+        let (active, inactive) = self.active_and_inactive_tenants().await?;
+        let mut windows = vec![active];
+        windows.extend(
+            self.inactive
+                .window_size()
+                .divide(inactive.iter(), |_| true),
         );
-        first.retain(|tenant| inactive.binary_search(tenant).is_err());
-        first.sort();
-        let mut windows = Vec::from_iter((!first.is_empty()).then_some(first));
-        windows.extend(inactive.chunks(TENANTS_PER_WINDOW).map(<[Tenant]>::to_vec));
+        windows.retain(|it| !it.is_empty());
         Ok(windows)
+    }
+
+    /// The sorted tenants of the target that are active anyway, and the job's inactive tenants, which this call
+    /// deactivates if they are still active.
+    pub async fn active_and_inactive_tenants(&self) -> Result<(Vec<Tenant>, BTreeSet<Tenant>)> {
+        if !self.definition.has_tenants()? {
+            return Ok((vec![Tenant::NONE], BTreeSet::new()));
+        }
+        let inactive = self.deactivate_and_list_inactive_tenants().await?;
+        let listed = self.session.server_handle(&self.client).tenants(&self.name);
+        let mut active = active_tenants_among(&listed.await?);
+        active.retain(|tenant| !inactive.contains(tenant));
+        active.sort();
+        Ok((active, inactive))
     }
 
     /// Activates those of these tenants that the job keeps inactive, does `work`, and deactivates them again. Calls
@@ -66,6 +71,7 @@ impl Target<'_> {
         Ok(TenantsToActivate {
             tenants: self.deactivate_and_list_inactive_tenants().await?,
             folder: self.folder.clone(),
+            visitor: None,
         })
     }
 
@@ -75,23 +81,6 @@ impl Target<'_> {
         let policy = self.session.context().policy;
         let deactivate = || Box::pin(self.inactive.deactivate_all_idle_tenants());
         policy.run("deactivate tenants", deactivate).await
-    }
-
-    /// Counts the objects in each of these inactive tenants of the target, for which the tenants are activated a few at
-    /// a time.
-    pub async fn count_objects_in_inactive_tenants(
-        &self,
-        tenants: &[Tenant],
-    ) -> Result<Vec<(Tenant, u64)>> {
-        let mut counts = Vec::new();
-        for window in tenants.chunks(TENANTS_PER_WINDOW) {
-            let count = self
-                .session
-                .server_handle(&self.client)
-                .counts_of(&self.name, window);
-            counts.extend(self.with_tenants_active(window, count).await?);
-        }
-        Ok(tenants.iter().cloned().zip(counts).collect())
     }
 
     /// Activates these tenants in each of `collections`. The tenants stay active at least until the result is dropped.

@@ -5,6 +5,6 @@
 pub(super) mod dangling_references;
 pub(super) mod direct_batch;
 mod references;
-mod replicas;
+pub(super) mod replicas;
 pub(super) mod second_pass;
 pub(super) mod sinks;

@@ -6,18 +6,20 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::listing::key_merge::KeyStream;
+use crate::commands::listing::key_merge::{Following, KeyStream};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::lookup;
+use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::inactive::group_tenants_to_activate_together;
 use crate::commands::receiver::Target;
 use crate::error::{Error, Result};
 use crate::event::{Event, Notice};
+use crate::journal::StageProgress;
 use crate::model::{Key, Tenant};
 use crate::weaviate::{Effect, Recognise};
 
 /// The number of written objects whose replicas are checked together, between two checks of the nodes.
-const OBJECTS_PER_REPLICA_CHECK: usize = 1_000;
+pub(in crate::commands::receiver) const OBJECTS_PER_REPLICA_CHECK: usize = 1_000;
 
 impl Target<'_> {
     /// True if the target collection is replicated, so that the job must check its writes on each replica.
@@ -29,7 +31,19 @@ impl Target<'_> {
     /// for a node that is down.
     pub async fn ensure_replicas_have_all_written_objects(
         &self,
-        mut written: impl KeyStream<Error = Error>,
+        written: impl KeyStream<Error = Error>,
+    ) -> Result<()> {
+        self.check_replicas_of_written(written, StageProgress::unrecorded(), true)
+            .await
+    }
+
+    /// Like [`Target::ensure_replicas_have_all_written_objects`], from where the `progress` of an earlier attempt
+    /// ends; the keys must be sorted if it is recorded. Inactive tenants are left out unless `with_inactive`.
+    pub async fn check_replicas_of_written(
+        &self,
+        written: impl KeyStream<Error = Error>,
+        progress: StageProgress,
+        with_inactive: bool,
     ) -> Result<()> {
         let doing = &format!(
             "check that every replica has the objects of `{}`",
@@ -39,24 +53,37 @@ impl Target<'_> {
         lookup::wait_for_shard_names(self.session, &self.client, &self.name, &self.definition)
             .await?;
         // Tenants that others have deactivated or deleted are skipped here; the job reports them elsewhere.
-        let tenants: BTreeSet<Tenant> = self
-            .divide_tenants_into_activation_windows()
-            .await?
-            .into_iter()
-            .flatten()
-            .collect();
-        let mut keys = Vec::new();
-        let mut done = 0;
+        let (active, inactive) = self.active_and_inactive_tenants().await?;
+        let mut tenants: BTreeSet<Tenant> = active.into_iter().collect();
+        tenants.extend(inactive.into_iter().filter(|_| with_inactive));
+        let progress = progress.outlasting_writes();
+        progress.cover_tenants(&tenants)?;
+        let mut walk = progress.resume(|(): ()| {})?;
+        if walk.rest().is_none() {
+            return Ok(());
+        }
+        let mut written = Following::key(walk.cursor(), written);
+        let mut keys: Vec<Key> = Vec::new();
+        let (mut done, mut tenants_in_group) = (0, 0);
         while let Some((key, _)) = written.next().await? {
-            keys.extend(tenants.contains(&key.tenant).then_some(key));
-            if keys.len() == OBJECTS_PER_REPLICA_CHECK {
-                self.activate_tenants_and_replicate_objects(&std::mem::take(&mut keys))
-                    .await?;
-                done += OBJECTS_PER_REPLICA_CHECK as u64;
+            if !tenants.contains(&key.tenant) {
+                continue;
+            }
+            let is_next_tenant = keys.last().is_none_or(|it| it.tenant != key.tenant);
+            if keys.len() == OBJECTS_PER_REPLICA_CHECK
+                || is_next_tenant && tenants_in_group == TENANTS_PER_WINDOW
+            {
+                self.activate_tenants_and_replicate_objects(&keys).await?;
+                walk.record_until(keys.last(), &())?;
+                done += std::mem::take(&mut keys).len() as u64;
+                tenants_in_group = 0;
                 self.session.reporter.notice(Notice::Counted(done, None));
             }
+            tenants_in_group += usize::from(is_next_tenant || keys.is_empty());
+            keys.push(key);
         }
-        self.activate_tenants_and_replicate_objects(&keys).await
+        self.activate_tenants_and_replicate_objects(&keys).await?;
+        walk.record_until(None, &())
     }
 
     /// Makes sure that every replica has these written objects. Their inactive tenants are activated for the check, a
@@ -92,6 +119,7 @@ impl Target<'_> {
         let rewritten = policy.run("check the replicas", spread).await?;
         policy.progress.touch();
         if !rewritten.is_empty() {
+            self.forget_results(&rewritten.iter().map(|it| it.tenant.clone()).collect())?;
             self.inactive.record_intended_writes(&rewritten)?;
             let tell = || self.guard.wrote(rewritten.clone());
             policy.run("read written objects", tell).await?;

@@ -80,6 +80,7 @@ impl<'a> Activation<'a> {
         Ok(TenantsToActivate {
             tenants: self.tenants.iter().cloned().collect(),
             folder: self.folder.clone(),
+            visitor: None,
         })
     }
 

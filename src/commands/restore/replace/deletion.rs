@@ -84,7 +84,7 @@ impl Deletion<'_> {
         }
         let (mut tenants, mut readable) = (Vec::new(), vec![Tenant::NONE]);
         if live.definition.has_tenants()? {
-            tenants = live.client.tenants(&live.name).await?;
+            tenants = live.client.list_all_tenants(&live.name).await?;
             readable = active_tenants_among(&tenants);
         }
         let source = live.new_object_source(Fields::Keys, readable);

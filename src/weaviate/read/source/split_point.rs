@@ -31,7 +31,10 @@ impl CollectionSource {
             return Ok(None);
         };
         let (_, until) = range(lane, &page.end)?;
-        let rest: Vec<&Tenant> = self.tenants_from(Some(last), until).skip(1).collect();
+        let rest = self
+            .tenants_from(Some(last), until)
+            .get(1..)
+            .unwrap_or_default();
         if rest.len() >= 2 {
             // The sizes of the tenants are not known, so the second half of them is split off.
             let tenant = rest[rest.len() / 2 - 1].clone();

@@ -240,6 +240,7 @@ impl Seen {
             live.to_activate = Some(TenantsToActivate {
                 tenants: BTreeSet::new(),
                 folder: folder.clone(),
+                visitor: None,
             });
             live.presence = Some(presence.clone());
             // A tenant that the key no longer sees is an error when it is read.
@@ -422,10 +423,14 @@ impl Live {
             .shown_in(self.moved.clone())
             .only(selection)
             .converted(self.conversion.clone());
-        let Some(TenantsToActivate { folder, .. }) = &self.to_activate else {
+        let Some(TenantsToActivate {
+            folder, visitor, ..
+        }) = &self.to_activate
+        else {
             return Ok(self.feeds_of(source, ranges, of_tenants, Feed::Live));
         };
         let mut source = ActivatingSource::new(source, &self.handle, folder, &all, &inactive)
+            .with_window_visitor(visitor.clone())
             .with_read_counts(&listed.counts);
         if let Some(presence) = &self.presence {
             source = source

@@ -1,0 +1,55 @@
+//! Lets a stage work on the tenants that a reader has just activated, before the reader reads them. So two checks share
+//! one activation of each tenant.
+//!
+//! The reader runs in a task of its own, so it announces each window over a channel and waits until the stage is done.
+
+use std::sync::Arc;
+
+use tokio::sync::{mpsc, oneshot};
+
+use crate::commands::live::tenants::window_size::WindowSize;
+use crate::error::{Error, Kind, Result};
+use crate::model::Tenant;
+
+/// The reader's end of the channel to a stage that visits its windows.
+#[derive(Clone)]
+pub(crate) struct WindowVisitor {
+    visits: mpsc::Sender<Visit>,
+    /// The rule for the size of the windows, with the tenants that the stage knows to be small.
+    pub(super) size: Arc<WindowSize>,
+}
+
+/// One window that a reader keeps active until [`Visit::end`] is called.
+pub(crate) struct Visit {
+    /// The tenants of the window, sorted.
+    pub tenants: Vec<Tenant>,
+    ended: oneshot::Sender<()>,
+}
+
+impl WindowVisitor {
+    /// Returns the visitor for a reader, and the visits for the stage. The visits end when the reader is dropped.
+    pub fn new(size: Arc<WindowSize>) -> (Self, mpsc::Receiver<Visit>) {
+        let (visits, receiver) = mpsc::channel(1);
+        (WindowVisitor { visits, size }, receiver)
+    }
+
+    /// Hands these active tenants to the stage, and returns when it has finished its work on them.
+    pub(super) async fn visit(&self, tenants: Vec<Tenant>) -> Result<()> {
+        let (ended, end) = oneshot::channel();
+        if self.visits.send(Visit { tenants, ended }).await.is_ok() && end.await.is_ok() {
+            return Ok(());
+        }
+        Err(Error::new(
+            Kind::Failed,
+            "the check of the activated tenants has stopped",
+        ))
+    }
+}
+
+impl Visit {
+    /// Lets the reader continue.
+    pub fn end(self) {
+        // A reader that has failed meanwhile reports its own error.
+        let _ = self.ended.send(());
+    }
+}

@@ -1,0 +1,126 @@
+//! Decides how many inactive tenants a job may keep active at one time.
+//!
+//! An active tenant costs the server memory, so a window has only a few tenants that may be large. It may have further
+//! tenants that are known to be small, because each window costs the same round trips however many tenants it has.
+
+use std::collections::BTreeSet;
+
+use crate::commands::live::tenants::TENANTS_PER_WINDOW;
+use crate::model::Tenant;
+
+/// The most objects with which a tenant counts as small.
+const SMALL_TENANT_OBJECTS: u64 = 200;
+/// The most tenants in a window, including the small ones.
+pub(super) const MAX_WINDOW_TENANTS: usize = 64;
+/// A window that has more than [`TENANTS_PER_WINDOW`] tenants has at most this fraction of the inactive ones. An
+/// interruption then costs little of the job's work, and a job on few tenants keeps its windows narrow.
+const MIN_WINDOWS: usize = 16;
+
+/// The rule for the windows of one collection, with the tenants that are known to be small.
+#[derive(Clone)]
+pub(crate) struct WindowSize {
+    /// The most tenants in a window, including the small ones.
+    most: usize,
+    small: BTreeSet<Tenant>,
+}
+
+impl Default for WindowSize {
+    fn default() -> Self {
+        WindowSize::among(0)
+    }
+}
+
+impl WindowSize {
+    /// The rule for a job that activates this many tenants, none of which is known to be small yet.
+    pub fn among(inactive: usize) -> Self {
+        let groups = (inactive / MIN_WINDOWS / TENANTS_PER_WINDOW).max(1);
+        WindowSize {
+            most: (groups * TENANTS_PER_WINDOW).min(MAX_WINDOW_TENANTS),
+            small: BTreeSet::new(),
+        }
+    }
+
+    /// The most tenants in a window, including the small ones.
+    pub fn most_tenants(&self) -> usize {
+        self.most
+    }
+
+    /// Learns from their numbers of objects which tenants are small.
+    pub fn learn<'t>(&mut self, counts: impl IntoIterator<Item = (&'t Tenant, &'t u64)>) {
+        for (tenant, count) in counts {
+            if *count <= SMALL_TENANT_OBJECTS {
+                self.small.insert(tenant.clone());
+            } else {
+                self.small.remove(tenant);
+            }
+        }
+    }
+
+    /// The same rule, which knows the sizes of only these tenants.
+    pub fn limited_to(&self, tenants: &[Tenant]) -> Self {
+        let small = tenants.iter().filter(|it| self.is_small(it));
+        WindowSize {
+            most: self.most,
+            small: small.cloned().collect(),
+        }
+    }
+
+    pub fn is_small(&self, tenant: &Tenant) -> bool {
+        self.small.contains(tenant)
+    }
+
+    /// How many of these inactive tenants, from the first one on, fit into one window.
+    pub fn fitting<'t>(&self, tenants: impl IntoIterator<Item = &'t Tenant>) -> usize {
+        let mut large = 0;
+        let fits = |tenant: &&Tenant| {
+            large += usize::from(!self.is_small(tenant));
+            large <= TENANTS_PER_WINDOW
+        };
+        tenants.into_iter().take(self.most).take_while(fits).count()
+    }
+
+    /// Sorts the distinct `tenants` and divides them into windows, in which only the inactive ones take room. Returns at
+    /// least one window, which may be empty.
+    pub fn divide<'t>(
+        &self,
+        tenants: impl Iterator<Item = &'t Tenant>,
+        is_inactive: impl Fn(&Tenant) -> bool,
+    ) -> Vec<Vec<Tenant>> {
+        let mut windows = Vec::new();
+        let (mut window, mut inactive) = (Vec::new(), Vec::new());
+        for tenant in tenants.collect::<BTreeSet<_>>() {
+            if is_inactive(tenant) {
+                inactive.push(tenant);
+                if self.fitting(inactive.iter().copied()) < inactive.len() {
+                    windows.push(std::mem::take(&mut window));
+                    inactive = vec![tenant];
+                }
+            }
+            window.push(tenant.clone());
+        }
+        windows.push(window);
+        windows
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lengths_of_windows(counts: &[u64]) -> Vec<usize> {
+        let tenants =
+            Vec::from_iter((0..counts.len()).map(|at| Tenant::named(&format!("t{at:04}"))));
+        let mut size = WindowSize::among(tenants.len());
+        size.learn(tenants.iter().zip(counts));
+        let windows = size.divide(tenants.iter(), |_| true);
+        windows.iter().map(Vec::len).collect()
+    }
+
+    #[test]
+    fn only_small_tenants_among_many_widen_a_window() {
+        assert_eq!(lengths_of_windows(&[200; 2_048]), [64; 32]);
+        assert_eq!(lengths_of_windows(&[201; 2_048]), [8; 256]);
+        assert_eq!(lengths_of_windows(&[201, 0].repeat(1_024)), [16; 128]);
+        assert_eq!(lengths_of_windows(&[1; 248]), [8; 31]);
+    }
+}

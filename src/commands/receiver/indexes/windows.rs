@@ -1,0 +1,214 @@
+//! Takes the stage `MakeSearchable` through the windows of a target's tenants, and keeps what the later stages can use.
+//!
+//! Activating a tenant costs the server more than any check of a small one. So a restore does everything in one
+//! activation: it checks the replicas and the indexes of a window, counts its objects, and with `--verify` compares
+//! them. The comparison then activates the windows, and this stage visits each before it is read. The stages `Count`
+//! and `Verify` take over those results unless the job has written again or the server may have restarted.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::commands::compare::diff::Comparison;
+use crate::commands::listing::key_merge::KeyStream;
+use crate::commands::live::tenants::TENANTS_PER_WINDOW;
+use crate::commands::live::tenants::visits::WindowVisitor;
+use crate::commands::receiver::Target;
+use crate::commands::receiver::indexes::searchable::{MakeSearchableStage, WrittenKeysToSearchFor};
+use crate::commands::receiver::writing::replicas::OBJECTS_PER_REPLICA_CHECK;
+use crate::error::Result;
+use crate::job::Verdict;
+use crate::model::Tenant;
+use crate::weaviate::{Effect, Quantizers};
+
+/// The number of groups in which the active tenants are checked if the stage records its progress.
+const GROUPS_OF_ACTIVE_TENANTS: usize = 16;
+
+/// The results that the stage `MakeSearchable` has found for later stages in this attempt.
+#[derive(Default)]
+pub(super) struct EarlyResults {
+    /// The number of objects in each inactive tenant that was checked.
+    pub counts: BTreeMap<Tenant, u64>,
+    /// The comparison with the source, if it has found no difference.
+    pub comparison: Option<Comparison>,
+}
+
+impl Target<'_> {
+    /// Takes the comparison that was made together with the check of the indexes, if it still holds.
+    pub async fn take_early_comparison(&self) -> Result<Option<Comparison>> {
+        let comparison = self.indexing.early.lock().comparison.take();
+        if comparison.is_none() || self.server_may_have_restarted().await? {
+            return Ok(None);
+        }
+        Ok(comparison)
+    }
+
+    /// Counts the objects in each of these sorted inactive tenants. Activates only those that neither the stage
+    /// `MakeSearchable` nor an earlier attempt has counted.
+    pub async fn count_inactive_tenants(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
+        if tenants.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut counts = std::mem::take(&mut self.indexing.early.lock().counts);
+        if self.server_may_have_restarted().await? {
+            counts.clear();
+        }
+        if tenants.iter().any(|it| !counts.contains_key(it)) {
+            let progress = self.open_count_progress(tenants.len()).await?;
+            counts.extend(progress.earlier_counts()?);
+            let open = tenants.iter().filter(|it| !counts.contains_key(it));
+            let mut windows = self.inactive.window_size().divide(open, |_| true);
+            windows.retain(|it| !it.is_empty());
+            for window in windows {
+                let count = Box::pin(progress.count_and_record(self, &window));
+                counts.extend(self.with_tenants_active(&window, count).await?);
+            }
+        }
+        Ok(Vec::from_iter(
+            tenants.iter().filter_map(|it| counts.remove_entry(it)),
+        ))
+    }
+}
+
+impl MakeSearchableStage<'_> {
+    /// Checks all tenants of the target, or `only` some, apart from those that an earlier attempt has finished.
+    pub(super) async fn check_all_windows(
+        &mut self,
+        only: Option<&BTreeSet<Tenant>>,
+    ) -> Result<()> {
+        let target = self.target;
+        let (mut active, mut inactive) = target.active_and_inactive_tenants().await?;
+        let is_wanted =
+            |it: &Tenant| *it == Tenant::NONE || only.is_none_or(|only| only.contains(it));
+        active.retain(is_wanted);
+        inactive.retain(is_wanted);
+        if self.recent.is_none() {
+            Box::pin(self.open_progress(&active, &inactive)).await?;
+        }
+        active.retain(|it| !self.searched.is_finished(it));
+        inactive.retain(|it| !self.searched.is_finished(it));
+        // One request trains the quantizers of all active tenants.
+        let trains = Quantizers::of(&self.check.live.definition)?.is_some();
+        let groups = if self.searched.is_recorded() && !trains {
+            GROUPS_OF_ACTIVE_TENANTS
+        } else {
+            1
+        };
+        for group in active.chunks(active.len().div_ceil(groups).max(TENANTS_PER_WINDOW)) {
+            target
+                .with_tenants_active(group, Box::pin(self.check_window(group, false)))
+                .await?;
+        }
+        if !inactive.is_empty() && !trains && self.recent.is_none() {
+            Box::pin(self.check_while_comparing(&mut inactive)).await?;
+        }
+        let mut windows = target
+            .inactive
+            .window_size()
+            .divide(inactive.iter(), |_| true);
+        windows.retain(|it| !it.is_empty());
+        for window in windows {
+            target
+                .with_tenants_active(&window, Box::pin(self.check_window(&window, true)))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Lets the job compare the target with its source, if it wants to, and checks each window that the comparison
+    /// activates. Removes the checked tenants from `unchecked`.
+    async fn check_while_comparing(&mut self, unchecked: &mut BTreeSet<Tenant>) -> Result<()> {
+        let (target, writer) = (self.target, self.writer);
+        let (visitor, mut visits) = WindowVisitor::new(target.inactive.window_size());
+        let Some(comparison) = writer.compare_with_visitor(visitor)? else {
+            return Ok(());
+        };
+        self.check.hide_progress(true);
+        let checks = async {
+            while let Some(visit) = visits.recv().await {
+                let window =
+                    Vec::from_iter(visit.tenants.iter().filter_map(|it| unchecked.take(it)));
+                if !window.is_empty() {
+                    let policy = &self.check.live.policy;
+                    policy
+                        .run("check the collection", || target.guard.check_if_stale())
+                        .await?;
+                    Box::pin(self.check_window(&window, true)).await?;
+                }
+                visit.end();
+            }
+            Ok(())
+        };
+        let (comparison, ()) = futures_util::future::try_join(comparison, checks).await?;
+        self.check.hide_progress(false);
+        if comparison.verdict_of_job() == Verdict::Complete {
+            target.indexing.early.lock().comparison = Some(comparison);
+        }
+        // A repair may have activated tenants that the comparison has deactivated since.
+        target
+            .deactivate_and_list_inactive_tenants()
+            .await
+            .map(drop)
+    }
+
+    /// Does all checks of these sorted tenants, which are active now. `are_activated` is true if they are active only
+    /// for this window.
+    async fn check_window(&mut self, window: &[Tenant], are_activated: bool) -> Result<()> {
+        let (target, tenants) = (self.target, BTreeSet::from_iter(window.iter().cloned()));
+        let does_all_checks = are_activated && self.writer.shares_activations();
+        if does_all_checks && target.has_replicas() {
+            Box::pin(self.check_replicas(&tenants)).await?;
+        }
+        let (before, is_searched) = (self.result.clone(), target.needs_search_check()?);
+        let done = self.done;
+        self.check_and_repair_indexes_of_tenants(&tenants).await?;
+        if let Some(progress) = self.counting.as_ref().filter(|_| does_all_checks) {
+            let counts = progress.count_and_record(target, window).await?;
+            target.indexing.early.lock().counts.extend(counts);
+        }
+        // A later attempt must see the findings of a window again, in order to report them.
+        let gaps = self.check.notes_on_what_was_not_checked();
+        if is_searched
+            && self.result == before
+            && gaps.failures.is_empty()
+            && gaps.refusals.is_empty()
+        {
+            self.searched
+                .finish_window(window, self.done - done, gaps)?;
+        }
+        Ok(())
+    }
+
+    /// Makes sure that every replica has the written objects of these active tenants.
+    async fn check_replicas(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        let mut written = WrittenKeysToSearchFor::new(self.writer.written_keys().await?, tenants);
+        let mut keys = Vec::new();
+        while let Some((key, ())) = written.next().await? {
+            keys.push(key);
+            if keys.len() == OBJECTS_PER_REPLICA_CHECK {
+                let some = std::mem::take(&mut keys);
+                self.target.replicate_objects(some, Effect::Written).await?;
+            }
+        }
+        self.target.replicate_objects(keys, Effect::Written).await
+    }
+
+    /// Loads how far earlier attempts have come with these tenants, and counts the keys if the job must search for
+    /// them.
+    async fn open_progress(
+        &mut self,
+        active: &[Tenant],
+        inactive: &BTreeSet<Tenant>,
+    ) -> Result<()> {
+        let target = self.target;
+        if target.needs_search_check()? {
+            let total = self.writer.written_keys().await?.count().await?;
+            self.searched
+                .open(total, active.len() + inactive.len())
+                .await?;
+            (self.done, self.total) = (self.searched.objects_in_finished_windows(), Some(total));
+        }
+        if self.writer.shares_activations() && !inactive.is_empty() {
+            self.counting = Some(target.open_count_progress(inactive.len()).await?);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,163 @@
+//! Gets the states of tenants without listing all of them again and again.
+//!
+//! The list of a collection's tenants has no pages, and is 7 MB long at 100,000 tenants. So a client remembers how long
+//! each list was, and asks for a few tenants of a long one by their names. A job that works on a few tenants can also
+//! *focus* the client on them: the client then reads a long list once, and afterwards asks only for those tenants and
+//! the active ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::error::Result;
+use crate::model::{CollectionName, Tenant};
+use crate::sync::Mutex;
+use crate::weaviate::api::calls::{TenantState, TenantStatus};
+use crate::weaviate::http::client::Client;
+
+/// A list of at most this many tenants costs the server less than a page of objects.
+const SHORT_LIST: usize = 500;
+/// Over REST, the request for one tenant costs about as much as this many entries of the list.
+const ENTRIES_PER_REQUEST: usize = 50;
+
+/// What a client remembers about the lists of tenants, by the names of their collections.
+#[derive(Default)]
+pub(in crate::weaviate) struct TenantLists(Mutex<BTreeMap<CollectionName, RememberedList>>);
+
+/// What a client remembers about the tenants of one collection.
+#[derive(Default)]
+struct RememberedList {
+    /// The number of tenants in the last list that the server has sent.
+    length: usize,
+    focus: Option<Focus>,
+}
+
+/// The tenants of a collection that a job works on, and the last known states of all its tenants.
+#[derive(Default)]
+struct Focus {
+    tenants: BTreeSet<String>,
+    /// Sorted by name; empty until the server has sent the list.
+    states: Vec<TenantState>,
+}
+
+impl TenantLists {
+    /// Adds tenants that the client creates, deletes or changes to the focus, if the collection has one.
+    pub fn widen_focus<'t>(
+        &self,
+        name: &CollectionName,
+        tenants: impl Iterator<Item = &'t String>,
+    ) {
+        if let Some(focus) = self.0.lock().get_mut(name).and_then(|it| it.focus.as_mut()) {
+            focus.tenants.extend(tenants.cloned());
+        }
+    }
+
+    /// The tenants in the focus of a collection and those last seen active; `None` if it has no focus.
+    fn watched(&self, name: &CollectionName) -> Option<BTreeSet<String>> {
+        let lists = self.0.lock();
+        let focus = lists.get(name)?.focus.as_ref()?;
+        let active = (focus.states.iter()).filter(|it| it.status == TenantStatus::Hot);
+        let watched = active.map(|it| &it.name).chain(&focus.tenants);
+        (!focus.states.is_empty()).then(|| watched.cloned().collect())
+    }
+
+    /// Replaces the remembered states of the tenants that were `asked` for by the server's `answer`. Returns the
+    /// states of all tenants.
+    fn update(
+        &self,
+        name: &CollectionName,
+        asked: &BTreeSet<String>,
+        answer: Vec<TenantState>,
+    ) -> Vec<TenantState> {
+        let mut lists = self.0.lock();
+        let list = lists.entry(name.clone()).or_default();
+        let states = &mut list.focus.get_or_insert_default().states;
+        states.retain(|it| !asked.contains(&it.name));
+        states.extend(answer);
+        states.sort_by(|one, two| one.name.cmp(&two.name));
+        states.clone()
+    }
+
+    fn remember(&self, name: &CollectionName, states: &[TenantState]) {
+        let mut lists = self.0.lock();
+        let list = lists.entry(name.clone()).or_default();
+        list.length = states.len();
+        if let Some(focus) = &mut list.focus {
+            focus.states = states.to_vec();
+        }
+    }
+
+    fn length(&self, name: &CollectionName) -> usize {
+        self.0.lock().get(name).map_or(0, |it| it.length)
+    }
+}
+
+impl Client {
+    /// Declares that the job works only on these tenants of a collection. If the collection has many others,
+    /// [`Client::tenants`] then shows its inactive ones as they were when it was first listed.
+    pub(crate) fn focus_on_tenants(&self, name: &CollectionName, tenants: &BTreeSet<Tenant>) {
+        let mut lists = self.tenant_lists.0.lock();
+        let list = lists.entry(name.clone()).or_default();
+        list.focus
+            .get_or_insert_default()
+            .tenants
+            .extend(tenants.iter().map(Tenant::to_string));
+    }
+
+    /// The tenants of a collection that the key may see, sorted by name.
+    pub async fn tenants(&self, name: &CollectionName) -> Result<Vec<TenantState>> {
+        match self.tenant_lists.watched(name) {
+            Some(watched) if self.is_cheaper_by_name(name, watched.len()) => {
+                let names = Vec::from_iter(watched.iter().cloned());
+                let answer = Box::pin(self.states_of(name, &names)).await?;
+                Ok(self.tenant_lists.update(name, &watched, answer))
+            }
+            _ => self.list_all_tenants(name).await,
+        }
+    }
+
+    /// Like [`Client::tenants`], but the server lists every tenant now, even if the client has a focus.
+    pub(crate) async fn list_all_tenants(&self, name: &CollectionName) -> Result<Vec<TenantState>> {
+        self.shared.abandoned.wait().await;
+        let reply = self.get(&format!("schema/{name}/tenants")).await?;
+        let mut tenants: Vec<TenantState> = self.parse("list tenants", &reply)?;
+        tenants.sort_by(|one, two| one.name.cmp(&two.name));
+        self.tenant_lists.remember(name, &tenants);
+        Ok(tenants)
+    }
+
+    /// The states of those of these tenants that exist and that the key may see, sorted by name. They are asked for by
+    /// their names or taken from the list of all tenants, whichever costs less.
+    pub(crate) async fn states_among(
+        &self,
+        name: &CollectionName,
+        tenants: &BTreeSet<String>,
+    ) -> Result<Vec<TenantState>> {
+        if self.is_cheaper_by_name(name, tenants.len()) {
+            let names = Vec::from_iter(tenants.iter().cloned());
+            return self.states_of(name, &names).await;
+        }
+        let mut all = self.list_all_tenants(name).await?;
+        all.retain(|it| tenants.contains(&it.name));
+        Ok(all)
+    }
+
+    /// True if the collection's list of tenants was long.
+    pub(crate) fn has_many_tenants(&self, name: &CollectionName) -> bool {
+        self.tenant_lists.length(name) > SHORT_LIST
+    }
+
+    /// True if the collection's list of tenants was so long that one request for each of `count` tenants costs less.
+    pub(in crate::weaviate) fn is_cheaper_one_by_one(
+        &self,
+        name: &CollectionName,
+        count: usize,
+    ) -> bool {
+        self.tenant_lists.length(name) > SHORT_LIST.max(count.saturating_mul(ENTRIES_PER_REQUEST))
+    }
+
+    /// True if it costs less to ask for the states of `count` tenants by their names than to list all.
+    fn is_cheaper_by_name(&self, name: &CollectionName, count: usize) -> bool {
+        // One call over gRPC takes any number of names.
+        let is_few = self.tenant_lists.length(name) > SHORT_LIST.max(count.saturating_mul(2));
+        self.has_grpc() && is_few || self.is_cheaper_one_by_one(name, count)
+    }
+}

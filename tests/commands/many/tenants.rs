@@ -1,0 +1,256 @@
+//! The round trips, activations and listings that many small tenants cost.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
+use serde_json::json;
+use support::program::World;
+
+const NAME: &str = "Article";
+const BACKUP: &str = "col backup Article -o b --activate-tenants --verify";
+/// With this many tenants, a window has up to 32 small ones.
+const MANY: usize = 528;
+
+fn tenant(number: usize) -> String {
+    format!("t{number:04}")
+}
+
+/// A server whose collection has `count` inactive tenants with two objects each. The first `large` have 201 more.
+fn world_with(count: usize, large: usize) -> World {
+    let world = World::new(Settings::default());
+    let (store, mut definition) = (world.store(), sample_definition(NAME));
+    definition["multiTenancyConfig"] = json!({"enabled": true, "autoTenantActivation": true});
+    store.create(&definition).unwrap();
+    for (tenants, objects) in [(0..large, 201 * large), (large..count, 2 * count)] {
+        let seed = tenants.end as u64;
+        tenants.for_each(|it| store.add_tenant(NAME, &tenant(it), Activity::Cold));
+        if objects > 0 {
+            store.fill(NAME, objects, 2, seed);
+        }
+    }
+    store.advance_clock(Duration::from_mins(10));
+    world
+}
+
+/// What the requests to a server have cost so far.
+#[derive(Default)]
+struct Costs {
+    in_flight: usize,
+    /// The requests that have arrived while no other one was being served.
+    round_trips: usize,
+    active: BTreeSet<String>,
+    activations: BTreeMap<String, usize>,
+    /// The active tenants after each change.
+    windows: Vec<BTreeSet<String>>,
+}
+
+/// Records the costs from now on, with the activations in the collection `name`.
+fn watch(world: &World, name: &'static str) -> Arc<Mutex<Costs>> {
+    let (shared, store) = (Arc::<Mutex<Costs>>::default(), world.store().clone());
+    let costs = shared.clone();
+    world.sandbox.on_request(move |request| {
+        let mut costs = costs.lock().unwrap();
+        if request.status.is_none() {
+            costs.round_trips += usize::from(costs.in_flight == 0);
+            costs.in_flight += 1;
+            return;
+        }
+        costs.in_flight -= 1;
+        if request.method != "GET" && request.path.ends_with(&format!("/{name}/tenants")) {
+            let states = store.tenants(name).into_iter();
+            let active =
+                BTreeSet::from_iter(states.filter(|it| it.1 == Activity::Hot).map(|it| it.0));
+            for tenant in &active - &costs.active {
+                *costs.activations.entry(tenant).or_default() += 1;
+            }
+            costs.windows.push(active.clone());
+            costs.active = active;
+        }
+    });
+    shared
+}
+
+/// Delays every request, so that those which are sent together overlap.
+fn move_away(world: &World) {
+    let delay = Fault::Stall(Some(Duration::from_millis(5)));
+    let rule = Rule::new("", "/", When::Always, delay);
+    world.sandbox.faults().add(rule);
+}
+
+fn listings(world: &World) -> usize {
+    let requests = world.sandbox.requests().into_iter();
+    (requests.filter(|it| it.method == "GET" && it.path.ends_with("/tenants"))).count()
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_verified_backup_takes_less_than_a_round_trip_for_each_tenant_and_pass() {
+    for transport in ["auto", "rest"] {
+        let world = world_with(MANY, 0);
+        world.store().set_activity(NAME, &tenant(0), Activity::Hot);
+        let (before, costs) = (world.store().tenants(NAME), watch(&world, NAME));
+        move_away(&world);
+        world
+            .run(&format!("{BACKUP} --transport {transport}"))
+            .with(0);
+        let round_trips = costs.lock().unwrap().round_trips;
+        assert!(round_trips <= 2 * MANY, "{round_trips} over {transport}");
+        assert!(world.sandbox.count("GET", "/v1/meta") <= MANY / 8);
+        assert_eq!(world.store().tenants(NAME), before);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_verified_restore_activates_each_tenant_twice() {
+    let source = world_with(MANY, 0);
+    let archive = source.path().join(source.run(BACKUP).with(0).path());
+    let target = World::new(Settings::default());
+    let costs = watch(&target, NAME);
+    move_away(&target);
+    target
+        .run(&format!("col restore {} --verify", archive.display()))
+        .with(0);
+    let costs = costs.lock().unwrap();
+    assert_eq!(costs.activations.values().max(), Some(&2));
+    assert!(costs.round_trips <= 2 * MANY, "{}", costs.round_trips);
+    assert!(target.sandbox.count("GET", "/v1/nodes/Article") <= 2);
+    assert!(source.store().dump(NAME) == target.store().dump(NAME));
+    assert_eq!(source.store().tenants(NAME), target.store().tenants(NAME));
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_checks_that_share_an_activation_each_find_their_fault() {
+    let source = world_with(40, 0);
+    let archive = source.path().join(source.run(BACKUP).with(0).path());
+    let object = |tenant: &str| {
+        source
+            .store()
+            .dump(NAME)
+            .into_iter()
+            .find(|it| it.tenant == tenant)
+            .unwrap()
+    };
+    let (victim, id) = (tenant(20), object(&tenant(20)).id);
+    for (fault, code, words) in [
+        ("unindexed", 0, "indexed again"),
+        ("deleted", 13, "1 object"),
+        ("changed", 13, "t0020"),
+    ] {
+        let target = World::new(Settings::default());
+        let (store, victim) = (target.store().clone(), victim.clone());
+        let costs = watch(&target, NAME);
+        let is_struck = AtomicBool::new(false);
+        // The fault strikes when the tenant is activated for its checks.
+        target.sandbox.on_request(move |_| {
+            let is_due = costs.lock().unwrap().activations.get(&victim) == Some(&2);
+            if is_due && !is_struck.swap(true, Ordering::SeqCst) {
+                match fault {
+                    "unindexed" => store.unindex(NAME, &victim, &[id], None),
+                    "deleted" => store.put(NAME, &victim, id, None),
+                    _ => {
+                        let mut changed = (*store.object(NAME, &victim, id).unwrap()).clone();
+                        changed.vector = Some([0.6, 0.8].into());
+                        store.put(NAME, &victim, id, Some(changed));
+                    }
+                }
+            }
+        });
+        let ended = target
+            .run(&format!("col restore {} --verify", archive.display()))
+            .with(code);
+        assert!(
+            ended.stderr.contains(words) || ended.stdout.contains(words),
+            "{fault}: {ended:#?}"
+        );
+        assert_eq!(target.store().unfindable(NAME), []);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn only_small_tenants_widen_a_window() {
+    let (source, target) = (world_with(MANY, 20), World::new(Settings::default()));
+    let (read, written) = (watch(&source, NAME), watch(&target, NAME));
+    let archive = source.path().join(source.run(BACKUP).with(0).path());
+    target
+        .run(&format!("col restore {} --verify", archive.display()))
+        .with(0);
+    // Two tenants of the target stay active, because they identify the collection.
+    for (costs, witnesses) in [(read, 0), (written, 2)] {
+        let windows = &costs.lock().unwrap().windows;
+        let large = windows.iter().map(|it| it.range(..tenant(20)).count());
+        assert!(large.max().unwrap() <= 8 + witnesses);
+        let widest = windows.iter().map(BTreeSet::len).max().unwrap();
+        assert!((32..=32 + witnesses).contains(&widest), "{widest}");
+    }
+    assert!(source.store().dump(NAME) == target.store().dump(NAME));
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_of_a_wide_window_stays_active_after_an_application_has_written_to_it() {
+    let world = world_with(MANY, 0);
+    let (store, used) = (world.store().clone(), tenant(300));
+    let object = store.dump(NAME).into_iter().find(|it| it.tenant == used);
+    let object = Mutex::new(object);
+    // The write comes after the count of the activated tenant.
+    world.sandbox.on_request(move |request| {
+        if request.status.is_some()
+            && request.path.starts_with("/v1/objects?")
+            && request.path.contains(&used)
+            && let Some(object) = object.lock().unwrap().take()
+        {
+            store.put(NAME, &used, object.id, None);
+        }
+    });
+    world
+        .run("col backup Article -o b --activate-tenants --transport rest")
+        .with(0);
+    let mut states = world.store().tenants(NAME);
+    states.retain(|_, state| *state == Activity::Hot);
+    assert_eq!(Vec::from_iter(states.into_keys()), [tenant(300)]);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_pages_of_a_few_active_tenants_do_not_list_all_tenants() {
+    let listings_with = |batch_size: usize| {
+        let world = world_with(MANY, 1);
+        world.store().set_activity(NAME, &tenant(0), Activity::Hot);
+        world
+            .run(&format!(
+                "col backup Article -o b --skip-inactive --batch-size {batch_size}"
+            ))
+            .with(0);
+        listings(&world)
+    };
+    assert_eq!(listings_with(10), listings_with(1_000));
+}
+
+#[test]
+#[ignore = "thorough"]
+fn one_tenant_is_brought_back_with_one_listing() {
+    let world = world_with(MANY, 0);
+    world.store().set_activity(NAME, &tenant(0), Activity::Hot);
+    let lost = tenant(7);
+    let archive = world
+        .run(&format!("{BACKUP} --tenant {lost}"))
+        .with(0)
+        .path();
+    let before = (world.store().dump(NAME), world.store().tenants(NAME));
+    world.store().remove_tenant(NAME, &lost);
+    let earlier = listings(&world);
+    world
+        .run(&format!(
+            "col restore {} --tenant {lost} --merge --verify --force",
+            archive.display()
+        ))
+        .with(0);
+    assert_eq!(listings(&world) - earlier, 1);
+    assert!((world.store().dump(NAME), world.store().tenants(NAME)) == before);
+}
