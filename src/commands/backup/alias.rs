@@ -15,7 +15,7 @@ use crate::event::Event;
 use crate::journal::State;
 use crate::weaviate::{Collection, Role};
 
-/// The collection of a job as the user has named it.
+/// The name by which the user has asked for the collection of this backup job: its alias, or else its own name.
 pub(in crate::commands) fn typed_name(job: &State) -> &str {
     let mut tags = job
         .spec
@@ -27,15 +27,15 @@ pub(in crate::commands) fn typed_name(job: &State) -> &str {
         .unwrap_or(job.collection())
 }
 
-/// The options for the collection behind an alias, if that is why a backup has ended with this `refusal`. Other backups
-/// thus need no request for it.
+/// If a backup has ended with `refusal` because its name is an alias, returns the options for the collection that the
+/// alias leads to. Otherwise returns the refusal. So a backup of an ordinary name needs no request about aliases.
 pub(in crate::commands) async fn follow(
     driver: &Driver<'_>,
     server: &Server,
     mut options: BackupOptions,
     refusal: Error,
 ) -> Result<BackupOptions> {
-    // The tasks of a partitioned job could meet different collections.
+    // A partitioned job does not follow an alias, because its tasks could meet different collections.
     if refusal.kind() != Kind::Usage
         || identity(&options).is_err()
         || driver.request.partition.is_some()
@@ -58,7 +58,8 @@ pub(in crate::commands) async fn follow(
     session
         .reporter
         .event(&Event::Note(&format!("alias `{alias}` leads to `{real}`")));
-    // Archives of different collections are ordered by their starts, which have whole seconds.
+    // Wait for the next second, because archives of different collections are ordered by their starts, which have whole
+    // seconds.
     let passed = u64::from(Timestamp::now().subsec_millisecond().unsigned_abs());
     tokio::time::sleep(Duration::from_millis(1_000 - passed)).await;
     options.labels.tags.push(format!("{ALIAS_TAG}{alias}"));

@@ -20,18 +20,20 @@ use crate::storage::{Storage, is_cold};
 
 const FILE: &str = "lineage";
 
-/// The decision for one job. The default is a full archive of version 1.
+/// What the archive of one job builds on, and who can decrypt it. The default is an unencrypted full archive of version
+/// 1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Lineage {
-    /// Set for a base and for a differential.
+    /// The hash that a base and its differentials share; `None` without `--differential`.
     pub series: Option<String>,
     /// The archive that a differential builds on.
     pub base: Option<Base>,
-    /// Why a base is written in the place of a differential.
+    /// The reason why a new base is written although a differential was asked for.
     pub why_full: Option<String>,
     pub recipients: Option<Recipients>,
-    /// Version 1 writes its metadata and its manifest twice.
+    /// True if the archive is for an append-only destination. That needs version 2.0, because version 1 writes its
+    /// metadata and its manifest twice.
     pub is_append_only: bool,
 }
 
@@ -40,12 +42,12 @@ pub(super) fn workspace(folder: &JobFolder) -> Workspace {
     Workspace::at(&folder.workspace_path())
 }
 
-/// The collection as it is now.
+/// The facts about the collection that decide whether an earlier archive can be the base of its backup.
 pub(super) struct Origin<'a> {
-    /// The label or the address of its cluster.
+    /// The label or the address of the collection's cluster.
     pub cluster: &'a str,
     pub shards: &'a [String],
-    /// True if the last try missed objects.
+    /// True if the previous job has missed objects, so that this one must read all of them.
     pub reads_again: bool,
 }
 
@@ -124,7 +126,8 @@ impl Lineage {
         }
     }
 
-    /// The index of the base; the inner error says why it cannot be had.
+    /// The index of the objects in `base`. The inner error is the reason why it cannot be used, which makes the backup
+    /// a full one.
     pub fn index_of(
         &self,
         session: &Session,
@@ -148,7 +151,8 @@ impl Lineage {
         }
     }
 
-    /// Where the writer keeps the index of the last base of its series, if it cannot decrypt the one in the archive.
+    /// The path in the state directory with a copy of the index of the last base of this series. A backup needs the
+    /// copy if it cannot decrypt the index in the archive.
     pub fn index_copy(&self, session: &Session, storage: &dyn Storage) -> Result<PathBuf> {
         let destination = lookup::absolute_path(&storage.path(""))?;
         let series = self.series.as_deref().unwrap_or_default();
@@ -157,7 +161,7 @@ impl Lineage {
     }
 }
 
-/// Opens the envelope of a base; the inner error says why it cannot be used.
+/// Opens the unencrypted envelope of `base`. The inner error is the reason why the base cannot be used.
 pub(super) fn open_base(
     storage: &Arc<dyn Storage>,
     base: &Base,
@@ -246,14 +250,15 @@ fn series(request: &BackupOptions, origin: &Origin<'_>, recipients: Option<&Reci
     tenants_hash([common.to_string().as_str()])[..16].to_owned()
 }
 
-/// The base for a new differential, or why there is none.
+/// The archive that a new differential of this `series` builds on, or the reason why there is none.
 fn last_base<'a>(
     earlier: &'a Listing,
     series: &str,
     wanted: &Differential,
 ) -> Result<&'a Archived, String> {
     let now = Timestamp::now();
-    // An archive from the future would stay the newest one for as long as the clock was wrong.
+    // An archive dated in the future is passed over, because it would stay the newest one for as long as the clock was
+    // wrong.
     let is_related = |it: &&Archived| {
         it.entry.timestamp <= now
             && it.entry.has_given_name()
@@ -278,7 +283,8 @@ fn last_base<'a>(
             "the base `{name}` is older than {limit} (--full-every)"
         ));
     }
-    // The cause may lie in the base, or in a change without a new update time.
+    // A failed verification of a differential also rules out its base: the cause may lie in the base, or in a change
+    // without a new update time.
     let is_on_it = |it: &Archived| {
         earlier
             .outline(it)

@@ -1,7 +1,8 @@
-//! `--block-writes`: no write is accepted while a backup reads the collection, so the archive is an exact point in time.
+//! `--block-writes`: no write is accepted while a backup reads the collection, so the archive is an exact point in
+//! time.
 //!
-//! A run that is killed leaves the collection blocked, and the next one continues. If writes were accepted in between, the
-//! backup starts over.
+//! An attempt that is killed leaves the collection blocked, and the next one continues. If writes were accepted in
+//! between, the backup starts over.
 
 pub(super) mod watch;
 
@@ -26,20 +27,22 @@ use crate::model::Tenant;
 use crate::weaviate::{Client, ShardStatus, reports_refused_batches};
 use watch::{UNBLOCKED, Watch, Watched};
 
-/// In the job's state once the collection is read: why some writes may have been accepted; empty if none were.
+/// A note that is set once the blocked collection has been read. It says why some writes may have been accepted all the
+/// same, and is empty if none were.
 const READ: Note<String> = Note::named("read while blocked");
 
 /// The value of `--block-writes-at-most`.
 const LIMIT: Note<humantime::Duration> = Note::named("block writes at most");
 
-/// Records the time limit for runs that only know the job.
+/// Records the limit of `--block-writes-at-most` in the job's state, for later attempts that are resumed by the job's
+/// id.
 pub(super) fn note_limit(request: &BackupOptions, state: &mut State) {
     if let Some(limit) = request.block_limit() {
         LIMIT.set(state, &limit.into());
     }
 }
 
-/// The recorded time limit.
+/// The limit of `--block-writes-at-most` that the job has recorded.
 pub(super) fn limit_of(state: &State) -> Result<Option<Duration>> {
     Ok(LIMIT.of(state)?.map(Into::into))
 }
@@ -54,7 +57,8 @@ impl BackupOptions {
 }
 
 impl Backup<'_> {
-    /// Watches the block while `source` is read.
+    /// Wraps `source` so that its reads check the write block and its time limit. Without `--block-writes` the wrapper
+    /// does nothing.
     pub(super) fn watching_block<S>(&self, source: S) -> Watched<S> {
         let request = &self.request;
         let watch = request.block_writes.map(|_| {
@@ -80,7 +84,7 @@ impl Backup<'_> {
         }
     }
 
-    /// Blocks writes until the collection is read.
+    /// Blocks writes to the collection if `--block-writes` asks for it, unless the collection has been read already.
     pub(super) async fn block_writes(&self) -> Result<()> {
         let is_read = READ.is_in(&self.folder.state()?);
         match self.request.block_writes.is_some() && !is_read {
@@ -93,8 +97,8 @@ impl Backup<'_> {
         }
     }
 
-    /// Allows writes again after the collection was read. Returns why some may have been accepted before, and what the
-    /// block has broken.
+    /// Allows writes again after the collection was read, unless a clear follows. Returns a sentence on why some writes
+    /// may have been accepted, and on what the block has broken; `None` if there is nothing to tell.
     pub(super) async fn end_block(&self) -> Result<Option<String>> {
         let Some(until) = self.request.block_writes else {
             return Ok(None);
@@ -145,7 +149,7 @@ impl Backup<'_> {
     }
 }
 
-/// True if the job can continue only with a collection that was blocked all the time.
+/// True if the unfinished job with this `state` can continue only if its collection has been blocked all the time.
 pub(super) fn needs_block(request: &BackupOptions, state: &State) -> bool {
     match request.block_writes {
         None => false,

@@ -12,21 +12,21 @@ use crate::model::Definition;
 /// The stages before and after the objects are read.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stage {
-    /// Create the archive with its header.
+    /// Creates the archive with its header.
     Create,
-    /// Count again and read the definition again, after all objects were read.
+    /// Counts the objects and reads the schema again, after all objects were read.
     LookAgain,
-    /// Write the trailer of the archive.
+    /// Writes the trailer of the archive, so that its ids can be read.
     Seal,
-    /// Compare the archived ids with the live ids.
+    /// Compares the archived ids with the ids in the collection.
     Compare,
-    /// Write the trailer again, with the result of the comparison.
+    /// Writes the trailer again, with the result of the comparison.
     SealAgain,
-    /// Give the archive its final name.
+    /// Gives the archive its final name.
     Publish,
-    /// Check the archive for damage and compare it with the collection.
+    /// Checks the archive for damage and compares it with the collection.
     Verify,
-    /// Pass the archive on to its reader.
+    /// Sends the end of the document to the reader of the pipe.
     Deliver,
 }
 
@@ -45,7 +45,7 @@ impl engine::Stage for Stage {
     }
 }
 
-/// The results of the stages.
+/// The results of the finished stages of a backup.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct BackupFacts {
     created: Option<Created>,
@@ -54,7 +54,8 @@ pub(super) struct BackupFacts {
     verification: Option<Verification>,
     /// With `--ids` and tenants: how many of the ids were found.
     pub distinct_ids: Option<u64>,
-    /// `None` until the ids are compared, and without tenants or objects.
+    /// What the archive says about its tenants. `None` until the ids are compared, and for a backup without tenants or
+    /// without objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenants: Option<ArchivedTenants>,
 }
@@ -68,22 +69,22 @@ impl engine::Learned for BackupFacts {
 pub(super) struct Created {
     /// The name of the archive.
     pub archive: String,
-    /// A hash of its header.
+    /// A hash of the archive's header.
     pub header: String,
-    /// The number of objects before they were read.
+    /// The server's count of the objects before they were read.
     pub counted: u64,
 }
 
 /// The result of [`Stage::LookAgain`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct AtEnd {
-    /// The number of objects after all were read.
+    /// The server's count of the objects after all were read.
     pub counted: u64,
     /// The number of activated tenants whose count differs from the number of objects read, and of changed tenants.
     pub uncounted: u64,
-    /// The definition, if it changed during the backup.
+    /// The schema at the end of the backup, if it has changed meanwhile.
     pub definition: Option<Definition>,
-    /// The names of the aliases that the key may list.
+    /// The names of the collection's aliases, as far as the API key may list them.
     pub aliases: Vec<String>,
     /// Why the aliases could not be listed.
     pub unlisted_aliases: Option<String>,
@@ -103,11 +104,11 @@ pub(super) struct Compared {
 /// How the ids of archive and collection differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Census {
-    /// Missing in the archive, although created before the backup started.
+    /// The number of objects that are missing in the archive, although they were created before the backup started.
     pub lost: u64,
-    /// Missing in the archive, and created after the backup started.
+    /// The number of objects that are missing in the archive, and were created after the backup started.
     pub added: u64,
-    /// In the archive, but deleted from the collection.
+    /// The number of objects that are in the archive, but were deleted from the collection.
     pub removed: u64,
 }
 
@@ -119,7 +120,7 @@ pub(super) struct ArchivedTenants {
     /// The tenants that the job has left out, and that were active at its end.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub woken: Vec<String>,
-    /// Why some of them may be incomplete.
+    /// A sentence that names the tenants which may be incomplete in the archive, if there are any.
     pub doubt: Option<String>,
 }
 

@@ -28,13 +28,13 @@ use crate::model::{CollectionName, Definition};
 use crate::storage::{Local, Storage as _};
 use crate::{disk, engine};
 
-/// Far more archives than one collection can get within a second.
+/// The highest number in the name of an archive. It is far more archives than one collection can get within a second.
 const MOST_IN_A_SECOND: u32 = 10_000;
 
-/// The file in the workspace with the start of the archive.
+/// The file in the job's workspace that holds the [`Opening`] of an archive of version 2.0.
 const OPENING: &str = "opening";
 
-/// Refuses to continue an archive that the passphrase of this run would not open.
+/// Refuses to continue an archive that the passphrase of this attempt would not open.
 pub(super) fn check_passphrase(folder: &JobFolder) -> Result<()> {
     let opening: Option<Opening> = workspace(folder).load(OPENING)?;
     if !opening.is_some_and(|it| it.has_other_passphrase()) {
@@ -58,12 +58,13 @@ impl BackupOptions {
 }
 
 impl Backup<'_> {
-    /// The name contains the second in which the backup started; later archives of that second get rising numbers.
+    /// Chooses a free name for the archive, and returns the archive without creating it. The name contains the second
+    /// in which the backup started; later archives of that second get rising numbers.
     fn new_archive(&self) -> Result<UnfinishedArchive> {
         let state = self.folder.state()?;
         let header = self.header(state.started_at()?)?;
         let (format, codec) = match self.request.delivery {
-            // Only this job reads it.
+            // With a pipe, only this job reads the local archive, so the user's format does not apply to it.
             Some(_) => (Format::Jsonl, Codec::Zstd),
             None => (self.request.format, self.request.codec),
         };
@@ -71,7 +72,7 @@ impl Backup<'_> {
             true => self.of_opening(self.opening(&header)?)?,
             false => UnfinishedArchive::new(self.storage.clone(), header, format, codec),
         };
-        // An earlier try may have chosen a name and created the archive.
+        // An earlier attempt may have chosen a name and created the archive.
         let chosen = ARCHIVE.of(&state)?;
         let last = match chosen {
             Some(_) => 0,
@@ -105,7 +106,8 @@ impl Backup<'_> {
         Err(Error::new(Kind::Mismatch, message).with_hint("choose another folder"))
     }
 
-    /// How an archive of version 2.0 begins. It is made once for a job.
+    /// The header, the features and the keys with which an archive of version 2.0 begins. They are made once for a job,
+    /// and later attempts read them from its workspace.
     fn opening(&self, header: &Header) -> Result<Opening> {
         let (workspace, lineage) = (workspace(&self.folder), &self.lineage);
         if let Some(opening) = workspace.load(OPENING)? {
@@ -139,7 +141,7 @@ impl Backup<'_> {
         workspace(&self.folder).state(&job.receipts_in_order(), is_differential)
     }
 
-    /// The definition at the start of the job.
+    /// The schema of the collection as the job has recorded it at its start.
     pub(super) fn definition_at_start(&self) -> Result<Definition> {
         let text = self.folder.definition()?.ok_or_else(|| {
             Error::new(
@@ -181,7 +183,7 @@ impl Backup<'_> {
             .options
             .incarnation
             .extend(traits.split_whitespace().map(str::to_owned));
-        // Every run must create the same header, also after the server has moved.
+        // Every attempt must create the same header, also after the server has moved.
         let address = CLUSTER.of(&self.state)?.unwrap_or_default();
         self.request.labels.write(&mut header.options, &address);
         let filler = FILLER.of(&self.state)?;
@@ -286,7 +288,8 @@ impl Backup<'_> {
         })
     }
 
-    /// Writes the trailer. Before the ids are compared, `census` is `None`; version 2.0 is sealed only after that.
+    /// Writes the trailer of the archive. `census` is the result of the comparison of the ids, or `None` before that;
+    /// an archive of version 2.0 is sealed only after it.
     pub(super) fn seal(
         &self,
         job: &Job,
@@ -317,7 +320,8 @@ impl Backup<'_> {
         Ok(())
     }
 
-    /// A differential cannot be restored without its base.
+    /// Fails if the archive is a differential and its base is gone, replaced or damaged, because it could not be
+    /// restored without it.
     fn check_base(&self) -> Result<()> {
         let Some(base) = self.differences()?.and(self.lineage.base.as_ref()) else {
             return Ok(());
@@ -342,13 +346,14 @@ impl Backup<'_> {
         if !index.exists() || !state.is_complete() {
             return Ok(());
         }
-        // Not synced: without the copy, the next backup is a full one.
+        // The move is not synced, because the loss of the copy only makes the next backup a full one.
         Local::at(&kept).remove("")?;
         let moved = disk::make_folders(&kept).and_then(|()| std::fs::rename(&index, &kept));
         moved.doing(|| format!("cannot keep the index in `{}`", kept.display()))
     }
 
-    /// The document for the reader, if the request has one. `header` is that of the local archive.
+    /// The document that is sent to the pipe, which is started on the first call; `None` for a backup to a folder.
+    /// `header` is that of the local archive.
     pub(super) fn open_stream(&self, header: &Header) -> Option<&Arc<Stream>> {
         let delivery = self.request.delivery.clone()?;
         Some(
@@ -357,7 +362,8 @@ impl Backup<'_> {
         )
     }
 
-    /// Sends the end of the document. No file beside it can tell of a failed verification, so the document does.
+    /// Sends the end of the document to the pipe. It also tells of a failed verification, because a pipe has no files
+    /// beside the archive that could.
     pub(super) async fn deliver(&self, job: &Job, facts: &BackupFacts) -> Result<()> {
         let mut ending = self.ending(job, facts, Some(facts.compared()?.census))?;
         if facts
@@ -381,7 +387,7 @@ impl Backup<'_> {
     }
 
     pub(super) fn publish(&self, facts: &BackupFacts) -> Result<()> {
-        // Whoever took over may be deleting the archive.
+        // If the lease is lost, the process that took over may be deleting the archive.
         self.check_lease()?;
         if self.lineage.is_version_2() {
             self.keep_from_workspace()?;

@@ -47,11 +47,11 @@ pub(super) struct Backup<'a> {
     pub(super) due: Option<BTreeSet<String>>,
     pub(super) lineage: Lineage,
     pub(super) selection: Selection,
-    /// The number of objects in active tenants that this run read and that are not selected.
+    /// The number of objects in active tenants that this attempt has read and that are not selected.
     pub(super) unselected: Arc<AtomicU64>,
     pub(super) guard: Arc<IdentityGuard>,
     pub(super) storage: Arc<dyn Storage>,
-    /// `None` for a share, which neither creates nor publishes the archive.
+    /// The lease at the destination; `None` for a share, which neither creates nor publishes the archive.
     pub(super) lease: Option<Lease>,
     pub(super) folder: Arc<JobFolder>,
     pub(super) state: State,
@@ -60,11 +60,12 @@ pub(super) struct Backup<'a> {
     pub(super) is_before_clear: bool,
     /// Set once the document for a pipe is started.
     pub(super) stream: OnceLock<Arc<Stream>>,
-    /// The version of the server at the start of this run.
+    /// The version of the server at the start of this attempt.
     pub(super) version: String,
-    /// The archive in an object store, if this run has created it.
+    /// The unfinished archive in an object store, if this attempt has created it.
     pub(super) held: OnceLock<UnfinishedArchive>,
-    /// That archive as it was read back for its publication, unless it needs a key or a base.
+    /// The archive as it was opened after its publication, so that it need not be opened again. Unset if it needs a key
+    /// or a base.
     pub(super) published: OnceLock<Archive>,
 }
 
@@ -80,7 +81,8 @@ pub(super) struct FinishedBackup<'a> {
     pub(super) is_catalogued_by_run: bool,
 }
 
-/// Does what is left of a finished job that still has its lease, because its process was killed at the last moment.
+/// Writes the report and the catalogue entry of a finished `job` that still has its lease, because its process was
+/// killed at the last moment. Then removes the lease. A failure is only a warning.
 pub(in crate::commands) fn complete_if_killed(
     session: &Session,
     storage: &Arc<dyn Storage>,
@@ -106,7 +108,7 @@ pub(in crate::commands) fn complete_if_killed(
         }
         lease::remove(storage, collection, id)
     };
-    // A locked job is doing this itself.
+    // If the job is locked, its own process is still doing this.
     if let Some(error) = complete().err().filter(|it| it.kind() != Kind::Locked) {
         session.warn(&format!(
             "the report of job {id} is not beside its archive: {error}"
@@ -151,8 +153,8 @@ impl FinishedBackup<'_> {
         put("rejects.jsonl", &rejects).map(drop)
     }
 
-    /// Adds the archive to the catalogue, and its verification to the files beside it. The backup is complete without
-    /// either.
+    /// Adds the archive to the catalogue, and its verification to the files beside it. A failure is only a warning,
+    /// because the backup is complete without either.
     fn record(&self, summary: &Summary, archive: Result<Archive>) -> Result<()> {
         let state = self.folder.state()?;
         let (is_verified, is_decrypted) = (stage::WANTED.is_in(&state), DECRYPTED.is_in(&state));
@@ -211,7 +213,8 @@ impl Backup<'_> {
         self.activating(source.counted(counts.iter().cloned()), &tenants)
     }
 
-    /// The ids in these tenants. Over REST, to check what is read over gRPC independently.
+    /// A source that lists the ids in these `tenants`. It uses REST, so that it is an independent check of what was
+    /// read over gRPC.
     pub(super) fn listing(&self, tenants: Vec<Tenant>) -> ActivatingSource {
         // The count shows whether it is faster to request single ids.
         let is_by_ids = self.selection.ids.is_some() && self.seen.tenants.is_empty();
@@ -224,7 +227,8 @@ impl Backup<'_> {
             .with_unreadable_tenant_handling(IfUnreadable::Ignore)
     }
 
-    /// The selected part of these tenants, which must be active when they are read.
+    /// A source that reads the selected objects of these `tenants`. It activates none of them, so they must be active
+    /// when they are read.
     pub(super) fn collection_source(
         &self,
         tenants: Vec<Tenant>,
@@ -257,15 +261,15 @@ impl Backup<'_> {
         })
     }
 
-    /// Deactivates tenants again, whether the job succeeded or not. What fails now stays recorded for the next run or
-    /// for `jobs cancel`.
+    /// Undoes the temporary changes of this attempt, such as activated tenants, whether it succeeded or not. What fails
+    /// now stays recorded for the next attempt or for `jobs cancel`.
     pub(super) async fn put_tenants_back(&self, outcome: &Result<Option<Summary>>) -> Result<()> {
         let ends = (&*self.folder, &*self.client);
         obligations::undo_changes_after_attempt(outcome, self.session, ends, &self.guard).await
     }
 }
 
-/// One of our archives, as far as it needs no key.
+/// Opens the archive `name` as far as that is possible without a private key.
 pub(super) fn open_without_key(storage: &Arc<dyn Storage>, name: &str) -> Result<Archive> {
     let found = Archive::find_ours(storage, name)?;
     found.map_or_else(|| Archive::open_in(storage.clone(), name), Ok)

@@ -1,4 +1,5 @@
-//! What the state of a job says about its request: the identity, and the wishes that hold for all later runs.
+//! Records the request of a backup in the state of its job: the identity, and the options that hold for all later
+//! attempts.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -16,16 +17,16 @@ use crate::job::{Identity, JobKind};
 use crate::journal::State;
 use crate::storage::{self, Storage, Writing};
 
-/// The setting of an archive that the group may read.
+/// The name of the setting in a job's identity that says that the Unix group may read the archive.
 const READERS: &str = "readers";
 
-/// The setting of a backup that only creates objects.
+/// The name of the setting in a job's identity that says that the destination is append-only.
 const DESTINATION: &str = "destination";
 
-/// The setting of a backup that blocks writes.
+/// The name of the setting in a job's identity that says that the backup blocks writes.
 const WRITES: &str = "writes";
 
-/// The setting of a backup to a pipe.
+/// The name of the setting in a job's identity that says that the backup goes to a pipe.
 const OUTPUT: &str = "output";
 
 const DIFFERENTIAL: &str = "differential";
@@ -35,7 +36,7 @@ const TAGS: &str = "tags";
 const NOTE: &str = "note";
 const CLUSTER: &str = "cluster label";
 
-/// Between tags, which contain no comma.
+/// The separator of tags and of keys in a setting. They contain no comma themselves.
 const COMMA: &str = ",";
 
 pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity> {
@@ -98,7 +99,8 @@ pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity>
     Ok(subset.add_selection_to_job_identity(identity))
 }
 
-/// The destination of a job, for work during which the user sees no progress.
+/// Opens the destination of the job with this `identity`. It retries only briefly, because the user sees no progress
+/// meanwhile.
 pub(super) fn storage_of(identity: &Identity) -> Result<Arc<dyn Storage>> {
     let writing = Writing {
         is_group_readable: identity.setting(READERS).is_some(),
@@ -127,7 +129,7 @@ pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Opt
 }
 
 impl EncryptTo {
-    /// The setting in a job's identity.
+    /// The setting in a job's identity that says for whom the archive is encrypted.
     fn setting(&self) -> (String, String) {
         let who = match self.keys.is_empty() {
             true => "a passphrase".to_owned(),
@@ -141,7 +143,8 @@ impl EncryptTo {
     }
 }
 
-/// Records what is to happen after the backup, whichever run finishes it.
+/// Records `--verify`, `--keep-last` and the limit of a write block in the job's state, so that they hold for whichever
+/// attempt finishes the backup.
 pub(super) fn note_wishes(request: &BackupOptions, state: &mut State) {
     if request.verify {
         stage::WANTED.set(state);
@@ -152,7 +155,7 @@ pub(super) fn note_wishes(request: &BackupOptions, state: &mut State) {
     }
 }
 
-/// Adds what any run of the job has asked for.
+/// Adds to `request` the `--verify`, `--keep-last` and limit of a write block that an attempt of the job has recorded.
 pub(in crate::commands) fn with_noted_wishes(
     request: &mut BackupOptions,
     state: &State,
@@ -175,7 +178,7 @@ pub(in crate::commands) fn is_piped(state: &State) -> bool {
 }
 
 impl Labels {
-    /// The settings in a job's identity.
+    /// The settings in a job's identity for those labels that are not empty.
     fn settings(&self) -> impl Iterator<Item = (String, String)> {
         let all = [
             (TAGS, self.tags.join(COMMA)),
@@ -186,14 +189,15 @@ impl Labels {
         given.map(|(name, value)| (name.to_owned(), value))
     }
 
-    /// Adds them to the header of an archive; `address` is that of the server.
+    /// Adds the labels to the `options` in the header of an archive. `address` is that of the server, which stands in
+    /// for a missing cluster label.
     pub(super) fn write(&self, options: &mut Options, address: &str) {
         options.tags.clone_from(&self.tags);
         options.note.clone_from(&self.note);
         options.cluster = self.cluster_at(address).to_owned();
     }
 
-    /// What identifies the cluster at this address.
+    /// The name by which archives identify the cluster at this `address`: its label, or else the address.
     pub(in crate::commands) fn cluster_at<'a>(&'a self, address: &'a str) -> &'a str {
         match self.cluster.as_str() {
             "" => address,

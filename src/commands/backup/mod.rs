@@ -79,9 +79,9 @@ use tenants::Roster;
 
 /// The address of the server at the start of the job, which may have moved since then.
 const CLUSTER: Note<String> = Note::named("cluster");
-/// The job that was still filling the collection when the backup started.
+/// The id of the restore or copy that was still writing to the collection when the backup started.
 const FILLER: Note<String> = Note::named("filler");
-/// The server's version.
+/// The version of the server at the start of the job.
 const SERVER_VERSION: Note<String> = Note::named("version");
 
 /// The public key of an encrypted archive.
@@ -116,7 +116,7 @@ impl BackupOptions {
         self.storage_among(session, &Places::default())
     }
 
-    /// The same, over the connections of earlier jobs.
+    /// The storage whose root is the destination. It reuses the connections that earlier jobs have left in `places`.
     pub(super) fn storage_among(
         &self,
         session: &Session,
@@ -192,11 +192,12 @@ pub(super) fn back_up<'a>(
     })
 }
 
-/// Why another job follows in the same run. Each reason applies at most once.
+/// The reason why another backup job follows in the same command. Each reason applies at most once.
 enum Sequel {
-    /// The next job reads all objects again. With the name of the archive, if it was finished.
+    /// The next job reads all objects again. The value is the name of the archive that it replaces, if that was
+    /// finished.
     ReadAgain(Option<String>),
-    /// The job has finished the archive of an earlier run.
+    /// The job has only finished the archive of an earlier command, so a new backup is due.
     NewBackup,
 }
 
@@ -220,14 +221,14 @@ struct BackupOperation<'a> {
 }
 
 struct BackupPlan {
-    /// With the selected properties only.
+    /// The collection on the server. Its schema has only the selected properties.
     found: LiveCollection,
     seen: InspectedSource,
     selection: Selection,
     /// True if the job replaces one that missed some objects.
     reads_again: bool,
     lineage: Lineage,
-    /// `None` if the archive records no restore point.
+    /// What is known at the start about the restore point of the archive; `None` if it records none.
     point: Option<PointStart>,
     filler: Option<JobId>,
 }
@@ -265,7 +266,8 @@ impl BackupOperation<'_> {
         }
     }
 
-    /// Inspects the collection of a job that continues with the tenants in its `roster`. Also returns which are due.
+    /// Inspects the collection of a job that continues with the tenants in its `roster`. Also returns the start of the
+    /// restore point that the roster has recorded.
     async fn inspect_again(
         &self,
         found: &LiveCollection,
@@ -309,8 +311,8 @@ impl BackupOperation<'_> {
         Lineage::decide(self.session, (self.request, &self.storage), &origin)
     }
 
-    /// Drops what a finished job no longer needs, here and at the destination. A failure costs only space, or a false
-    /// alarm that names its fix.
+    /// Removes the records that a finished job no longer needs, from its folder and from the destination. A failure
+    /// costs only space, or a false alarm that names its fix.
     fn tidy_up(&self, folder: &JobFolder, summary: &Summary, had_marks: bool) {
         let _ = Roster::clear(folder);
         let _ = SEALED_STATE.in_folder(folder).clear();
@@ -399,7 +401,7 @@ impl Operation for BackupOperation<'_> {
         if let Some(due) = point.as_ref().and_then(|it| it.due.as_ref()) {
             seen.activate_only(due);
         }
-        // A new job then archives the active tenants, and ends incomplete.
+        // If the server refuses to activate tenants, a new job archives the active ones, and ends incomplete.
         if is_first_look && self.is_activation_refused(&seen).await? {
             let inactive = Inactive::Skip;
             seen = inspect(ReadScope { inactive, ..reads }).await?;
@@ -415,7 +417,8 @@ impl Operation for BackupOperation<'_> {
             },
             selection,
             reads_again,
-            // The backup before a `--replace` is a step of the job that it would name.
+            // The backup before a `--replace` is a step of the very restore that would be named as the unfinished
+            // writer.
             filler: filler.filter(|_| !self.is_before_clear && !request.schema_only && !is_spared),
         })
     }
@@ -451,7 +454,7 @@ impl Operation for BackupOperation<'_> {
         planned: &BackupPlan,
         earlier: Option<&Earlier>,
     ) -> Result<()> {
-        // The task that has made the plan has checked all this.
+        // A share checks nothing, because the task that has planned the partitioned job has checked all this.
         if earlier.is_some_and(|it| SHARE.is_in(&it.state)) {
             return Ok(());
         }
@@ -501,7 +504,8 @@ impl Operation for BackupOperation<'_> {
         Ok(Fate::Continues)
     }
 
-    /// What could not be undone because the collection was not identified is left to the new job.
+    /// Returns the obligations of the `earlier` job, which the new job takes over. They could not be undone because the
+    /// collection was not identified.
     async fn prepare_for_new_job(
         &self,
         _: &mut BackupPlan,
@@ -536,7 +540,8 @@ impl Operation for BackupOperation<'_> {
             marks.save(folder)?;
             lineage.save(folder)?;
             Roster::save(seen, plan.point.as_ref(), folder)?;
-            // Every run must create the same header, even if the server's answers change.
+            // The schema is recorded because every attempt must create the same header, even if the server's answers
+            // change.
             folder.save_definition(found.definition.text())
         };
         new.create(self.identity.clone(), fill, |state| {
@@ -632,7 +637,8 @@ impl Operation for BackupOperation<'_> {
             guard,
             ..
         } = verb;
-        // Otherwise the archive may be the last one of a collection that was deleted.
+        // If the witnesses were renewed, the archive may be the last one of a collection that was deleted, so it is
+        // kept.
         let is_replaceable = guard.witness_renewal_count() == 0;
         // The guard holds a reference to the folder.
         drop(guard);
@@ -640,7 +646,7 @@ impl Operation for BackupOperation<'_> {
             Some(lease) if lease.is_lost() => lease.lost(),
             _ => error,
         });
-        // If the run failed, its error is returned instead of this one.
+        // If the attempt failed, its error is returned instead of a failure to end the lease.
         let ended = lease.map_or(Ok(()), |lease| lease.end(is_done));
         put_back?;
         let summary = match outcome {
@@ -695,7 +701,7 @@ fn archive_name(folder: &JobFolder) -> Result<String> {
     Ok(name.unwrap_or_default().to_string_lossy().into_owned())
 }
 
-/// The ranges of its lanes, if the job is a share.
+/// The ranges of keys that the `earlier` job reads if it is a share of a partitioned job; otherwise `None`.
 fn ranges_of_share(earlier: &Earlier) -> Result<Option<Vec<Bounds>>> {
     let Some(share @ PartOfPartitionedJob::Share { .. }) =
         PartOfPartitionedJob::from_job_state(&earlier.state)?
@@ -707,7 +713,8 @@ fn ranges_of_share(earlier: &Earlier) -> Result<Option<Vec<Bounds>>> {
     Ok(Some(own.map(|lane| lane.bounds).collect()))
 }
 
-/// A job that has just started and must yield to another host is deleted. A share writes under the lease of its job.
+/// Takes the lease at the destination for the `claimed` job. A new job that must yield to another host is deleted. A
+/// share gets no lease, because it writes under that of its partitioned job.
 async fn take_lease(
     session: &Session,
     storage: &Arc<dyn Storage>,
@@ -729,8 +736,8 @@ async fn take_lease(
     }
 }
 
-/// Refuses a destination that cannot be written, before a job starts. A full disk is an error that a resume can
-/// overcome.
+/// Turns the error of a `checked` destination into the refusal to start a job. `flag` is the flag that names the
+/// destination. A full disk keeps its kind of error, because a resume can overcome it.
 pub(super) fn check_destination<T>(checked: Result<T>, flag: &str) -> Result<T> {
     checked.map_err(|error| match error.kind() {
         Kind::Exhausted | Kind::Unauthorised | Kind::Usage => error,

@@ -1,7 +1,7 @@
-//! Decides whether a new backup follows when a run has finished the archive of an earlier one.
+//! Decides whether a new backup follows when a command has finished the archive of an earlier one.
 //!
-//! If that archive is old, for example from last night, it lacks what was written since, so a new backup
-//! starts. If it is recent, for example because a script retries in a loop, no backup follows.
+//! If that archive is old, for example from last night, it lacks what was written since, so a new backup starts. If it
+//! is recent, for example because a script retries in a loop, no backup follows.
 
 use std::time::Duration;
 
@@ -14,11 +14,12 @@ use crate::journal::State;
 /// Whether a new backup starts after an earlier job was finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::commands) enum Follow {
-    /// The job was everything that the user asked for.
+    /// No backup follows, because the job was everything that the user asked for.
     Never,
-    /// Start one unless the archive [is recent](is_recent).
+    /// A new backup follows unless the archive [is recent](is_recent).
     IfOld,
-    /// Start one if only the comparison was left, because later changes must be archived, too.
+    /// A new backup follows if only the verification of the archive was left, because later changes must be archived,
+    /// too.
     Always,
 }
 
@@ -33,7 +34,7 @@ impl Follow {
     }
 }
 
-/// No older archive stands for the backup that is asked for now.
+/// The greatest age at which the archive of a resumed job can stand for the backup that is asked for now.
 const MAX_AGE: Duration = Duration::from_hours(12);
 
 /// True if work of this age is part of what is asked for now, and not that of an earlier night.
@@ -41,7 +42,7 @@ pub(in crate::commands) fn is_recent(session: &Session, age: Duration) -> bool {
     age <= MAX_AGE.min(session.resume_within / 2)
 }
 
-/// Reports the earlier archive, and whether a new backup follows.
+/// Tells the user that an earlier job was only completed, and whether a new backup follows.
 pub(super) fn say(session: &Session, state: &State, is_followed: bool) {
     if !has_archive_got_its_final_name(state) {
         if is_followed {
@@ -64,9 +65,9 @@ pub(super) fn say(session: &Session, state: &State, is_followed: bool) {
 }
 
 impl Outcome {
-    /// Adds the result of an earlier archive.
+    /// This outcome combined with that of the backup `before` it: the worse exit code, and the notes of both.
     pub(super) fn after(mut self, before: Outcome) -> Outcome {
-        // The largest of 0, 3 and 13 is the worst.
+        // Of the exit codes 0, 3 and 13, the largest is the worst.
         self.exit_code = self.exit_code.max(before.exit_code);
         self.notes.splice(0..0, before.notes);
         self

@@ -15,7 +15,8 @@ use crate::model::Definition;
 use crate::pipe::{Selection, Sink};
 use crate::weaviate::{Client, Collection};
 
-/// The plan; `selected` is the number of objects that match the selection, if they were counted.
+/// The plan that is shown before a backup. `selected` is the number of objects that match the selection, if they were
+/// counted.
 pub(super) fn plan(
     request: &BackupOptions,
     client: &Client,
@@ -91,7 +92,7 @@ pub(super) async fn warn_of_missing_targets(
                     property.name
                 )),
                 Err(error) if matches!(error.kind(), Kind::Interrupted | Kind::Exhausted) => return Err(error),
-                // The key need not be allowed to see other collections.
+                // Other errors are ignored, because the API key need not be allowed to see other collections.
                 _ => {}
             }
         }
@@ -99,7 +100,8 @@ pub(super) async fn warn_of_missing_targets(
     Ok(())
 }
 
-/// Estimates the size from a few objects, as far as their parts are selected.
+/// Adds the estimated size of the archive and the number of requests to `plan`. The estimate comes from the selected
+/// `parts` of a few objects.
 pub(super) async fn describe_size(
     session: &Session,
     request: &BackupOptions,
@@ -124,7 +126,7 @@ pub(super) async fn describe_size(
     } else {
         0
     };
-    // Two counts, and the page that shows the end.
+    // Each tenant costs two counts, and the empty page that shows its end.
     let cost = RequestCost {
         per_page: 1,
         most_in_page: ArchiveSink::MAX_PAGE_OBJECTS,

@@ -1,8 +1,8 @@
 //! Makes the record of the new archive's restore point, and decides which inactive tenants `--activate-every` reads.
 //!
-//! At its start, a job finds where each tenant was last saved and which tenants are due. It keeps both in its roster, so
-//! that every attempt and share works with the same answer. At its end, it enters what it has read. The rules are in
-//! `catalog/point`; this module gathers the facts for them.
+//! At its start, a job finds where each tenant was last saved and which tenants are due. It keeps both in
+//! `tenants.json`, so that every attempt and share works with the same answer. At its end, it enters what it has read.
+//! The rules are in `catalog/point`; this module gathers the facts for them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,7 +52,7 @@ impl BackupOptions {
         Ok(definition.has_tenants()? && !self.schema_only && self.delivery.is_none())
     }
 
-    /// The selection that the entry of the archive will show.
+    /// The user's selection as the text that the catalogue entry of the archive will have.
     pub(super) fn selection_text(&self) -> String {
         let mut options = Options::default();
         self.write_selection(&mut options);
@@ -161,8 +161,8 @@ impl EarlierArchives<'_> {
         Ok(earlier)
     }
 
-    /// True if the last archive seems to be of another cluster with the same name, because only an older one shares a
-    /// trait with the collection.
+    /// True if the last archive seems to be of another cluster with the same name, because only an older archive shares
+    /// a hash of tenant names with the collection.
     fn follows_other_source(&self, stock: &Stock, seen: &InspectedSource) -> bool {
         let own = traits_of_tenants(self.session, self.address, seen);
         let is_own = |at: &usize| {

@@ -12,7 +12,7 @@ use crate::job::Verdict;
 use crate::journal::Note;
 use crate::weaviate::CollectionSource;
 
-/// In the job's state: true if every run so far has compared its pages with other replicas.
+/// A note that is true if every attempt so far has compared its pages with other replicas.
 const CHECKED: Note<bool> = Note::named("pages checked");
 
 impl Backup<'_> {
@@ -26,8 +26,8 @@ impl Backup<'_> {
         }
     }
 
-    /// Lists the ids until no replica is seen to be stale. Nothing is repaired during a block, and what was sent to a
-    /// pipe cannot be read again.
+    /// Lists the ids until no replica is seen to be stale, before a backup that cannot read twice: the server repairs
+    /// nothing while writes are blocked, and what was sent to a pipe cannot be taken back.
     pub(super) async fn heal_replicas(&self) -> Result<()> {
         let (client, name) = (&self.client, &self.request.collection);
         let is_needed = self.request.block_writes.is_some() || self.request.delivery.is_some();
@@ -49,15 +49,15 @@ impl Backup<'_> {
         self.seen.presence.repeat_after_tenant_changes(list).await
     }
 
-    /// The ids of all objects in the active tenants, selected or not.
+    /// A source that lists the ids of all objects in the active tenants, selected or not.
     fn active_keys(&self) -> CollectionSource {
         self.seen
             .live
             .new_object_source(Fields::Keys, self.seen.active_tenants().cloned())
     }
 
-    /// True if this run has listed as many ids as the job has `read`. A resumed run lists them again if its block leaves no
-    /// other way to a proof: the count may include deletions that replicas have missed.
+    /// True if this attempt has listed as many ids as the job has `read`. A resumed attempt lists them again if its
+    /// write block leaves no other way to a proof, because the count may include deletions that replicas have missed.
     async fn has_listed_all(&self, counted: Option<u64>, read: u64) -> Result<bool> {
         if self.resumed == 0 || self.request.block_writes.is_none() || counted == Some(read) {
             return Ok(self.resumed == 0);
@@ -68,13 +68,14 @@ impl Backup<'_> {
         Ok(listed == read)
     }
 
-    /// Call it before this run reads its first page. `is_first` if nothing that earlier runs have read counts.
+    /// Resets the evidence about replicas, and records whether they are compared. It must run before this attempt reads
+    /// its first page. `is_first` is true if nothing that earlier attempts have read counts.
     pub(super) fn begin_reading(&self, is_first: bool) -> Result<()> {
         self.client.clear_evidence(&self.request.collection);
         self.note_checks(is_first)
     }
 
-    /// Records whether this run compares its pages with other replicas.
+    /// Records in the job's state whether this attempt compares its pages with other replicas.
     pub(super) fn note_checks(&self, is_first: bool) -> Result<()> {
         let name = &self.request.collection;
         let is_checked = self.client.checks_replicas(name);
@@ -85,9 +86,11 @@ impl Backup<'_> {
         Ok(())
     }
 
-    /// Records what the pages and the counts prove. If nothing, the ids are listed again later; but a block ends before
-    /// that, so a blocked backup starts over. `counted` and `read` are the numbers of objects in the active tenants, the
-    /// first only if it is the same before and after the read.
+    /// Records the assurance that the pages and the counts prove for the read of a replicated collection. If they prove
+    /// nothing, the ids are listed again later; but a write block ends before that, so a blocked backup starts over.
+    ///
+    /// `counted` and `read` are the numbers of objects in the active tenants, the first only if it is the same before
+    /// and after the read.
     pub(super) async fn judge_reading(&self, counted: Option<u64>, read: u64) -> Result<()> {
         let (client, name) = (&self.client, &self.request.collection);
         let record = self.assurance();
@@ -120,7 +123,7 @@ impl Backup<'_> {
         record.record_and_warn_if_unproven(Some(Assurance::Unproven))
     }
 
-    /// Why the archive is incomplete, if it needs a proof and has none.
+    /// The reason why the archive is incomplete, if it must be proven to have the objects of all replicas and is not.
     pub(super) fn missing_proof(&self) -> Result<Option<String>> {
         let record = self.assurance();
         let is_needed = self.request.block_writes.is_some()

@@ -17,15 +17,15 @@ use crate::weaviate::{Client, CollectionSource};
 
 pub(in crate::commands) struct SafetyBackup {
     pub path: String,
-    /// The number of objects that were added or changed while it was made.
+    /// The number of objects that were added or changed while the archive was made.
     pub unarchived: u64,
-    /// Objects updated later are not in it; Unix milliseconds by the server's clock.
+    /// The time up to which the archive has every update, in Unix milliseconds by the server's clock.
     pub last_update: i64,
     archive: Archive,
 }
 
 impl SafetyBackup {
-    /// Makes the archive in a job of its own. `verb` is what follows it.
+    /// Makes and verifies the archive in a job of its own. `verb` names the job that follows it, for messages.
     pub async fn make(
         driver: &Driver<'_>,
         server: &Server,
@@ -34,7 +34,7 @@ impl SafetyBackup {
         verb: &str,
     ) -> Result<Self> {
         let (session, unsaved) = (driver.session, |error| unsaved(error, verb));
-        // A single document is appended to, which object stores do not support.
+        // An archive that is a single file is appended to, which object stores do not support.
         let needs_folder = storage::is_remote(&wanted.destination)
             || wanted.encrypt_to.is_some()
             || wanted.is_append_only
@@ -75,7 +75,7 @@ impl SafetyBackup {
         })
     }
 
-    /// Lowers `last_update` below the first change that the archive lacks.
+    /// Lowers `last_update` to just before the earliest change in the `live` collection that the archive lacks.
     pub async fn exclude_changes(
         &mut self,
         session: &Session,

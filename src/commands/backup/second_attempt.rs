@@ -1,5 +1,5 @@
-//! A backup whose archive does not hold what it should is repeated once, in the same run. The cause may have passed: a
-//! node that was down, a write that was stored late, a tenant that was deactivated halfway, a damaged base, an import
+//! Repeats a backup once, in the same command, if its archive does not hold what it should. The cause may have passed:
+//! a node that was down, a write that was stored late, a tenant that was deactivated halfway, a damaged base, an import
 //! of all objects.
 
 use jiff::Timestamp;
@@ -16,11 +16,11 @@ use crate::event::Event;
 use crate::journal::{Flag, Note, State};
 use crate::storage::Storage;
 
-/// Why the next job must read all objects again.
+/// A note with the reason why another job must read all objects again.
 const REASON: Note<String> = Note::named("repeat because");
-/// The number of missed objects, which earlier releases have recorded in its place.
+/// A note with the number of missed objects, which earlier releases have recorded in the place of [`REASON`].
 const LACKING: Note<u64> = Note::named("lacking");
-/// Set in that next job.
+/// Set in the job that repeats a backup, so that it is not repeated again.
 pub(super) const READ_AGAIN: Flag = Flag::named("read again");
 
 /// Why the job is to be replaced by one that reads all objects again, if it is.
@@ -35,12 +35,14 @@ fn not_returned(lost: u64) -> String {
     )
 }
 
-/// What was sent to a pipe cannot be taken back, and the tasks of a partitioned job have ended.
+/// True if another job can repeat this backup. It cannot after a pipe, because what was sent cannot be taken back, nor
+/// after a partitioned job, whose tasks have ended.
 fn can_start_over(request: &BackupOptions, state: &State) -> bool {
     request.delivery.is_none() && !SHARES.is_in(state)
 }
 
-/// Whether the job continues after all its witnesses were rewritten. A clear is confirmed for one collection only.
+/// The rule for whether the job continues after all its witnesses were rewritten. Before a clear it never does, because
+/// a clear is confirmed for one collection only.
 pub(super) fn renewal(
     request: &BackupOptions,
     state: &State,
@@ -60,7 +62,8 @@ impl Backup<'_> {
         can_start_over(&self.request, &self.state) && !READ_AGAIN.is_in(&self.state)
     }
 
-    /// Ends the job with an error that makes another one follow, unless this one is final.
+    /// Returns an error that ends the job and makes another backup follow, for the reason `why`. Does nothing if this
+    /// job may not be repeated.
     pub(super) fn repeat_because(&self, why: String) -> Result<()> {
         if !self.may_repeat() {
             return Ok(());
@@ -75,7 +78,7 @@ impl Backup<'_> {
         })
     }
 
-    /// The same if objects are `lost`.
+    /// Ends the job so that another backup follows, if any objects are `lost` and this job may be repeated.
     pub(super) fn ask_for_another_reading(&self, lost: u64) -> Result<()> {
         if lost == 0 {
             return Ok(());
@@ -84,7 +87,7 @@ impl Backup<'_> {
     }
 }
 
-/// Deletes the archive of the first attempt, once the second is verified.
+/// Deletes the `archive` of a backup that was repeated, once the archive of the repetition is verified.
 pub(super) fn remove_replaced(session: &Session, storage: &dyn Storage, archive: &str) {
     if storage.is_append_only() {
         return;

@@ -13,7 +13,8 @@ use crate::job::{Bounds, Member};
 use crate::model::ObjectId;
 
 impl Backup<'_> {
-    /// `None` unless this run plans a partitioned job.
+    /// The ranges of keys into which the backup is divided for its shares; `None` unless this attempt plans a
+    /// partitioned job.
     pub(super) async fn lanes_of_shares(&self) -> Result<Option<Vec<(Member, Bounds)>>> {
         let wanted = self.differences()?.map(|survey| survey.wanted);
         let objects = wanted.unwrap_or(self.seen.count);
@@ -44,7 +45,7 @@ impl Backup<'_> {
         Ok(Some(ranges.into_iter().map(|range| (0, range)).collect()))
     }
 
-    /// The ranges for the `count` objects that a differential reads.
+    /// Divides the `count` objects that a differential reads into about `lanes` ranges of equal size.
     fn ranges_of_list(&self, count: u64, lanes: u32) -> Result<Vec<Bounds>> {
         let lane_of = |at: u64| u128::from(at) * u128::from(lanes) / u128::from(count.max(1));
         let mut cuts = Vec::new();

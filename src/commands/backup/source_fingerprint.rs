@@ -1,8 +1,10 @@
-//! What tells the archives of a collection with tenants from those of its namesake in another cluster.
+//! Records the *traits* that tell the archives of a collection with tenants from those of a collection with the same
+//! name in another cluster. A trait is a short hash of an object or of a tenant's name.
 //!
-//! Its shards are named after its tenants, and prove nothing. Two archives count as those of one collection if they have
-//! seen the same object with the same creation time, or if the same writer has seen the same tenant. Retention judges
-//! different sources apart, so tenants that come, sleep and go must not make one collection look like two.
+//! The shards of such a collection are named after its tenants, and prove nothing. Two archives count as those of one
+//! collection if they have seen the same object with the same creation time, or if the same writer has seen the same
+//! tenant. Retention treats different sources separately, so tenants that are created, deactivated and deleted must not
+//! make one collection look like two.
 
 use std::collections::BTreeSet;
 
@@ -12,10 +14,11 @@ use crate::commands::live::source::InspectedSource;
 use crate::commands::session::Session;
 use crate::journal::{Holder, Note, State};
 
-/// The traits, separated by spaces.
+/// A note with the short hashes of objects and tenant names that identify the collection, separated by spaces.
 pub(super) const TRAITS: Note<String> = Note::named("traits");
 
-/// The number of traits of each kind. Those with the lowest hashes change only if one of them comes or goes.
+/// The number of hashes that are kept for objects, and for tenants. The lowest ones are kept, which change only if one
+/// of them comes or goes.
 const MOST: usize = 8;
 
 /// Records the traits of a collection with tenants at this address.
@@ -44,7 +47,8 @@ pub(super) fn traits_of_tenants(
     address: &str,
     seen: &InspectedSource,
 ) -> Vec<String> {
-    // Any other address means the same server for every writer.
+    // A loopback address means another server on each host, so the host and the state directory are hashed, too. Any
+    // other address means the same server for every writer.
     let is_local = ["://localhost", "://127.", "://[::1]"]
         .iter()
         .any(|it| address.contains(it));

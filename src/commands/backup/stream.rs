@@ -15,10 +15,10 @@ use crate::job::{Lane, Receipt};
 use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Sink};
 use crate::sync::Mutex;
 
-/// The document of a running backup, and its reader.
+/// The document that a running backup sends to a pipe.
 pub(super) struct Stream {
     document: Arc<StreamedDocument>,
-    /// Locked while a batch is added and sent, so that the reader gets the frames in order.
+    /// The pipe. It is locked while a batch is added and sent, so that the reader gets the frames in order.
     delivery: tokio::sync::Mutex<Delivery>,
     /// The receipts of the local archive. The journal has those of the document.
     pub local_receipts: Mutex<Vec<Receipt>>,
@@ -52,11 +52,11 @@ pub(super) struct StreamSink {
     sent: ArchiveSink,
     local: ArchiveSink,
     keeps: Contents,
-    /// Set while writes are blocked, which a slow reader must not prolong beyond the limit.
+    /// The watch over blocked writes, if there are any. A slow reader must not prolong the block beyond its limit.
     watch: Option<Arc<Watch>>,
 }
 
-/// Shows the properties and vectors of objects, or only their ids and times.
+/// A mask that shows the properties and vectors of objects if it holds true, and otherwise only their ids and times.
 #[derive(Clone, Copy)]
 struct Contents(bool);
 
@@ -72,12 +72,13 @@ impl Mask for Contents {
 
 pub(super) struct StreamBatch {
     sent: Batch,
-    /// `None` once it is written.
+    /// The batch for the local archive; `None` once it is written.
     local: Option<Batch>,
 }
 
 impl StreamSink {
-    /// Without `keeps_contents`, the local archive gets only ids and times.
+    /// A sink that sends each batch to `stream` and writes it to the `local` archive. Without `keeps_contents`, the
+    /// local archive gets only ids and times.
     pub fn new(
         stream: &Arc<Stream>,
         local: ArchiveSink,

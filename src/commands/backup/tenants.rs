@@ -1,5 +1,5 @@
-//! The tenants of an archive. A backup reads those that existed at its start, in all of its runs. What the archive says
-//! about them is decided at its end.
+//! Decides what an archive says about its tenants. A backup reads the tenants that existed at its start, in all of its
+//! attempts, and settles their states at its end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,8 @@ const ROSTER: JobRecord<OneFile, Roster> = JobRecord {
     on_damage: OnDamage::StartOver,
 };
 
-/// The collection at the start of the job. Jobs of earlier releases have none.
+/// The tenants of the collection and their counts at the start of the job. Jobs of earlier releases have no such
+/// record.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Roster {
     pub tenants: Vec<TenantState>,
@@ -89,7 +90,8 @@ fn skipped_although_due<'a>(
 }
 
 impl Backup<'_> {
-    /// Takes witnesses from inactive tenants if one tenant has all others: its owner may rewrite or delete it.
+    /// Takes further witnesses from inactive tenants if all present ones are in a single tenant, whose owner may
+    /// rewrite or delete it.
     pub(super) async fn add_witnesses(&self) -> Result<()> {
         let some = Vec::from_iter(self.seen.to_activate.iter().rev().take(2).cloned());
         let is_needed = self.seen.chosen.len() > 1
@@ -117,7 +119,8 @@ impl Backup<'_> {
             .change_and_save_identity_marks(|marks| marks.add_witnesses(witnesses))
     }
 
-    /// Learns the states of the tenants. Call it between two passes over them.
+    /// Reads the current states of the tenants from the server. It must run between two passes over them, not during
+    /// one.
     pub(super) async fn look_at_tenants(&self) -> Result<()> {
         let own = temporary_activation::tenants_to_deactivate(
             &self.folder,
@@ -130,7 +133,7 @@ impl Backup<'_> {
             .await
     }
 
-    /// The tenants as they were at the start.
+    /// The tenants with the states that they had at the start of the job, in the form for the archive.
     pub(super) fn tenants_at_start(&self) -> ArchivedTenants {
         let tenants = self
             .seen
@@ -168,7 +171,8 @@ impl Backup<'_> {
             } else {
                 expected
             };
-            // What an archive calls offloaded is not restored.
+            // A tenant that was read is archived as active or inactive, because one that an archive calls offloaded is
+            // not restored.
             let mut state = archived(
                 name,
                 if now == TenantStatus::Hot {
@@ -185,7 +189,8 @@ impl Backup<'_> {
                 Some(TenantObstacle::Deleted) => {
                     self.check_not_named(name)?;
                     deleted.push(name.as_str());
-                    // The header has a hash of the names that --tenant has selected.
+                    // With --tenant, even an empty deleted tenant stays listed, because the header has a hash of the
+                    // selected names.
                     if objects == 0 && self.seen.selected.is_none() {
                         continue;
                     }
@@ -206,7 +211,8 @@ impl Backup<'_> {
             changed.extend((now != *status).then_some(name.as_str()));
             states.push(state);
         }
-        // Without a roster, the job knows a tenant that was deleted between two runs only by its objects.
+        // Without the record of the tenants at its start, the job knows a tenant that was deleted between two attempts
+        // only by its objects.
         states.extend(
             held.keys()
                 .map(|it| archived(it.as_str(), TenantStatus::Hot)),
@@ -239,7 +245,8 @@ impl Backup<'_> {
         }))
     }
 
-    /// The state of a tenant that the job has not read. A clear or a replace must know that one is offloaded.
+    /// The state that the archive lists for a tenant that the job has not read. Before a clear or a replace, an
+    /// offloaded tenant keeps that state, because these must know it.
     fn unread(&self, name: &str, status: TenantStatus) -> archive::TenantState {
         let mut state = archived(name, status);
         let skips = self.request.skips_offloaded || self.request.inactive == Inactive::Skip;
@@ -252,7 +259,7 @@ impl Backup<'_> {
         state
     }
 
-    /// The state of each tenant without the job's own changes.
+    /// The current state of each tenant, as it would be without the job's own activations.
     async fn states_now(&self) -> Result<BTreeMap<String, TenantStatus>> {
         let name = &self.request.collection;
         let own = temporary_activation::tenants_to_deactivate(&self.folder, &self.client, name)?;
@@ -293,7 +300,7 @@ impl Backup<'_> {
         Ok(counts)
     }
 
-    /// A deleted tenant that the user has asked for by its name is an error.
+    /// Fails if the user has asked by its exact name for this `tenant`, which was deleted during the backup.
     fn check_not_named(&self, tenant: &String) -> Result<()> {
         if !self.request.tenants.contains(tenant) {
             return Ok(());
@@ -306,7 +313,8 @@ impl Backup<'_> {
             .with_restart_hint(Restart::pass().preceded_by("take it out of --tenant, and ")))
     }
 
-    /// Adds the tenants that were left out to `notes`. Returns a sentence for those that the user has asked for.
+    /// Adds the number of inactive tenants that were left out to `notes`. Returns sentences about the missing tenants
+    /// that make the archive incomplete.
     pub(super) fn missing_tenants(
         &self,
         tenants: &ArchivedTenants,

@@ -26,7 +26,8 @@ use crate::model::Definition;
 use crate::storage::{Staging, Storage};
 
 impl BackupOperation<'_> {
-    /// Sets the fate of the job, and undoes its temporary changes unless it still needs them.
+    /// Decides whether the `earlier` job continues or is replaced, and undoes its temporary changes unless it still
+    /// needs them.
     pub(super) async fn decide_on(&self, earlier: &mut Earlier) -> Result<()> {
         if earlier.continues()
             && let Some(why) = self.why_outdated(earlier)?
@@ -51,7 +52,7 @@ impl BackupOperation<'_> {
             && !session.is_moved
             && self.follow.is_due(session, state)?
         {
-            // A new backup would follow anyway.
+            // The doubt about the collection need not stop the command, because a new backup would follow anyway.
             earlier.fate = Fate::Replaced(Some(format!("{why}; the backup starts over")));
         }
         if earlier.continues() && !has_archive_got_its_final_name(state) {
@@ -108,8 +109,8 @@ impl BackupOperation<'_> {
         Ok(())
     }
 
-    /// Says that this backup replaces the stopped `job`, if the two differ only in how they treat inactive tenants. A
-    /// nightly and a weekly backup would otherwise block each other.
+    /// The reason why this backup replaces the stopped `job`, if the two differ only in how they treat inactive
+    /// tenants. A nightly and a weekly backup would otherwise block each other.
     pub(super) fn other_tenant_treatment(&self, job: &State) -> Option<String> {
         let differences = job.spec.identity.differences(&self.identity);
         let is_only = matches!(&differences[..], [(name, ..)] if name == INACTIVE_SETTING);
@@ -122,7 +123,8 @@ impl BackupOperation<'_> {
         })
     }
 
-    /// The file that says that an activating backup of this collection was dropped. A backup of a part has none.
+    /// The file at the destination that says that a backup of this collection which was to activate tenants was
+    /// dropped. `None` for a backup of only a part.
     pub(super) fn dropped_backup(&self) -> Option<DroppedBackup> {
         let request = self.request;
         let cluster = request.labels.cluster_at(self.client.address());
@@ -132,7 +134,8 @@ impl BackupOperation<'_> {
         is_whole.then(|| DroppedBackup::of(&short_name(request.collection.as_str()), cluster))
     }
 
-    /// Tells `status` if this backup takes the place of an `earlier` one that was to activate tenants, and activates none.
+    /// Records for `status` that the `earlier` job was dropped, if that was to activate tenants and this backup
+    /// activates none.
     pub(super) fn record_if_dropped(&self, earlier: &Earlier) -> Result<()> {
         let is_dropped = earlier.fate != Fate::Restarts
             && Inactive::is_activating(&earlier.state.spec.identity)
@@ -192,7 +195,7 @@ impl BackupOperation<'_> {
         Ok(time_since(state.started_at()?) > self.session.resume_within)
     }
 
-    /// True if the job is replaced because its archive does not hold what it should.
+    /// True if the `earlier` job is replaced because its archive does not hold what it should.
     pub(super) fn is_read_again(&self, earlier: &Earlier) -> Result<bool> {
         let state = &earlier.state;
         Ok(earlier.fate != Fate::Restarts
@@ -200,8 +203,9 @@ impl BackupOperation<'_> {
             && !self.is_too_old(state)?)
     }
 
-    /// Allows writes again and deactivates tenants. If the collection cannot be identified, the job that runs next
-    /// deactivates them, because it is planned for the collection that is there now.
+    /// Allows the writes that the `earlier` job has blocked, and deactivates the tenants that it has activated. If the
+    /// collection cannot be identified, the job that runs next deactivates them, because it is planned for the
+    /// collection that is there now.
     async fn undo_changes(&self, earlier: &Earlier, same: &IsSameCollection) -> Result<()> {
         let (session, client, name) = (self.session, &self.client, &self.request.collection);
         let (folder, state) = earlier.job();
@@ -240,7 +244,8 @@ impl BackupOperation<'_> {
     }
 }
 
-/// True if the unfinished archive was deleted together with its lease, by another run or with the whole folder.
+/// True if the job's unfinished archive was deleted together with its lease, by another backup or with the whole
+/// folder.
 pub(super) fn was_swept(storage: &dyn Storage, state: &State) -> Result<bool> {
     let Some(archive) = ARCHIVE
         .of(state)?

@@ -23,10 +23,10 @@ use crate::weaviate::unindexed_vectors;
 /// The undeclared members that the job has read, one on each line. Jobs of earlier releases lack this note.
 const UNDECLARED: Note<String> = Note::named("undeclared members");
 
-/// Begins the line of a vector in [`UNDECLARED`].
+/// The prefix of a line in [`UNDECLARED`] that names a vector and not a property.
 const VECTOR: &str = "vector ";
 
-/// The maximum number of members that one run records.
+/// The maximum number of undeclared members that one attempt records.
 const MOST_RECORDED: usize = 100;
 
 /// Records that a new job has read no undeclared member yet.
@@ -38,7 +38,7 @@ pub(super) fn note_none(state: &mut State) {
 pub(super) struct MemberWatch {
     definition: Arc<Definition>,
     folder: Arc<JobFolder>,
-    /// Set in a share, which warns at once because it does not see the end of the job.
+    /// The reporter of a share, which warns at once because it does not see the end of the job; `None` in other jobs.
     reporter: Option<Arc<dyn Reporter>>,
     recorded: Mutex<BTreeSet<String>>,
 }
@@ -127,7 +127,7 @@ impl Visit for Watching<'_> {
 }
 
 impl Backup<'_> {
-    /// The watch for a source of this backup.
+    /// A new [`MemberWatch`], which records the undeclared members that a source of this backup reads.
     pub(super) fn member_watch(&self) -> Arc<MemberWatch> {
         let is_share = SHARE.is_in(&self.state);
         Arc::new(MemberWatch {

@@ -1,5 +1,5 @@
-//! Watches blocked writes while a backup reads: checks the shards every 30 seconds and after each failure, and stops the
-//! run at the time limit.
+//! Watches blocked writes while a backup reads: checks the shards every 30 seconds and after each failure, and stops
+//! the attempt at the time limit.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,19 +12,20 @@ use crate::pipe::{Budget, Page, Source};
 use crate::sync::Mutex;
 use crate::weaviate::Client;
 
-/// In the job's state: a shard that accepted writes while the collection was read.
+/// A note with the name of a shard that accepted writes while the blocked collection was read.
 pub(super) const UNBLOCKED: Note<String> = Note::named("unblocked shard");
 
 const CHECK_EVERY: Duration = Duration::from_secs(30);
 
-/// A collection whose writes were just blocked.
+/// Watches that the writes to a collection stay blocked, and that the block does not outlast its time limit.
 pub(in crate::commands::backup) struct Watch {
     client: Arc<Client>,
     folder: Arc<JobFolder>,
     name: CollectionName,
     limit: Duration,
     began: Instant,
-    /// The time of the last check; `None` after a failure.
+    /// The time at which the shards were last checked; `None` after a failed read, so that they are checked again at
+    /// once.
     checked: Mutex<Option<Instant>>,
 }
 
@@ -62,7 +63,7 @@ impl Watch {
         Ok(())
     }
 
-    /// Gives up `work` at the time limit.
+    /// Awaits `work`, and fails if the time limit of the write block passes first.
     pub async fn in_time<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
         let left = self
             .limit
@@ -89,7 +90,7 @@ impl Watch {
     }
 }
 
-/// A source that is watched if its writes are blocked.
+/// A source whose reads are guarded by a [`Watch`] if the writes to its collection are blocked.
 pub(in crate::commands::backup) struct Watched<S> {
     pub(super) source: S,
     pub watch: Option<Arc<Watch>>,

@@ -75,7 +75,7 @@ impl Backup<'_> {
             self.merge_ids(self.index(job)?, &mut walk, &since, &mut found)
                 .await?;
         } else {
-            // An earlier run may have left this out, before the collection had replicas.
+            // An earlier attempt may have skipped this seal, because the collection had no replicas then.
             if self.resumed > 0 && self.is_counted_whole(job, facts)? {
                 self.seal(job, facts, None)?;
             }

@@ -1,4 +1,5 @@
-//! The three lists that the survey of a differential fills, and the steps from which a later attempt fills them again.
+//! Builds the lists of unchanged, outdated and wanted objects while a differential compares the collection with its
+//! base, and rebuilds them from the recorded steps after a resume.
 //!
 //! A step holds only the keys that differ from the base. All other entries of the base before the cursor are unchanged.
 
@@ -13,7 +14,7 @@ use crate::error::Result;
 use crate::journal::{KeyWalk, StageProgress};
 use crate::model::Key;
 
-/// What the survey has found in the keys of one step.
+/// What the comparison with the base has found in the keys of one step.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct SurveyStep {
     wanted: Vec<Key>,
@@ -28,7 +29,7 @@ pub(super) struct Lists<'a> {
     pub outdated: IndexWriter<'a>,
     pub wanted: IndexWriter<'a>,
     pub survey: Survey,
-    /// What was added since the last step.
+    /// What was added to the lists since the last recorded step.
     pub step: SurveyStep,
 }
 

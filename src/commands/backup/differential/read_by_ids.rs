@@ -10,14 +10,15 @@ use crate::model::{Key, Tenant};
 use crate::pipe::{Budget, Page, Reject, Source};
 use crate::weaviate::CollectionSource;
 
-/// The objects of a list that still exist.
+/// A source that reads the objects whose keys are in a list, as far as they still exist.
 pub(in crate::commands::backup) struct WantedObjects {
     list: Index,
     source: CollectionSource,
 }
 
 impl Backup<'_> {
-    /// Activates only the tenants that have a wanted object.
+    /// The source that reads the new and changed objects of a differential. It activates only the tenants that have
+    /// such an object.
     pub(in crate::commands::backup) fn wanted_objects(
         &self,
     ) -> Result<ActivatingSource<WantedObjects>> {

@@ -1,7 +1,7 @@
-//! Deals with the leases of other runs at a destination: yields to active runs and cleans up after dead ones.
+//! Deals with the leases of other backups at a destination: yields to active ones and cleans up after dead ones.
 //!
-//! Clocks of different hosts cannot tell whether a run is alive, so its lease file is watched. The run is alive if the
-//! file changes, and dead if it stays unchanged for the lease timeout, measured by our own clock.
+//! Clocks of different hosts cannot tell whether a process is alive, so its lease file is watched. The process is alive
+//! if the file changes, and dead if it stays unchanged for the lease timeout, measured by our own clock.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -29,16 +29,16 @@ pub(in crate::commands::backup) struct LeaseRequest<'a> {
     pub session: &'a Session,
     pub storage: &'a Arc<dyn Storage>,
     pub collection: &'a CollectionName,
-    /// The label of its cluster; empty without one.
+    /// The label of the collection's cluster; empty if it has none.
     pub label: &'a str,
 }
 
-/// What a lease means for this run.
+/// What the lease of another process means for this backup.
 pub(super) enum Verdict {
-    /// It does not prevent the backup.
+    /// The lease does not prevent the backup.
     Free,
     AtWork,
-    /// The lease file must be watched.
+    /// It is not known whether the other process is alive, so its lease file must be watched.
     Unsure,
 }
 
@@ -50,7 +50,8 @@ enum Watched {
 }
 
 impl LeaseRequest<'_> {
-    /// Returns when no other run is active and dead runs are cleaned up; [`Kind::Locked`] if another run is active.
+    /// Returns once no other backup of the collection is active, and what dead ones have left is cleaned up. Fails with
+    /// [`Kind::Locked`] if another one is active.
     pub async fn clear(&self) -> Result<()> {
         let archives = self.maybe_unfinished()?;
         let hidden = self.hidden_names()?;
@@ -61,6 +62,7 @@ impl LeaseRequest<'_> {
         self.name_strays(archives, &hidden, &leases)
     }
 
+    /// Waits until no other lease of the collection prevents the backup whose lease is `own`, or fails if one does.
     /// Returns true if a cluster with another label has a lease, too.
     pub(super) async fn pass_all(&self, own: Option<&Note>) -> Result<bool> {
         let mut has_neighbour = false;
@@ -117,7 +119,7 @@ impl LeaseRequest<'_> {
         }
         Ok(match own {
             _ if !note.is_at_work => Verdict::Free,
-            // It appeared after the first check, so its run has just started.
+            // The other lease appeared after the first check, so its process has just started.
             Some(own) if note.is_claiming && note.job > own.job => Verdict::Unsure,
             Some(_) => Verdict::AtWork,
             None if note.is_alive(now(), silence) => Verdict::AtWork,
@@ -152,7 +154,8 @@ impl LeaseRequest<'_> {
         self.session.state.job(&JobId::parse(&note.job).ok()?)
     }
 
-    /// The hidden files of the collection and of its archives, and those of collections with longer names. Sorted.
+    /// The sorted names of the hidden files of the collection and of its archives. They include those of collections
+    /// whose names begin with its name.
     fn hidden_names(&self) -> Result<Vec<String>> {
         let start = format!(".{}", short_name(self.collection.as_str()));
         Ok(self
@@ -197,7 +200,8 @@ impl LeaseRequest<'_> {
         Ok(found)
     }
 
-    /// Deletes the archive first: after a crash in between, the lease still leads to it.
+    /// Removes the lease of a dead process and its unfinished archive, unless the job can still be resumed. The archive
+    /// is deleted first, so that after a crash in between the lease still leads to it.
     fn sweep(&self, key: &str, note: &Note) -> Result<()> {
         let archive = note.archive.as_deref();
         if let Some(name) = archive.filter(|name| self.is_unfinished(name, note)) {

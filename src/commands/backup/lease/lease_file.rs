@@ -1,4 +1,4 @@
-//! The content of a lease file, and what it says about the run that wrote it.
+//! The content of a lease file, and what it says about the process that wrote it.
 
 use std::path::PathBuf;
 
@@ -13,11 +13,11 @@ use crate::model::CollectionName;
 use crate::storage::Storage;
 use crate::storage::small_file::{read_bytes, rfc3339};
 
-/// No lease is longer.
+/// The maximum size of a lease file, in bytes.
 const LONGEST: u64 = 4 << 10;
 
-/// How long a job that stopped normally can be resumed on its own host. Also longer than any clock error: a run whose
-/// last renewal is older is dead.
+/// How long a job that stopped normally can be resumed on its own host. It is also longer than any clock error, so a
+/// process whose last renewal is older counts as dead.
 const PAUSE: SignedDuration = SignedDuration::from_hours(24);
 
 /// The content of a lease file.
@@ -26,27 +26,27 @@ pub(super) struct Note {
     version: u32,
     pub job: String,
     pub collection: String,
-    /// A hash of the label of its cluster; `None` in the leases of earlier releases.
+    /// A hash of the label of the backed-up cluster; `None` in the leases of earlier releases.
     #[serde(default)]
     pub cluster: Option<String>,
     /// The final name of the archive, once it is chosen.
     pub archive: Option<String>,
     host: Option<String>,
     pid: u32,
-    /// Where the job can be resumed, as its own host names it.
+    /// The folder of the job, as its own host names it. The job can be resumed there.
     #[serde(default)]
     pub folder: Option<PathBuf>,
-    /// The value of `--checkpoint`, with which it can be resumed on any host.
+    /// The value of `--checkpoint`, with which the job can be resumed on any host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checkpoint: Option<PathBuf>,
     /// The process namespace in which `pid` is valid.
     among: Option<String>,
-    /// RFC 3339, by the clock of the run that wrote it.
+    /// The time of the last renewal, by the clock of the process that wrote the lease.
     #[serde(with = "rfc3339")]
     pub heartbeat: Timestamp,
-    /// False after the run stopped normally; the job can be resumed.
+    /// True while the process works on the job. False after it has stopped normally, when the job can be resumed.
     pub is_at_work: bool,
-    /// True while the run checks whether another one has started at the same time.
+    /// True while the process checks whether another one has started at the same time.
     #[serde(default)]
     pub is_claiming: bool,
     /// True if nothing but the missing manifest shows that the archive is unfinished.
@@ -86,14 +86,16 @@ impl Note {
         (note.version == 1 && note.archive.iter().all(is_plain)).then_some(note)
     }
 
-    /// Its run is over, and its job lies at a checkpoint or in another state directory of this host.
+    /// True if the job of this lease can still be resumed: it lies at a checkpoint or in a state directory of this
+    /// host, and was active within [`PAUSE`].
     pub fn can_be_resumed(&self, now: Timestamp) -> bool {
         let is_there = |folder: &PathBuf| folder.join("state.json").exists();
         let is_kept = self.checkpoint.is_some() || self.folder.as_ref().is_some_and(is_there);
         is_kept && now.duration_since(self.heartbeat) <= PAUSE
     }
 
-    /// True if the run no longer needs its archive: it was abandoned, or its process has ended.
+    /// True if nobody writes the archive of this lease any more: the job was abandoned, or its process has ended
+    /// without saying so.
     pub fn is_dead(&self, now: Timestamp) -> bool {
         now.duration_since(self.heartbeat) > PAUSE || self.is_at_work && self.process().has_ended()
     }
@@ -105,13 +107,14 @@ impl Note {
         }
     }
 
-    /// True if its process exists and has renewed the lease within `silence`, because process ids are reused.
+    /// True if the process of this lease is at work. It must exist and have renewed the lease within `silence`, because
+    /// process ids are reused.
     pub fn is_alive(&self, now: Timestamp, silence: SignedDuration) -> bool {
         let is_fresh = now.duration_since(self.heartbeat).abs() <= silence;
         self.is_at_work && is_fresh && self.process().is_seen()
     }
 
-    /// True if the run backs up a cluster with another label.
+    /// True if this lease is that of a backup of a cluster with another label.
     pub fn is_foreign_to(&self, label: &str) -> bool {
         self.cluster
             .as_ref()
@@ -124,7 +127,7 @@ impl Note {
     }
 }
 
-/// What a lease holds of a label, which may have any length.
+/// The short hash by which a lease stores the label of a cluster, which may have any length.
 pub(super) fn cluster(label: &str) -> String {
     blake3::hash(label.as_bytes()).to_hex()[..16].to_owned()
 }
@@ -139,7 +142,7 @@ pub(super) fn read(storage: &dyn Storage, key: &str) -> Result<Option<Vec<u8>>> 
     read_bytes(storage, key, LONGEST)
 }
 
-/// Whole seconds, because people read it.
+/// The current time in whole seconds, because people read it in lease files and messages.
 pub(super) fn now() -> Timestamp {
     let now = Timestamp::now();
     Timestamp::from_second(now.as_second()).unwrap_or(now)

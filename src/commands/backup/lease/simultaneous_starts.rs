@@ -1,4 +1,4 @@
-//! Decides which of several runs that start at the same time writes the archive.
+//! Decides which of several backups of a collection that start at the same time writes the archive.
 
 use super::acquire::{LeaseRequest, Verdict};
 use super::lease_file;
@@ -7,26 +7,27 @@ use super::writer::{Claim, Writer};
 use crate::error::Result;
 use crate::storage::Swapped;
 
-/// After this part of the lease timeout, a store lists all leases that were written at the same time: 5 seconds of
-/// 5 minutes.
+/// The divisor of the lease timeout that gives the time after which an object store lists all leases that were written
+/// at the same moment: 5 seconds of 5 minutes.
 const SETTLED: u32 = 60;
 
-/// How a run may write its archive.
+/// On which terms a backup may write its archive.
 pub(super) enum Admission {
     AsWriter(Writer),
     Alone,
-    /// Beside a backup of another cluster, which may be choosing the name of its archive.
+    /// A backup of another cluster runs at the same time, and may be choosing the name of its archive.
     Beside,
 }
 
 impl LeaseRequest<'_> {
-    /// The same check after this run has written its own lease. If several runs start at the same time, a store with
-    /// conditional writes chooses one; elsewhere the one with the first name continues after the others have yielded.
+    /// Checks the other leases again after this backup has written its `own`, and returns on which terms it may write.
+    /// If several backups start at the same time, a store with conditional writes chooses one; elsewhere the one with
+    /// the first job id continues after the others have yielded.
     pub(super) async fn contend(&self, own: &Note) -> Result<Admission> {
         match self.become_writer(own)? {
             Claim::Won(writer) => return Ok(Admission::AsWriter(writer)),
             Claim::Shared => {}
-            // A folder shows a new file at once. Such a store may not.
+            // A folder shows a new file at once, but an object store may need some time to list a rival's lease.
             Claim::Undecided if !self.storage.can_rename() => self.settle().await?,
             Claim::Undecided => {}
         }
@@ -50,7 +51,7 @@ impl LeaseRequest<'_> {
     fn become_writer(&self, own: &Note) -> Result<Claim> {
         let writer = Writer::new(self.storage, self.collection.as_str(), &own.job);
         let mut known = None;
-        // If another run is faster, it is the running writer, which ends this loop.
+        // If another process is faster, it becomes the running writer, which ends this loop.
         loop {
             match self
                 .storage
@@ -66,7 +67,8 @@ impl LeaseRequest<'_> {
         }
     }
 
-    /// True if the writer `job` is running for another cluster or in this state directory, false if it has ended.
+    /// True if the named writer `job` is running for another cluster or in this state directory, and false if it has
+    /// ended. Fails if it is a running rival.
     fn is_no_rival(&self, job: &[u8]) -> Result<bool> {
         let key = lease_file::name(self.collection.as_str(), &String::from_utf8_lossy(job));
         let Some(note) = read(&**self.storage, &key)?.and_then(|text| Note::parse(&text)) else {
@@ -80,7 +82,8 @@ impl LeaseRequest<'_> {
                     && note.is_at_work
                     && !note.is_dead(now()))
             }
-            // What was there before this run has looked was judged by then: this one is new.
+            // Every older lease was dealt with by the first check, so this one belongs to a backup that has just
+            // started.
             Verdict::AtWork | Verdict::Unsure => Err(self.held(&note)),
         }
     }

@@ -1,7 +1,7 @@
 //! Warns about unfinished archives without a lease and without an unfinished job in this state directory.
 //!
-//! A lease is created before its archive and removed after it. So such an archive comes from a run whose lease was
-//! lost, or from an old version. The run may still be active, so the archive is reported and never deleted.
+//! A lease is created before its archive and removed after it. So such an archive comes from a process whose lease was
+//! lost, or from an old version. The process may still be active, so the archive is reported and never deleted.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ impl LeaseRequest<'_> {
     /// The names of the collection's archives that may be unfinished, by their names alone.
     pub(super) fn maybe_unfinished(&self) -> Result<Vec<String>> {
         let storage = &**self.storage;
-        // There, archives that wait for a prune look the same.
+        // At an append-only destination, archives that wait for a prune look like unfinished ones.
         if storage.is_append_only() {
             return Ok(Vec::new());
         }
@@ -37,10 +37,10 @@ impl LeaseRequest<'_> {
             .collect())
     }
 
-    /// Those of them that are.
+    /// Those of the archives with these `names` that are unfinished. `hidden` has the sorted names of the hidden files.
     fn unfinished(&self, mut names: Vec<String>, hidden: &[String]) -> Result<Vec<String>> {
         let storage = &**self.storage;
-        // An archive with a report, or in the catalogue, was finished once. Each would take a request.
+        // An archive with a report, or in the catalogue, was finished once. Leaving those out saves a request for each.
         let is_there = |report: &String| hidden.binary_search(report).is_ok();
         names.retain(|name| !Staging::of(storage, name).reports().iter().any(is_there));
         if !names.is_empty() {
@@ -59,7 +59,8 @@ impl LeaseRequest<'_> {
         Ok(unfinished)
     }
 
-    /// Warns about those `archives`, listed before the `leases` were read, that are unfinished and belong to no known run.
+    /// Warns about those `archives` that are unfinished and belong to no known job. They must have been listed before
+    /// the `leases` were read.
     pub(super) fn name_strays(
         &self,
         archives: Vec<String>,
@@ -71,7 +72,7 @@ impl LeaseRequest<'_> {
             let has_lease = leases
                 .iter()
                 .any(|(_, note)| note.archive.as_ref() == Some(name));
-            // Its run may have ended in the meantime, or its archive was deleted after the run died.
+            // The backup may have ended in the meantime, or its archive was deleted after its process died.
             if has_lease
                 || is_owned(&self.session.state.unsettled_jobs()?, Some(name))
                 || !staging.is_unfinished()?

@@ -1,7 +1,9 @@
-//! Which run writes archives of a collection, where the storage has conditional writes: one object with the id of its job.
+//! Names the job that writes the archives of a collection, where the storage has conditional writes. It is one object
+//! with the id of that job.
 //!
-//! A run changes it from the value that it has judged. Of several runs that do so at the same moment exactly one succeeds, and
-//! neither clocks nor listings decide. The lease of the job that is named there says whether its run is still active.
+//! A process changes the object only from the value that it has examined. Of several processes that do so at the same
+//! moment exactly one succeeds, and neither clocks nor listings decide. The lease of the job that is named there says
+//! whether its process is still active.
 
 use std::sync::Arc;
 
@@ -17,10 +19,10 @@ pub(super) struct Writer {
     job: String,
 }
 
-/// What became of the try to be the writer.
+/// The result of a job's try to become the named writer of a collection.
 pub(super) enum Claim {
     Won(Writer),
-    /// The writer is a run of another cluster, or of this state directory, whose locks keep its jobs apart.
+    /// The writer is a backup of another cluster, or one of this state directory, whose locks keep its jobs apart.
     Shared,
     /// The storage has no conditional writes.
     Undecided,
@@ -35,13 +37,13 @@ impl Writer {
         }
     }
 
-    /// False once another run has taken over.
+    /// True while the stored object names this job as the writer; false once another job has taken over.
     pub fn is_named(&self) -> Result<bool> {
         let named = read(&*self.storage, &self.key)?;
         Ok(named.is_some_and(|job| job == self.job.as_bytes()))
     }
 
-    /// Removes the object, unless it names another job.
+    /// Removes the object that names this job as the writer, unless it names another job by now.
     pub fn resign(&self) -> Result<()> {
         match self.is_named()? {
             true => self.storage.remove_file(&self.key),
