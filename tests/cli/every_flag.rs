@@ -129,6 +129,7 @@ const BACKUP: &[Case] = &[
         ],
     ),
     ("Shop -o out", &["--tenant cold", "--activate-tenants"]),
+    ("Shop -o out", &["--activate-every 7d"]),
     // With a second collection, the moment of the kill in its job would be left to chance.
     (
         "Shop -o out",

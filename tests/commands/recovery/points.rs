@@ -11,7 +11,7 @@ use super::shop::{
     problems, tenanted, write_profiles,
 };
 
-const ALL: &str = "col restore --all --from out --verify --resume";
+pub(super) const ALL: &str = "col restore --all --from out --verify --resume";
 const WRITES: (&str, &str) = ("POST", "/v1/batch/objects");
 
 /// A server whose tenants have ten objects each. Its profile skips inactive tenants, and has these further keys.
@@ -23,7 +23,7 @@ fn site(tenants: &[&str], keys: &str) -> World {
 }
 
 /// Backs the server up while exactly the tenants with these initials are active.
-fn night(world: &World, active: &str) {
+pub(super) fn night(world: &World, active: &str) {
     for name in world.store().tenants("Doc").into_keys() {
         let state = if active.contains(&name) { Hot } else { Cold };
         world.store().set_activity("Doc", &name, state);
@@ -39,14 +39,14 @@ fn night(world: &World, active: &str) {
 }
 
 /// Adds an object to a tenant, which need not be active.
-fn write(world: &World, tenant: &str, id: u128) {
+pub(super) fn write(world: &World, tenant: &str, id: u128) {
     let store = world.store();
     let model = store.dump("Doc").pop().unwrap();
     let object = store.object("Doc", &model.tenant, model.id).unwrap();
     store.put("Doc", tenant, Uuid::from_u128(id), Some((*object).clone()));
 }
 
-fn objects_in(world: &World, tenant: &str) -> usize {
+pub(super) fn objects_in(world: &World, tenant: &str) -> usize {
     let all = world.store().dump("Doc");
     all.iter().filter(|it| it.tenant == tenant).count()
 }

@@ -1,0 +1,199 @@
+//! With `activate_every`, one nightly command reads the inactive tenants that may have changed, and no others.
+
+use std::path::Path;
+
+use elysiactl::sandbox::Activity::Cold;
+use support::budget;
+use support::program::{Moment, World};
+
+use super::points::{ALL, night, objects_in, write};
+use super::shop::{
+    archives, assert_says, contents, fix, new_machine, newest, problems, tenanted, write_profiles,
+};
+
+const EVERY_WEEK: &str = "activate_every = '7d'\nformat = 'jsonl'";
+const SKIPPING: &str = "skip_inactive = true\nformat = 'jsonl'";
+
+/// A server whose tenants have ten objects each, and whose profile has these keys.
+fn site(tenants: &[&str], keys: &str) -> World {
+    let world = tenanted(tenants);
+    write_profiles(&world, &[("default", &world, keys)]);
+    world
+}
+
+/// Backs the server up while exactly the tenants with these initials are `active`, and returns how many objects the new
+/// archive has.
+fn objects_read(world: &World, active: &str) -> u64 {
+    night(world, active);
+    let manifest = std::fs::read(newest(world, "Doc").join("manifest.json")).unwrap();
+    let manifest: serde_json::Value = serde_json::from_slice(&manifest).unwrap();
+    manifest["metadata"]["object_count"].as_u64().unwrap()
+}
+
+fn assert_recovers(world: &World) {
+    let new = new_machine(world);
+    new.run(ALL).with(0);
+    assert_eq!(contents(&new), contents(world));
+}
+
+fn hidden_with_suffix(world: &World, suffix: &str) -> usize {
+    let names = std::fs::read_dir(world.at("out")).unwrap();
+    let names = names.map(|it| it.unwrap().file_name().into_string().unwrap());
+    names.filter(|it| it.ends_with(suffix)).count()
+}
+
+#[test]
+fn a_tenant_is_read_in_the_night_after_it_has_become_inactive_and_then_rests() {
+    let world = site(&["a", "b", "c"], &format!("{EVERY_WEEK}\nkeep_last = 1"));
+    assert_eq!(objects_read(&world, "ab"), 30);
+    write(&world, "b", 1);
+    assert_eq!(objects_read(&world, "a"), 21);
+    assert_eq!(objects_read(&world, "a"), 10);
+    world.store().add_tenant("Doc", "new", Cold);
+    write(&world, "new", 2);
+    assert_eq!(objects_read(&world, "a"), 11);
+    world.run("status").with(0);
+    assert_recovers(&world);
+}
+
+#[test]
+fn a_tenant_whose_holder_is_gone_or_too_old_is_read_again() {
+    let world = site(&["a", "b"], EVERY_WEEK);
+    assert_eq!(objects_read(&world, "a"), 20);
+    let holder = newest(&world, "Doc");
+    assert_eq!(objects_read(&world, "a"), 10);
+    std::fs::remove_dir_all(holder).unwrap();
+    assert_eq!(objects_read(&world, "a"), 20);
+    write(&world, "b", 1);
+    write_profiles(
+        &world,
+        &[(
+            "default",
+            &world,
+            "activate_every = '1ms'\nformat = 'jsonl'",
+        )],
+    );
+    assert_eq!(objects_read(&world, "a"), 21);
+    assert_recovers(&world);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_that_a_lost_archive_may_have_read_is_read_again() {
+    let world = site(&["a", "b"], EVERY_WEEK);
+    assert_eq!(objects_read(&world, "a"), 20);
+    write(&world, "b", 1);
+    assert_eq!(objects_read(&world, "ab"), 21);
+    std::fs::remove_dir_all(newest(&world, "Doc")).unwrap();
+    assert_eq!(objects_read(&world, "a"), 21);
+    assert_recovers(&world);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn encrypted_tenants_rest_without_the_key_until_the_recipients_change() {
+    let world = site(&["alpha", "beta"], "");
+    for name in ["old", "new"] {
+        let key = world.run(&format!("key new {name}")).with(0).stdout;
+        let keys = format!("activate_every = '7d'\nencrypt_to = ['{}']", key.trim());
+        let keys = format!("{keys}\nformat = 'jsonl'");
+        write_profiles(&world, &[("default", &world, &keys)]);
+        let read = [(); 2].map(|()| {
+            night(&world, "alpha");
+            let listed = world.run("backups ls --json").with(0).json();
+            let last = archives(&world, "Doc").pop().unwrap();
+            let line = listed.iter().find(|it| it.to_string().contains(&last));
+            line.unwrap()["objects"].as_u64().unwrap()
+        });
+        assert_eq!(read, [20, 10], "{name}");
+    }
+    let manifest = std::fs::read_to_string(newest(&world, "Doc").join("manifest.json")).unwrap();
+    assert!(manifest.contains("restore point") && !manifest.contains("beta"));
+    let new = new_machine(&world);
+    new.run(&format!("{ALL} --decrypt-with {}", world.at("new")))
+        .with(0);
+    assert_eq!(contents(&new), contents(&world));
+}
+
+/// A bad import into `b` is saved, `b` becomes inactive, and a restore takes it back to the first night.
+fn tenant_taken_back(keys: &str) -> World {
+    let world = site(&["a", "b"], keys);
+    night(&world, "ab");
+    let good = newest(&world, "Doc");
+    write(&world, "b", 1);
+    ["ab", "a"].iter().for_each(|it| night(&world, it));
+    let undo = "--tenant b --replace --force";
+    world
+        .run(&format!("col restore {} {undo}", good.display()))
+        .with(0);
+    assert_eq!(objects_in(&world, "b"), 10);
+    world
+}
+
+#[test]
+fn a_tenant_that_a_restore_has_changed_is_read_once_and_its_mark_goes() {
+    let world = tenant_taken_back(EVERY_WEEK);
+    assert_eq!(hidden_with_suffix(&world, ".restored"), 1);
+    assert_eq!(objects_read(&world, "a"), 20);
+    assert_eq!(objects_read(&world, "a"), 10);
+    assert_eq!(hidden_with_suffix(&world, ".restored"), 0);
+    assert_recovers(&world);
+}
+
+#[test]
+fn a_changed_tenant_that_backups_skip_gives_3_until_the_fix_of_status_has_read_it() {
+    budget::raise_to(14);
+    let world = tenant_taken_back(SKIPPING);
+    let message = problems(&world)[0]["message"].to_string();
+    assert!(
+        message.contains("no backup has read them since: b"),
+        "{message}"
+    );
+    assert_eq!(objects_read(&world, "a"), 10);
+    assert_says(&new_machine(&world).run(ALL).with(3), ": b");
+    fix(&world, "");
+    world.run("status").with(0);
+    assert_recovers(&world);
+}
+
+#[test]
+fn a_backup_replaces_a_stopped_one_that_treats_inactive_tenants_differently() {
+    let world = site(&["a", "b", "c"], SKIPPING);
+    ["abc", "a"].iter().for_each(|it| night(&world, it));
+    let states = world.store().tenants("Doc");
+    let activation = ("PUT", "/v1/schema/Doc/tenants");
+    world.run_killed(
+        "col backup --activate-tenants",
+        1,
+        activation,
+        Moment::After,
+    );
+    assert_ne!(world.store().tenants("Doc"), states);
+    world.run("col backup").with(0);
+    assert_eq!(world.store().tenants("Doc"), states);
+    let message = problems(&world)[0]["message"].to_string();
+    assert!(message.contains("was to activate tenants"), "{message}");
+    fix(&world, "");
+    world.run("status").with(0);
+    assert_eq!(hidden_with_suffix(&world, ".dropped"), 0);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_summary_file_of_a_large_archive_hides_no_damage() {
+    let world = site(&["a"], SKIPPING);
+    (0..1_001).for_each(|nth| world.store().add_tenant("Doc", &format!("t{nth}"), Cold));
+    night(&world, "a");
+    assert_eq!(hidden_with_suffix(&world, ".summary.json"), 1);
+    let listing = || world.run("backups ls").stdout;
+    let (intact, archive) = (listing(), newest(&world, "Doc"));
+    let name = archive.file_name().unwrap().to_str().unwrap();
+    let summary = Path::new(&world.at("out")).join(format!(".{name}.summary.json"));
+    let stored = std::fs::read(&summary).unwrap();
+    std::fs::write(&summary, &stored[..stored.len() / 2]).unwrap();
+    assert_eq!(listing().lines().count(), intact.lines().count());
+    assert!(!listing().contains("damaged"));
+    std::fs::write(&summary, stored).unwrap();
+    std::fs::write(archive.join("manifest.json"), "{").unwrap();
+    assert!(listing().contains("damaged"), "{}", listing());
+}
