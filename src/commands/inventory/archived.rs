@@ -14,27 +14,27 @@ use crate::storage::Storage;
 /// An archive and what is known about its state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Archived {
-    /// What its header and its table of contents say.
+    /// What the archive's header and table of contents say.
     pub entry: Entry,
-    /// Its last verification.
+    /// The result of the archive's last verification, if it had one.
     pub verification: Option<Verification>,
 }
 
 /// The state of an archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// It holds every object and was verified.
+    /// The archive holds every object and was verified.
     Verified,
-    /// It holds every object.
+    /// The archive holds every object, and was not verified.
     Complete,
-    /// It lacks objects, or differed from its collection.
+    /// The archive lacks objects, or differed from its collection.
     Incomplete,
-    /// The last verification found damage.
+    /// The last verification found damage in the archive.
     Bad,
 }
 
 impl Status {
-    /// Its name for people and programs.
+    /// The word for this state in lists and in JSON, such as `verified`.
     pub fn name(self) -> &'static str {
         match self {
             Status::Verified => "verified",
@@ -51,18 +51,18 @@ impl Status {
 }
 
 impl Archived {
-    /// Opens an archive; `None` for files of other programs and for unfinished archives.
+    /// The catalogue entry of the archive `name`; `None` for files of other programs and for unfinished archives.
     pub(super) fn open(storage: &Arc<dyn Storage>, name: &str) -> Result<Option<Entry>> {
         let found = Archive::find_ours(storage, name)?;
         Ok(found.map(|archive| entry(&archive)))
     }
 
-    /// True if its last verification found damage or a difference.
+    /// True if the archive's last verification found damage or a difference.
     pub(crate) fn has_failed(&self) -> bool {
         self.verification.as_ref().is_some_and(|it| !it.is_good)
     }
 
-    /// Its state.
+    /// The state of the archive, from its entry and its last verification.
     pub fn status(&self) -> Status {
         match &self.verification {
             Some(found) if found.is_intact => Status::Incomplete,
@@ -98,12 +98,12 @@ pub(super) fn stamp_of<'a>(file: &'a str, collection: &str) -> Option<&'a str> {
     (stamp.find('_') == Some(8) && stamp.split('_').all(is_number)).then_some(stamp)
 }
 
-/// How the name of an archive with this start spells it.
+/// The time `start` as the name of an archive spells it, such as `20260201_103000`.
 pub(super) fn stamp(start: jiff::Timestamp) -> String {
     start.strftime("%Y%m%d_%H%M%S").to_string()
 }
 
-/// The entry of one of our archives.
+/// The catalogue entry of an archive that elysiactl has written.
 pub(super) fn entry(archive: &Archive) -> Entry {
     let (header, (_, name)) = (archive.header(), archive.place());
     let options = &header.options;
@@ -144,7 +144,7 @@ pub(super) fn entry(archive: &Archive) -> Entry {
     }
 }
 
-/// The aliases and references of its collection; `None` if only the envelope of the archive is open.
+/// The aliases and references of the archived collection; `None` if the archive is encrypted and its key is missing.
 pub(super) fn links(archive: &Archive) -> Option<AliasesAndReferences> {
     if !archive.is_readable() {
         return None;
@@ -157,7 +157,7 @@ pub(super) fn links(archive: &Archive) -> Option<AliasesAndReferences> {
     })
 }
 
-/// What the user has limited the backup to.
+/// What the user has limited a backup with these `options` to, one phrase for each limit.
 fn chosen_parts(options: &Options) -> Vec<String> {
     let mut parts = Vec::new();
     if !options.tenants.is_empty() {
@@ -183,11 +183,12 @@ pub(in crate::commands) fn selection_by_user(options: &Options) -> String {
     chosen_parts(options).join("; ")
 }
 
-/// What the archive is limited to. Two archives with the same text can replace each other.
+/// A text that says what the archive is limited to. Two archives with the same text can replace each other.
 fn selection(archive: &Archive) -> String {
     let (mut parts, left_out) = (chosen_parts(&archive.header().options), left_out(archive));
     if !left_out.is_empty() {
-        // The names may be very many, and an archive that lacks other tenants holds other data.
+        // The text has a hash of the left-out tenants, because their names may be very many, and an archive that lacks
+        // other tenants holds other data.
         let hash = tenants_hash(left_out.iter().copied());
         parts.push(describe_left_out_tenants(
             left_out.len(),

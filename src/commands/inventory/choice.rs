@@ -1,6 +1,6 @@
 //! Asks the catalogue for the archives of a restore or a drill, and answers `--latest`.
 //!
-//! Nothing is left out or taken from another time without a word.
+//! The user is told whenever a collection is left out or taken from another time.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -119,7 +119,8 @@ pub(crate) fn choose_archives(
 }
 
 impl Chooser<'_> {
-    /// A misspelled pattern would restore what was to be left out.
+    /// Warns of each `--exclude` pattern that matches no collection, because a misspelled one would restore what was to
+    /// be left out.
     fn warn_of_idle_patterns(&self) {
         let holdings = &self.stock.holdings;
         let members = holdings.runs.iter().flat_map(|run| &run.collections);
@@ -140,7 +141,8 @@ impl Chooser<'_> {
         }
     }
 
-    /// Lists show the minute in which a backup has started. As the value of `--at`, that is a time before the backup.
+    /// Warns if a backup that started in the minute of `--at` is not used. Lists show only that minute, which as the
+    /// value of `--at` is a time before the backup.
     fn warn_of_same_minute(&self) {
         let Some(until) = self.until else { return };
         let holdings = &self.stock.holdings;
@@ -242,7 +244,7 @@ impl Chooser<'_> {
         Ok(place)
     }
 
-    /// Says so if the archive is older than the last run.
+    /// Tells the user if the archive at index `place` is older than the last run.
     fn note_age(&self, choice: &Choice<'_>, chosen: &CollectionChoice<'_>, place: usize) {
         let (name, file) = (
             chosen.collection,
@@ -272,7 +274,7 @@ impl Chooser<'_> {
         }
     }
 
-    /// Names the flags that help if a collection has no single last archive.
+    /// Adds to `error` a hint with the flags that help if the collection `name` has no single last archive.
     fn with_remedy(&self, error: Error, name: &str) -> Error {
         let with_last = |it: &Choice<'_>| it.collection_by_name_or_alias(name)?.newest;
         let mut last = Vec::from_iter(self.choices.iter().filter_map(with_last));

@@ -5,7 +5,7 @@ use crate::error::Error;
 use crate::storage::{Storage, is_cold, is_remote};
 
 impl Listing {
-    /// Those of these archives that cannot be read at once, or whose bases cannot, each with the refusal of the store.
+    /// Those of the archives `files` that are in cold storage, or whose bases are, each with the refusal of the store.
     /// It reads one byte of each. Other failures prove nothing, and are ignored.
     pub(in crate::commands) fn in_cold_storage<'a>(
         &self,

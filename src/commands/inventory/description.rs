@@ -38,9 +38,9 @@ pub(super) struct Description {
     pub origin: Origin,
 }
 
-/// What an archive says beyond its entry.
+/// What a listing knows about an archive beyond its catalogue entry.
 pub(super) struct Origin {
-    /// Its own collection, also after it was filed under an alias.
+    /// The name of the archived collection, also after its entry was filed under an alias.
     pub collection: String,
     pub traits: Vec<String>,
     pub largest_part: Option<String>,
@@ -48,12 +48,13 @@ pub(super) struct Origin {
     /// The tenants of an archive without a summary. Of other archives, only `lacks_offloaded` is set.
     pub tenants: Arc<TenantsOfArchive>,
     pub summary: Option<Arc<PointSummary>>,
-    /// True if it lists so many tenants that only one such archive should be open at a time.
+    /// True if the archive lists so many tenants that only one such archive should be open at a time.
     pub is_large: bool,
-    /// True if it was made together with those of other collections.
+    /// True if the archive was made together with those of other collections.
     pub is_of_run: bool,
     pub links: Option<AliasesAndReferences>,
-    /// The last archive of each collection in a store stays open, because that saves several requests.
+    /// The archive, if it is kept open. The last one of each collection in an object store is, because that saves
+    /// several requests.
     pub opened: Option<Archive>,
 }
 

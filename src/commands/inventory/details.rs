@@ -8,7 +8,7 @@ use crate::storage::{self, hurried};
 
 const PARTS: &str = "objects.parquet";
 
-/// What needs no key.
+/// What an archive of version 2.0 shows without a key.
 #[derive(Default)]
 pub(crate) struct Details {
     pub outline: Outline,
@@ -58,7 +58,8 @@ fn query(archive: &Archive, base: Option<&Archive>) -> String {
     )
 }
 
-/// The files of a subfolder that count, in SQL: a pattern, or a list if there are others.
+/// An SQL expression for the files of the archive's subfolder: a pattern, or a list if the folder also has files that
+/// do not belong to the archive.
 fn files(archive: &Archive, folder: &str, extension: &str) -> String {
     let text = |file: &str| {
         let path = archive.path().join(file).display().to_string();

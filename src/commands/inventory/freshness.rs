@@ -23,13 +23,13 @@ use crate::model::Selector;
 /// The last good archive of a collection.
 #[derive(Clone, Debug)]
 pub struct Freshness {
-    /// The collection.
+    /// The name of the collection.
     pub collection: String,
-    /// The label or the address of its cluster; empty if no archive names it.
+    /// The label or the address of the collection's cluster; empty if no archive names it.
     pub cluster: String,
     /// The last archive that holds the whole collection; `None` if there is none.
     pub last: Option<Archived>,
-    /// True if it is new enough.
+    /// True if the last archive is new enough.
     pub is_fresh: bool,
 }
 
@@ -38,13 +38,14 @@ pub(crate) struct CheckedCollection {
     pub freshness: Freshness,
     /// The collections in its archives, which differ from its name if that is an alias.
     pub archived: BTreeSet<String>,
-    /// The id of the last run that has meant it, if there is no good archive from that run or from a later time.
+    /// The id of the last run that was to save the collection, if there is no good archive from that run or from a
+    /// later time.
     pub missed_by: Option<String>,
-    /// The damage in the roles and users of that run.
+    /// A description of the damage in the roles and users that the last run for this collection has saved.
     pub damage: Option<String>,
 }
 
-/// What `backups check` judges.
+/// The collections and the cluster that `backups check` judges.
 #[derive(Default)]
 pub(crate) struct CheckedScope {
     pub scope: Scope,
@@ -69,7 +70,8 @@ pub fn check_fresh(
     Ok(checked.into_iter().map(|it| it.freshness).collect())
 }
 
-/// Like [`check_fresh`], with more to select by and more results.
+/// The result of `backups check` for each collection and cluster in the scope. Unlike [`check_fresh`], it can exclude
+/// collections, and also reports missed runs and damaged roles.
 pub(crate) fn check_collections(
     session: &Session,
     from: &Path,
@@ -171,7 +173,8 @@ pub(in crate::commands) fn is_recent(start: Timestamp, max_age: Duration, now: T
     !is_over_an_hour_in_future(start, now) && (age.is_negative() || age.unsigned_abs() <= max_age)
 }
 
-/// Judges the archives that are chosen for these collections.
+/// Decides for each of the `selected` collections whether its last archive is at most `max_age` old, and whether a run
+/// has missed it.
 pub(super) fn judge_collections(
     session: &Session,
     stock: &Stock,
@@ -192,7 +195,7 @@ pub(super) fn judge_collections(
             checked => checked?,
         }
     }
-    // The archives of an old run may have been retired.
+    // A collection that only an old run has saved is not expected, because its archives may have been retired.
     let is_expected = |(name, chosen): &&(&str, &CollectionChoice<'_>)| {
         chosen.expected_by.map(|at| &runs[at]).is_none_or(|run| {
             is_recent(run.started)
@@ -236,8 +239,8 @@ pub(super) fn judge_collections(
     Ok(selected.iter().filter(is_expected).map(judge).collect())
 }
 
-/// The runs that will save nothing more unless they are resumed. A run without an end may still work on another
-/// machine, until the next one starts or it is too old.
+/// The indexes of the runs that will save nothing more unless they are resumed. A run without an end may still work on
+/// another machine, until the next one starts or it is too old.
 fn runs_that_are_over(
     session: &Session,
     choice: &Choice<'_>,

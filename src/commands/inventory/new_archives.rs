@@ -18,7 +18,8 @@ use crate::sync::Mutex;
 #[derive(Default)]
 pub(crate) struct NewArchives {
     pub places: Places,
-    /// By their paths. Only those that a catalogue can describe.
+    /// The entries of the new archives, by their paths. Archives of version 2.0 are missing, because an entry cannot
+    /// describe them.
     entries: Mutex<BTreeMap<PathBuf, Entry>>,
     /// The records of the runs at each destination, as the first job that needed them has read them.
     runs: Mutex<BTreeMap<PathBuf, Arc<Vec<RunRecord>>>>,
@@ -53,12 +54,13 @@ impl NewArchives {
         }
     }
 
-    /// Adds those at a destination to its catalogue.
+    /// Adds the new archives that are in `storage` to its catalogue file.
     pub fn catalogue(&self, storage: &dyn Storage) -> Result<()> {
         let all = self.entries.lock().clone().into_iter();
         let here = all.filter(|(path, it)| *path == storage.path(&it.file));
         let new: BTreeMap<String, Entry> = here.map(|(_, it)| (it.file.clone(), it)).collect();
-        // There each backup would add a copy of the whole file. The next list adds the archives.
+        // At an append-only destination, each backup would add a copy of the whole file. The next `backups ls` adds the
+        // archives.
         if new.is_empty() || storage.is_append_only() {
             return Ok(());
         }

@@ -1,4 +1,5 @@
-//! The archives before a given one: the one to use if it is damaged, and the one against which it has lost objects.
+//! Finds the archives before a given one: the one to use if it is damaged, and the one against which it has lost
+//! objects.
 //!
 //! Only as many archives are opened as the answer needs, because a destination may have thousands.
 
@@ -21,7 +22,7 @@ use crate::commands::session::Session;
 use crate::error::Result;
 use crate::storage::{self, Staging, Storage};
 
-/// The number of archives that are opened for a warning.
+/// The maximum number of older archives that are opened to decide on a warning.
 const MOST_OPENED: usize = 60;
 
 /// The folder or the bucket of some archives.
@@ -55,7 +56,8 @@ impl Folder {
             .take_while(move |it| it.starts_with(&start))
     }
 
-    /// False if the catalogue has all other archives of the collection, so that none is encrypted, and none is much larger.
+    /// True if older archives must be opened to decide on a warning about `later`. False if the catalogue file has all
+    /// other archives of the collection, so that none is encrypted, and none of them is much larger.
     fn may_warn_of(&self, later: &Entry) -> bool {
         let read = || -> BTreeMap<String, u64> {
             let entries = catalog::cached(&*self.storage)
@@ -115,7 +117,8 @@ impl Folder {
         self.names.contains(&report)
     }
 
-    /// Those of them that have the collection, the cluster and the selection of `later`, whichever tenants they have left out.
+    /// The good archives before `later` that have its collection, cluster and selection, whichever tenants they have
+    /// left out, newest first. Opens at most `most`.
     fn of_history_before(
         &self,
         later: &Entry,
@@ -193,7 +196,7 @@ fn comparable_sizes(earlier: &Description, later: &Description) -> Option<[Point
         .then_some(own))
 }
 
-/// The next older good archive that can replace this one, with its path.
+/// The entry and the path of the next older good archive that can replace the one at `path`.
 pub(in crate::commands) fn next_older(session: &Session, path: &Path) -> Option<(Entry, PathBuf)> {
     let folder = Folder::read(session, folder_of(path)).ok()?;
     let name = path.file_name()?.to_str()?;
@@ -204,7 +207,8 @@ pub(in crate::commands) fn next_older(session: &Session, path: &Path) -> Option<
                 .next()?
                 .entry
         }
-        // Only its name tells what it has held, and perhaps its header where that came from.
+        // The archive cannot be opened. Only its name tells what it has held, and perhaps its header where that came
+        // from.
         None => {
             let (collection, _) = split_collection_from_archive_name(name)?;
             let earlier = folder.before(collection, stamp_of(name, collection)?, usize::MAX);

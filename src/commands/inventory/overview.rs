@@ -18,16 +18,17 @@ use crate::model::Selector;
 pub(in crate::commands) struct Overview {
     pub stock: Stock,
     pub collections: Vec<CheckedCollection>,
-    /// Oldest first.
+    /// The marks of the drills of this cluster, oldest first.
     pub drills: Vec<DrillMark>,
     pub awaited: Vec<AwaitedTenants>,
     pub marks: Vec<RestoreMark>,
-    /// The names of the files that say that an activating backup was dropped.
+    /// The names of the files that say that a backup which was to activate tenants was dropped.
     pub dropped: BTreeSet<String>,
 }
 
 impl Overview {
-    /// `None` for a folder that does not exist.
+    /// Reads the destination `from` and judges the selected collections of `cluster`. Returns `None` for a folder that
+    /// does not exist.
     pub fn read(
         session: &Session,
         from: &Path,

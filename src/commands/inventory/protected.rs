@@ -8,11 +8,12 @@ use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::listing::Outlines;
 use crate::error::Error;
 
-/// Places in a list of archives, each with the reason to keep it.
+/// Indexes into a list of archives, each with the reason to keep that archive.
 pub(super) type Reasons = Vec<(usize, String)>;
 
-/// A recipient may be mistyped, or its key lost. So a group keeps its last archive that somebody has decrypted or that is
-/// not encrypted, and the last one for each earlier set of recipients. `group` has the oldest archive first.
+/// The archives of `group` that are kept because a recipient may be mistyped, or its key lost: the last one that
+/// somebody has decrypted or that is not encrypted, and the last one for each earlier set of recipients. `group` has
+/// the oldest archive first.
 pub(super) fn for_their_keys(
     archives: &[Archived],
     group: &[usize],
@@ -47,8 +48,8 @@ pub(super) fn for_their_keys(
     kept
 }
 
-/// The bases of all differentials except the `deleted` ones, each with its last differential. One that cannot be opened
-/// may need the last base before it.
+/// The bases of all differentials except the `deleted` ones, each with its last differential. A differential that
+/// cannot be opened is assumed to need the last base before it.
 pub(super) fn bases<'a>(
     outlines: &'a Outlines,
     unreadable: &'a [(String, Error)],

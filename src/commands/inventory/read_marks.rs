@@ -17,20 +17,21 @@ use crate::storage::{self, Storage, hurried};
 /// How long an archive is kept for a restore that was interrupted.
 const FOR_RESTORES: SignedDuration = SignedDuration::from_hours(7 * 24);
 
-/// How long it is kept after a comparison was killed; longer than any error of a clock.
+/// How long an archive is kept after a comparison that read it was killed; longer than any error of a clock.
 const FOR_COMPARISONS: SignedDuration = SignedDuration::from_hours(24);
 
-/// The archives that this run reads.
+/// The archives that this process reads, which are marked so that `backups prune` keeps them.
 pub(in crate::commands) struct ArchivesInUse {
     readings: Vec<Reading>,
-    /// True if they are still needed when the run ends, however it ends.
+    /// True if the marks stay when this value is dropped, because an unfinished job needs the archives again.
     pub is_kept: bool,
     /// Why some archives could not be marked.
     pub warnings: Vec<String>,
 }
 
 impl ArchivesInUse {
-    /// The archives of a restore. An interrupted restore needs them again.
+    /// Marks the `archives` of a restore as being read. The marks stay by default, because an interrupted restore needs
+    /// the archives again.
     pub fn of_restore<'a>(
         identity: &Identity,
         archives: impl IntoIterator<Item = &'a Archive>,
@@ -41,7 +42,8 @@ impl ArchivesInUse {
         Ok(in_use)
     }
 
-    /// The base of a differential backup. One that is being deleted is noticed by the backup itself.
+    /// Marks the base of a differential backup as being read. A failure is ignored, because the backup itself notices a
+    /// base that is being deleted.
     pub fn of_backup<'a>(
         identity: &Identity,
         storage: &Arc<dyn Storage>,
@@ -56,7 +58,8 @@ impl ArchivesInUse {
         }
     }
 
-    /// The archives of a comparison or a check, which starts over if it is interrupted.
+    /// Marks the `archives` of a comparison or a check as being read. The marks are removed on drop, because such a
+    /// command starts over if it is interrupted.
     pub fn of_comparison<'a>(archives: impl IntoIterator<Item = &'a Archive>) -> Result<Self> {
         let reader = format!("a comparison by {}", Holder::this());
         let id = JobId::random();
@@ -85,7 +88,7 @@ impl ArchivesInUse {
                             "cannot protect `{}` from `backups prune`: {error}",
                             storage.path(name).display()
                         ));
-                        // The holders lie at the same destination.
+                        // The holders lie at the same destination, so marking them would fail, too.
                         break;
                     }
                 }
@@ -101,13 +104,13 @@ impl Drop for ArchivesInUse {
             return;
         }
         for reading in self.readings.drain(..) {
-            // What is left keeps the archive for a while and does no other harm.
+            // A failure is ignored: a remaining mark keeps the archive for a while and does no other harm.
             let _ = reading.end();
         }
     }
 }
 
-/// Removes what an interrupted restore has left beside its archives, after the restore was cancelled.
+/// Removes the marks by which the restore with this `identity` has kept its `archives` from a prune.
 pub(in crate::commands) fn forget<'a>(
     identity: &Identity,
     archives: impl IntoIterator<Item = &'a Path>,

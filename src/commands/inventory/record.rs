@@ -22,7 +22,8 @@ pub(in crate::commands) fn verified(archive: &Archive, is_good: bool) -> Result<
     )
 }
 
-/// Like [`verified`], for an archive that was opened without its key afterwards.
+/// Records the result of a verification like [`verified`], but is told whether the archive `is_decrypted`. That is
+/// needed for an archive that was opened again without its key.
 pub(in crate::commands) fn verified_with(
     archive: &Archive,
     is_good: bool,
@@ -79,7 +80,8 @@ fn save(archive: &Archive, found: &Verification) -> Result<()> {
     found.save(&*storage_with_mode(archive)?, archive.place().1)
 }
 
-/// The destination of an archive, where new files get the mode of that archive.
+/// The storage of an archive's destination, opened so that the Unix group may read new files if it may read that
+/// archive.
 pub(in crate::commands) fn storage_with_mode(archive: &Archive) -> Result<Arc<dyn Storage>> {
     let (storage, _) = archive.place();
     match std::fs::metadata(archive.path()) {
@@ -126,7 +128,8 @@ pub(in crate::commands) fn add(archive: &Archive) -> Result<()> {
         return Ok(());
     }
     let (new, (storage, _)) = (entry(archive), archive.place());
-    // Each backup would add a copy of the whole file. The next list adds the archive.
+    // At an append-only destination, each backup would add a copy of the whole file. The next `backups ls` adds the
+    // archive.
     if storage.is_append_only() {
         return Ok(());
     }
@@ -146,6 +149,6 @@ pub(in crate::commands) fn unreadable(archive: &Path) {
         }
         catalog::remember(&*storage, |entries| entries.retain(|entry| !is_it(entry)))
     };
-    // It is only a cache, and a reader needs no permission to write.
+    // A failure is ignored, because the catalogue file is only a cache, and a reader needs no permission to write.
     let _ = forget();
 }

@@ -17,7 +17,8 @@ pub(super) struct Replacement {
 }
 
 impl Replacement {
-    /// Of two archives of a collection, the second one counts.
+    /// Opens the archives of `--use-archive` at these `paths`. Of two archives of a collection, only the later path is
+    /// kept.
     pub fn all(session: &Session, paths: &[PathBuf]) -> Result<Vec<Self>> {
         let mut all: Vec<Self> = Vec::new();
         for path in paths {
@@ -41,7 +42,7 @@ impl Replacement {
         Ok(all)
     }
 
-    /// True if it is an archive of this collection, or was saved by this alias.
+    /// True if this is an archive of the collection `name`, or was saved by an alias with that name.
     pub fn is_of(&self, name: &str) -> bool {
         self.entry.collection == name || self.entry.alias_used_for_backup() == Some(name)
     }
@@ -68,7 +69,7 @@ pub(crate) fn replace_archives(
         let collection = &replacement.entry.collection;
         let holds_it = |path: &Path| match entry_of(session, path) {
             Ok(found) => found.collection == *collection,
-            // It is damaged or gone, so that only its name tells.
+            // The archive is damaged or gone, so only its name tells its collection.
             Err(_) => {
                 let name = path.file_name().unwrap_or_default().to_string_lossy();
                 stamp_of(&name, collection).is_some()

@@ -53,7 +53,7 @@ impl Runs {
     }
 }
 
-/// Gives archives of which only the names are known the server of the run that has made them.
+/// Returns the `archives`, of which only the names are known, each with the cluster of the run that has made it.
 pub(super) fn attributed(
     mut archives: Vec<CatalogArchive>,
     runs: &[RunRecord],
@@ -71,7 +71,7 @@ pub(super) fn attributed(
     archives
 }
 
-/// Checks the roles and users that were stored with this archive.
+/// Fails if the roles and users that the run of this archive has stored are damaged.
 pub(in crate::commands) fn check_roles(archive: &Archive) -> Result<()> {
     if !archive.is_ours() {
         return Ok(());
@@ -91,18 +91,18 @@ pub(in crate::commands) fn check_roles(archive: &Archive) -> Result<()> {
 /// What has become of one collection of a run.
 #[derive(Clone, Debug)]
 pub(crate) enum Remains {
-    /// Its archive is there.
+    /// The collection's archive is at the destination.
     Archive(Box<Archived>),
-    /// Its archive is there and cannot be opened.
+    /// The collection's archive is at the destination and cannot be opened.
     Unreadable,
-    /// Its archive was deleted or replaced.
+    /// The collection's archive was deleted or replaced.
     Deleted,
     /// The run has made no archive, or has not recorded it.
     NotSaved,
 }
 
 impl Remains {
-    /// Its name for people and programs.
+    /// The word for this state in lists and in JSON, such as `deleted`.
     pub fn name(&self) -> &'static str {
         match self {
             Remains::Archive(archived) => archived.status().name(),
@@ -159,12 +159,12 @@ impl<'a> BySeal<'a> {
 /// A run with what is left of each of its collections.
 pub(crate) struct ListedRun {
     pub record: RunRecord,
-    /// In the order of the record.
+    /// What is left of each collection, in the order of the record.
     pub remains: Vec<Remains>,
 }
 
 impl ListedRun {
-    /// Its state, in one word.
+    /// The state of the run in one word, such as `complete`.
     pub fn status(&self) -> &'static str {
         let mut members = self.record.collections.iter();
         let remains = || self.remains.iter();
@@ -182,7 +182,7 @@ impl ListedRun {
     }
 }
 
-/// `backups ls --runs`: the runs that have meant one of the collections, oldest first.
+/// Carries out `backups ls --runs`: lists the runs that were to save one of the collections in `scope`, oldest first.
 pub(crate) fn list_runs(session: &Session, from: &Path, scope: &Scope) -> Result<Vec<ListedRun>> {
     let storage = open(from, &session.context().policy)?;
     let Runs(mut all) = Runs::read(session, &*storage, scope.cluster.as_deref())?;
@@ -206,10 +206,11 @@ pub(crate) fn list_runs(session: &Session, from: &Path, scope: &Scope) -> Result
     Ok(all.into_iter().map(listed).collect())
 }
 
-/// Deletes the records of runs of which no archive is left. That of a run which has saved nothing stays while it is the
-/// last word about its collections, and for some days. So does the run that shows when a collection was deleted.
+/// Deletes the records of runs of which no archive is left. The record of a run that has saved nothing stays for some
+/// days, and while it is the newest one for its collections. So does that of a run which shows when a collection was
+/// deleted.
 pub(super) fn prune_runs(session: &Session, storage: &dyn Storage) -> Result<()> {
-    // In this order: an archive is there before a record names it.
+    // The records are read before the names, because an archive is there before a record names it.
     let Runs(runs) = Runs::read(session, storage, None)?;
     let Some(newest) = runs.last().map(|run| run.started) else {
         return Ok(());

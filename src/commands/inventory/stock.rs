@@ -23,7 +23,8 @@ use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
 use crate::storage::Storage;
 
-/// A destination. The archives of the listing have the same places in the holdings; the unreadable ones follow.
+/// Everything that was read from a destination. The archives of the listing have the same indexes in the holdings; the
+/// unreadable ones follow.
 pub(in crate::commands) struct Stock {
     pub storage: Arc<dyn Storage>,
     pub listing: Listing,
@@ -33,7 +34,7 @@ pub(in crate::commands) struct Stock {
 impl Stock {
     pub fn read(session: &Session, from: &Path) -> Result<Self> {
         let storage = open(from, &session.context().policy)?;
-        // In this order: an archive is there before a record names it.
+        // The records are read before the archives, because an archive is there before a record names it.
         let Runs(runs) = Runs::read(session, &*storage, None)?;
         let listing = Listing::read(&storage)?;
         Stock::of(storage, listing, runs)
@@ -77,7 +78,7 @@ impl Stock {
         std::mem::take(&mut self.listing)
     }
 
-    /// The place of an archive in the holdings, if it lies at this destination.
+    /// The index of an archive in the holdings, if it lies at this destination.
     pub fn place_of(&self, archive: &Archive) -> Option<usize> {
         let mut all = self.holdings.archives.iter();
         all.position(|it| it.entry.file == archive.place().1 && it.entry.seal == archive.hash())
@@ -113,7 +114,7 @@ impl Stock {
     /// that needs a key which was not passed stays as it is.
     pub fn open_links(&mut self, until: Option<Timestamp>, is_wanted: impl Fn(&Entry) -> bool) {
         let mut tried = BTreeSet::new();
-        // References can lead the choice to another archive.
+        // There are two rounds, because references can lead the choice to another archive.
         for _ in 0..2 {
             let then = until.map(|time| self.holdings.snapshot_at_earlier_time(time));
             let choices =
@@ -200,8 +201,9 @@ impl Stock {
         recorded.or_else(|| self.reported_after(choice.holdings.entry_of_archive(chosen.newest?)))
     }
 
-    /// Says which later archive is lost, if the newest usable archive of a collection was made with `--activate-every`.
-    /// Such backups promise a recovery of all that the last one has seen, so a restore of that archive is incomplete.
+    /// A phrase that says which later archive is lost, if the newest usable archive of a collection was made with
+    /// `--activate-every`. Such backups promise a recovery of all that the last one has seen, so a restore of that
+    /// archive is incomplete.
     pub fn broken_promise(
         &self,
         choice: &Choice<'_>,
@@ -229,18 +231,20 @@ impl Stock {
         })
     }
 
-    /// The last archive after this one of which only the report is left. A backup of one collection leaves no other trace.
+    /// The name of the last archive after `entry` of which only the report is left. A backup of one collection leaves
+    /// no other trace.
     fn reported_after(&self, entry: &Entry) -> Option<&str> {
         let own = stamp_of(&entry.file, &entry.collection)?;
         let (stamp, file) = self
             .only_reported(&entry.collection)
             .filter_map(|it| Some((stamp_of(it, &entry.collection)?, it)))
             .max()?;
-        // A report does not show its server.
+        // A report does not show its server, so it counts only if the destination has archives of a single one.
         (stamp > own && self.holdings.servers().len() == 1).then_some(file)
     }
 
-    /// The names of the archives with objects of which only the report is left. They begin like those of this collection.
+    /// The names of the archives with objects of which only the report is left, among those that begin with the name of
+    /// this `collection`.
     pub(super) fn only_reported(&self, collection: &str) -> impl Iterator<Item = &str> + use<'_> {
         let names = &self.listing.names;
         let start = format!(".{}_", short_name(collection));
@@ -299,7 +303,7 @@ impl Stock {
         Ok(needed)
     }
 
-    /// Names the servers besides `own` that have archives here.
+    /// A note that names the servers besides `own` that have archives at this destination, if there are any.
     pub fn describe_others(&self, own: &str) -> Option<String> {
         let clusters = self
             .holdings
@@ -335,7 +339,8 @@ impl Stock {
         Ok(&self.listing.archives[place])
     }
 
-    /// Refuses to pass over a newer archive that may be intact, because only this run cannot read it.
+    /// Fails if the archive at index `taken` would pass over a newer one that may be intact, because only this process
+    /// cannot read it.
     pub(super) fn check_newer(
         &self,
         choice: &Choice<'_>,
@@ -382,7 +387,7 @@ impl Stock {
         unknown.map_or(Ok(()), |name| Err(no_archive_of(name)))
     }
 
-    /// Why this archive cannot be opened.
+    /// The error with which the archive of this `entry` could not be opened, if there is one.
     pub fn error_of(&self, entry: &Entry) -> Option<&Error> {
         let mut all = self.listing.unreadable.iter();
         all.find(|it| it.0 == entry.file).map(|it| &it.1)

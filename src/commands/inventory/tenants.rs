@@ -14,7 +14,8 @@ fn was_readable(tenant: &TenantState) -> bool {
     )
 }
 
-/// `skipped` is the list in the header, and `states` that in the table of contents.
+/// The names of the tenants whose objects a backup has not read. `skipped` is the list in the header of its archive,
+/// and `states` that in the table of contents.
 pub(in crate::commands) fn unread<'a>(
     skipped: &'a [String],
     states: &'a [TenantState],
@@ -33,7 +34,8 @@ pub(in crate::commands) fn left_out(archive: &Archive) -> Vec<&str> {
     }
 }
 
-/// The note by which a new archive shows the same tenants to readers without a key.
+/// The note with the hashes of the left-out tenants, by which a new archive shows them to readers without a key; `None`
+/// if no tenant is left out.
 pub(in crate::commands) fn note_of_left_out(
     skipped: &[String],
     states: &[TenantState],
@@ -47,7 +49,7 @@ pub(in crate::commands) fn note_of_left_out(
     (!words.is_empty()).then(|| format!("{}{}", Trailer::LEFT_OUT, words.join(" ")))
 }
 
-/// The tenants in that note. Archives of earlier releases have none.
+/// The hashes in the archive's note of left-out tenants. Archives of earlier releases have no such note.
 fn noted(archive: &Archive) -> Option<BTreeSet<TenantHash>> {
     let words = archive.trailer()?.note_after(Trailer::LEFT_OUT)?;
     words.split(' ').map(TenantHash::parse).collect()

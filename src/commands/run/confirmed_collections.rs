@@ -1,5 +1,5 @@
-//! Identifies the collections of a clear when its run starts. `--force` holds for these, and not for others that have
-//! their names when the run is resumed by its id.
+//! Identifies the collections of a clear when its run starts. `--force` holds for these collections, and not for others
+//! that have their names when the run is resumed by its id.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,12 +19,13 @@ use crate::weaviate::{Client, Collection, TenantStatus};
 
 const FILE: &str = "identity.json";
 
-/// The marks of each collection that could be inspected.
+/// The identity marks of each collection that could be inspected when the run started, by its name.
 #[derive(Default)]
 pub(super) struct Confirmed(BTreeMap<String, IdentityMarks>);
 
 impl Confirmed {
-    /// Inspects the collections. The job of one that is missing, forbidden or not loaded reports that.
+    /// Reads the identity marks of the collections with these `names`. One that is missing, forbidden or not loaded is
+    /// no error here, because its job reports that.
     pub async fn inspect(
         session: &Session,
         client: &Arc<Client>,
@@ -101,7 +102,7 @@ impl Confirmed {
     }
 }
 
-/// `None` if there is no such collection.
+/// The marks that identify the collection `name`; `None` if there is no such collection.
 async fn marks_of(
     session: &Session,
     client: &Arc<Client>,

@@ -42,7 +42,8 @@ pub(super) async fn has_vanished(
     matches!(found.await, Ok(Collection::Missing))
 }
 
-/// Takes these members out of the run, by their numbers. If no other one is left, they have failed after all.
+/// Takes the `vanished` collections, given by their numbers, out of the run. If no other one is left, they count as
+/// failed after all.
 pub(super) async fn leave_out(
     driver: &Driver<'_>,
     server: &Server,

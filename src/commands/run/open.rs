@@ -40,13 +40,14 @@ pub(super) struct Run<'a> {
     folder: RunFolder,
     pub state: RunState,
     client: Arc<Client>,
-    /// For a clear that is resumed by its id.
+    /// The identities of the confirmed collections, for a clear that is resumed by its id.
     confirmed: Option<Confirmed>,
     _hold: Option<Hold>,
 }
 
 impl<'a> Run<'a> {
-    /// `named` is the run that the user resumes by its id.
+    /// Continues the earlier run of this command, or starts a new one. `named` is the run that the user resumes by its
+    /// id.
     pub async fn open(
         driver: &Driver<'a>,
         server: &Server,
@@ -147,7 +148,7 @@ impl<'a> Run<'a> {
         for run in all.filter(|run| run.id != self.state.id) {
             let is_replaced =
                 is_verdict(code) || time_since(run.started) > self.session.resume_within;
-            // Every process reads all runs of its checkpoint, so that keeps only the last one.
+            // At a checkpoint a finished run is not kept, because every process reads all runs there.
             let is_kept =
                 run.status(jobs) == RunStatus::Done && self.session.state.checkpoint().is_none();
             if is_replaced
@@ -161,8 +162,8 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// The numbers of the collections to do: interrupted ones first, those that are done again last. The others are
-    /// added to `outcomes`.
+    /// The numbers of the collections that are left to do: interrupted ones first, those that are done again last. The
+    /// results of the others are added to `outcomes`.
     pub fn schedule(&self, driver: &Driver<'_>, outcomes: &mut Outcomes) -> Result<Vec<usize>> {
         let (session, mut due) = (self.session, Vec::new());
         let jobs = session.state.jobs_for_run(&self.state.id)?;
@@ -191,7 +192,7 @@ impl<'a> Run<'a> {
                 Work::Backup(all) => is_backed_up(session, &all[number], job)?,
                 Work::Clear(all) => is_cleared(driver, &all[number], job)?,
                 Work::Drill(_) => job.exit_code == Some(0),
-                // A typed command may be about holes that are newer than the job.
+                // A typed command repairs again, because the indexes may have lost objects since the job ended.
                 Work::Repair(_) => driver.is_resumed_by_id && job.exit_code == Some(0),
                 Work::Restore(_) | Work::Copy(_) => false,
             };
@@ -222,7 +223,8 @@ impl<'a> Run<'a> {
         Ok(due.into_iter().map(|(_, number)| number).collect())
     }
 
-    /// Records the result. The last error gets the command that continues the run, unless its job has added one.
+    /// Records the result of the run. The last error gets the command that continues the run, unless its job has added
+    /// one.
     pub fn close(mut self, outcomes: &mut Outcomes) -> Result<()> {
         let (code, jobs) = (
             outcomes.exit_code(),
@@ -256,8 +258,8 @@ impl<'a> Run<'a> {
     }
 }
 
-/// Takes the runs of this command at their checkpoint, if they have one. A typed command, which has `options`, takes a
-/// run from a process that is alive only to continue it.
+/// Takes over the log of this command's runs at their checkpoint; `None` without a checkpoint. A typed command, which
+/// has `options`, takes a run from a process that is alive only to continue it.
 async fn hold_checkpoint(
     driver: &Driver<'_>,
     key: &str,
@@ -306,7 +308,7 @@ fn last_runs(session: &Session, key: &str) -> Result<Vec<RunState>> {
     Ok(runs)
 }
 
-/// The run that a typed command continues. Refuses to run beside one that is still active.
+/// The earlier run that a typed command continues, if there is one. Refuses to run beside one that is still active.
 fn to_continue(
     driver: &Driver<'_>,
     key: &str,
@@ -333,7 +335,8 @@ fn to_continue(
     Ok(None)
 }
 
-/// The age of the restart loop that a new run belongs to. Like a run, a loop lasts at most `--resume-within`.
+/// The time since the start of the restart loop that a new run belongs to, if any. A restart loop is a series of runs
+/// of one command that a scheduler starts again after each failure. Like a run, it lasts at most `--resume-within`.
 fn age_of_loop(session: &Session, key: &str, options: &str) -> Result<Option<Duration>> {
     let last = last_runs(session, key)?.pop();
     let age = last
@@ -346,7 +349,7 @@ fn archive_name(job: &State) -> Option<&str> {
     Path::new(job.archives.first()?).file_name()?.to_str()
 }
 
-/// What is equal for every run of the same command, whichever collections its patterns match.
+/// A hash that is equal for every run of the same command, whichever collections its patterns match.
 fn key(request: &Request, address: &str) -> Result<String> {
     let destination = match &request.work {
         Work::Backup(all) => all.first().map(|it| lookup::absolute_path(&it.destination)),
@@ -364,7 +367,8 @@ fn key(request: &Request, address: &str) -> Result<String> {
     Ok(blake3::hash(parts.to_string().as_bytes()).to_hex()[..32].to_owned())
 }
 
-/// Keeps the runs of two clusters with one address apart. An unfinished run of an earlier release keeps its key.
+/// The `key` of a run with its cluster label mixed in, which keeps the runs of two clusters with one address apart. An
+/// unfinished run of an earlier release keeps its key.
 fn with_label(driver: &Driver<'_>, key: String, options: &str) -> Result<String> {
     let label = match &driver.request.work {
         Work::Backup(all) => all.first().map_or("", |it| it.labels.cluster.as_str()),
@@ -381,7 +385,8 @@ fn with_label(driver: &Driver<'_>, key: String, options: &str) -> Result<String>
     Ok(blake3::hash((key + label).as_bytes()).to_hex()[..32].to_owned())
 }
 
-/// The collections that have no job yet must be those of the run's server, too.
+/// Fails if a run is resumed at another address without `--moved`, because the collections that have no job yet must be
+/// those of the run's server, too.
 fn check_address(session: &Session, run: &RunState, here: &str) -> Result<()> {
     let RunState { id, address, .. } = run;
     if address == here || session.is_moved {

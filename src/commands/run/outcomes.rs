@@ -26,7 +26,7 @@ pub struct Outcomes {
     pub(super) vanished: Vec<String>,
     /// The last error, with its subject.
     pub(crate) error: Option<(String, Error)>,
-    /// What `keep_last` has judged and deleted.
+    /// The plans and the results of the prunes that have followed the backups.
     pub(crate) pruned: Vec<(PrunePlan, PrunedArchives)>,
     /// What the finished drills have found.
     pub(crate) drilled: Vec<DrillResult>,
@@ -68,7 +68,7 @@ impl Outcomes {
         found.map(LeftOut::error)
     }
 
-    /// Those of the plan or of a share of a partitioned job.
+    /// Empty outcomes for a process that only plans a partitioned job or runs one of its shares.
     pub(super) fn of_step() -> Self {
         Outcomes {
             is_step: true,
@@ -94,13 +94,15 @@ impl Outcomes {
         }
     }
 
-    /// Adds a part that has failed before the job. No resume brings it back, so its hint is always shown.
+    /// Adds a part of the request that has failed before any job. No resume brings it back, so its hint is always
+    /// shown.
     pub(super) fn leave_out(&mut self, reporter: &dyn Reporter, part: &LeftOut) {
         self.left_out.insert(part.subject.clone());
         self.add(reporter, &part.subject, Err(part.error()));
     }
 
-    /// What the last error says is kept holds for its collection alone; adds the others.
+    /// Adds the names of the finished collections to what the last error says is kept, which otherwise speaks only of
+    /// its own collection.
     pub(super) fn name_the_finished(&mut self) {
         let names: Vec<&str> = self.finished.iter().map(|(name, _)| &**name).collect();
         if let Some((subject, error)) = self.error.take_if(|_| !names.is_empty()) {
@@ -121,8 +123,9 @@ pub(crate) fn is_resumable(code: u8) -> bool {
     code == Kind::Interrupted.exit_code() || code == Kind::Exhausted.exit_code()
 }
 
-/// 4 or 5 if any part can be resumed; 4 comes first, because the user stopped the run. Otherwise the only code other than
-/// 0, or 1 if there are several different ones.
+/// The exit code of a command whose parts have these `codes`. It is 4 or 5 if any part can be resumed; 4 comes first,
+/// because the user stopped the run. Otherwise it is the only code other than 0, or 1 if there are several different
+/// ones.
 pub(crate) fn combined_exit_code(codes: impl Iterator<Item = u8>) -> u8 {
     let bad: BTreeSet<u8> = codes.filter(|code| *code != 0).collect();
     match (bad.iter().find(|code| is_resumable(**code)), bad.first()) {

@@ -27,7 +27,7 @@ use crate::journal::checkpoint::{Hold, Seed};
 use crate::journal::{Checkpoint, Flag, State};
 use crate::weaviate::Role;
 
-/// The longest time between two looks at a job that another process works on.
+/// The longest time between two checks of a job that another process works on.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
 const SHARES_EXPLAINED: usize = 10;
@@ -41,11 +41,11 @@ pub(super) struct TaskOfJob<'a> {
     checkpoint: &'a Checkpoint,
 }
 
-/// The whole job, once no other process has to be waited for.
+/// The state of the whole partitioned job, once no other process has to be waited for.
 enum Whole {
-    /// It has come as far as was asked.
+    /// The job has come as far as was asked.
     Ready(Box<State>),
-    /// This process must bring it there.
+    /// This process holds the job, and must bring it as far as was asked.
     Held(Hold),
 }
 
@@ -161,7 +161,7 @@ impl<'a> TaskOfJob<'a> {
         Ok(())
     }
 
-    /// The job in the log that is in focus.
+    /// The state of the job in the checkpoint's log that this process currently works with.
     fn job(&self) -> Result<Option<State>> {
         let listed = self.session().state.jobs()?.pop();
         listed.map(|it| it.state).transpose()
@@ -201,7 +201,7 @@ impl<'a> TaskOfJob<'a> {
         }
     }
 
-    /// The whole job with its plan, which this task makes if no other one has.
+    /// The state of the whole job once it has its plan, which this task makes if no other one has.
     async fn planned(&self) -> Result<State> {
         let is_planned = |job: &State| PLANNED.is_in(job);
         match self.await_whole(is_planned, "makes the plan").await? {
@@ -247,7 +247,8 @@ impl<'a> TaskOfJob<'a> {
             )))
     }
 
-    /// Drives the job in focus through a part of its work, at whose end it has this flag and nothing to undo.
+    /// Drives the job of the current log through a part of its work, at whose end it has this `flag` and nothing to
+    /// undo. Returns its state.
     async fn drive_until(&self, driver: &Driver<'_>, flag: &Flag) -> Result<State> {
         let mut own = Outcomes::of_step();
         let driven = self.caller.run_jobs(driver, self.named, &mut own).await;
@@ -322,7 +323,7 @@ impl<'a> TaskOfJob<'a> {
         finished.map_err(explain)
     }
 
-    /// The result of a job that another process has finished.
+    /// Adds the result of a `job` that another process has finished to `outcomes`.
     fn repeat_result(&self, job: &State, outcomes: &mut Outcomes) -> Result<()> {
         let (session, mut archive) = (self.session(), None);
         if let Work::Backup(all) = &self.driver.request.work {
@@ -378,7 +379,7 @@ fn with_restart_hint(error: Error, Partition { run_id, .. }: &Partition) -> Erro
     ))
 }
 
-/// Such as "2 of 8 shares are missing: 3, 5".
+/// A phrase that names the `missing` shares, such as "2 of 8 shares are missing: 3, 5".
 fn lacking(missing: &[u32], count: u32) -> String {
     let runs = missing
         .chunk_by(|one, two| one + 1 == *two)

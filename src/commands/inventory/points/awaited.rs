@@ -104,7 +104,7 @@ impl Stock {
         Ok(all)
     }
 
-    /// Those of these tenants that the restore point of the archive `place` may hold.
+    /// Those of the `tenants` that the restore point of the archive at index `place` may hold.
     pub fn with_a_copy(
         &self,
         place: usize,
@@ -118,7 +118,8 @@ impl Stock {
             .collect())
     }
 
-    /// What the commands must restore to add these tenants. An archive whose names are hidden by a key is left out.
+    /// The restores that add `all` these awaited tenants, one for each archive. An encrypted archive whose tenant names
+    /// cannot be read is left out.
     pub fn restores_of(&self, all: &[AwaitedTenants]) -> Vec<TenantRestore> {
         let holdings = &self.holdings;
         let mut by_archive: BTreeMap<usize, BTreeSet<TenantHash>> = BTreeMap::new();

@@ -20,8 +20,8 @@ pub(in crate::commands) struct HistoryKey<'a> {
 }
 
 impl Stock {
-    /// The tenants of the archive `place`, as far as it shows them without a key. They are unknown if the archive can no
-    /// longer be opened.
+    /// The tenants of the archive at index `place`, as far as it shows them without a key. They are unknown if the
+    /// archive can no longer be opened.
     pub fn tenants_of(&self, place: usize) -> Result<Arc<TenantsOfArchive>> {
         let holding = &self.holdings.archives[place];
         if holding.summary.is_none() {

@@ -1,7 +1,7 @@
-//! Says which archives the marks of restores protect, and removes the marks that have done their work.
+//! Says which archives the marks of restores protect, and removes the marks that are no longer needed.
 //!
-//! `catalog/restore_mark.rs` has the rules. A mark that no backup has seen protects its sources itself. Afterwards the
-//! summary of the newest archive names them, for as long as the mark counts.
+//! `catalog/restore_mark.rs` has the rules. A mark that no backup has seen protects the archives from which its tenants
+//! were restored. Afterwards the summary of the newest archive names them, for as long as the mark counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -16,18 +16,18 @@ use crate::error::Result;
 use crate::storage::Staging;
 use crate::storage::small_file::read_bytes;
 
-/// A report has about 200 bytes for each tenant.
+/// The maximum size, in bytes, of a report that is read. A report has about 200 bytes for each tenant.
 const LONGEST_REPORT: u64 = 256 << 20;
 
 const IS_MISSING: &str = "is missing";
 
 /// An archive of which at most the name and the report are left.
 pub(super) struct UnseenArchive {
-    /// The start of its backup, as its name spells it.
+    /// The start of the archive's backup, as its name spells it.
     stamp: String,
-    /// The tenants that it has read; `None` if its report is missing or encrypted.
+    /// The tenants that the archive has read; `None` if its report is missing or encrypted.
     read: Option<BTreeSet<TenantHash>>,
-    /// Names it, and says what has happened to it.
+    /// A phrase that names the archive and says what has happened to it.
     pub why: String,
 }
 
@@ -47,8 +47,8 @@ impl UnseenArchive {
         }
     }
 
-    /// True if it may have had a later copy of the tenant than the archive with the name `holder`. A tenant without a
-    /// holder may never have been saved, so for that one the report must say so.
+    /// True if this lost archive may have had a later copy of the tenant than the archive with the name `holder`. A
+    /// tenant without a holder may never have been saved, so for that one the report must say so.
     pub fn may_have_newer(&self, tenant: &TenantHash, holder: Option<&str>) -> bool {
         let has_read = self.read.as_ref().map(|it| it.contains(tenant));
         let Some(holder) = holder else {
@@ -59,7 +59,8 @@ impl UnseenArchive {
 }
 
 impl Stock {
-    /// The unseen archives of the same collection and cluster that are older than this one, newest first.
+    /// The missing or unreadable archives of the same collection and cluster that are older than the one at index
+    /// `place`, newest first.
     pub(super) fn unseen_before(&self, place: usize) -> Result<Vec<UnseenArchive>> {
         let entry = self.holdings.entry_of_archive(place);
         let Some(own) = stamp_of(&entry.file, &entry.collection) else {
@@ -70,8 +71,8 @@ impl Stock {
         self.describe_unseen(lost)
     }
 
-    /// The unseen archives of a history that its `last` archive has not accounted for, newest first. Those are the later
-    /// ones, and all if that archive has no record.
+    /// The missing or unreadable archives of a history that its `last` archive has not accounted for, newest first.
+    /// Those are the later ones, and all if that archive has no record.
     pub(super) fn unseen_after(
         &self,
         key: HistoryKey<'_>,
@@ -159,7 +160,8 @@ impl Stock {
             tenant: String,
             status: String,
             objects: u64,
-            /// Earlier releases did not say so, and an empty inactive tenant then counts as left out.
+            /// Whether the backup has left the tenant out. Earlier releases did not say so, and an empty inactive
+            /// tenant then counts as left out.
             left_out: Option<bool>,
         }
         let [key, _] = Staging::of(&*self.storage, file).reports();

@@ -16,7 +16,8 @@ use crate::journal::{
 };
 use crate::storage::small_file::rfc3339;
 
-/// The paths of the holders of one collection of a job, one in each line. A prune keeps what an unfinished job names.
+/// A note with the paths of the holders of one collection of a job, one in each line. A prune keeps what an unfinished
+/// job names.
 pub(in crate::commands) const HOLDERS: Note<String> = Note::named("older archives");
 
 /// The record of the older archives from which a restore takes the tenants of one target collection.
@@ -30,12 +31,12 @@ const TENANT_SOURCES: JobRecord<FilePerCollection, TenantSources> = JobRecord {
 /// The result of the search for the selected tenants that one archive has left out.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct TenantSources {
-    /// The seal of that archive.
+    /// The seal of the archive that has left the tenants out.
     pub(in crate::commands) seal: String,
-    /// Newest first.
+    /// The older archives from which tenants are restored, newest first.
     pub(in crate::commands) holders: Vec<UsedHolder>,
     pub(in crate::commands) gaps: Vec<Gap>,
-    /// The tenants that are left alone and are counted at the end of the job, each with the number of objects in its
+    /// The existing tenants that a merge leaves unchanged and counts at its end, each with the number of objects in its
     /// holder. A tenant with half of them or fewer is then awaited.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(in crate::commands) left_alone: BTreeMap<String, u64>,
@@ -64,19 +65,20 @@ pub(in crate::commands) struct Gap {
     pub tenants: Vec<String>,
 }
 
-/// Why tenants form a gap. The texts name an archive and say what is wrong with it.
+/// The reason why tenants are not restored as they were last saved. The texts name an archive and say what is wrong
+/// with it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(in crate::commands) enum GapCause {
-    /// No backup has read them, or its archive is gone without a trace.
+    /// No backup has read the tenants, or its archive is gone without a trace.
     NoCopy,
-    /// Their holder cannot be read, or does not fit the newest schema.
+    /// The holder of the tenants cannot be read, or does not fit the newest schema.
     UnusableHolder(String),
-    /// They come from the archive before their holder, which is damaged or gone.
+    /// The tenants come from the archive before their holder, which is damaged or gone.
     Outdated(String),
-    /// A restore has changed them on the server, and no backup has read them since.
+    /// A restore has changed the tenants on the server, and no backup has read them since.
     ChangedByRestore,
-    /// The target has them already, and they may be newer than their holder.
+    /// The target has the tenants already, and they may be newer than their holder.
     OnServer,
 }
 
@@ -104,7 +106,7 @@ impl Gap {
 }
 
 impl TenantSources {
-    /// The record of a job for its target `collection`, if it has one.
+    /// Reads where the `job` takes the tenants of its target `collection` from; `None` if it has no such record.
     pub(in crate::commands) fn read(
         jobs: &StateDir,
         job: &JobId,
@@ -124,7 +126,7 @@ impl TenantSources {
         all.map(String::as_str).collect()
     }
 
-    /// The tenants in the gaps with these causes.
+    /// The tenants that are not restored as they were last saved, for a cause for which `is_meant` is true.
     pub(in crate::commands) fn in_gaps(&self, is_meant: fn(&GapCause) -> bool) -> BTreeSet<String> {
         let gaps = self.gaps.iter().filter(|it| is_meant(&it.cause));
         gaps.flat_map(|it| it.tenants.iter().cloned()).collect()
@@ -135,7 +137,8 @@ impl TenantSources {
         self.holders.iter().map(|it| it.started).min()
     }
 
-    /// Such as "3 inactive tenants from 2 older archives, the oldest of 2026-02-01 02:30 UTC".
+    /// A phrase such as "3 inactive tenants from 2 older archives, the oldest of 2026-02-01 02:30 UTC"; `None` without
+    /// holders.
     pub(in crate::commands) fn summary(&self) -> Option<String> {
         let time = minute(self.oldest()?);
         let tenants = counted(self.supplied().len() as u64, "inactive tenant");

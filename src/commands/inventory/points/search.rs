@@ -24,11 +24,13 @@ use crate::model::{Definition, Tenant};
 /// How much of a holder is read before it counts as usable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::commands) enum HolderCheck {
-    /// Like `Outline`, but a holder is not opened if its summary shows that it fits. Nothing can be read from it then.
+    /// Like `Outline`, but a holder is not opened if its summary shows that it fits. No objects can be read from it
+    /// then.
     Summary,
-    /// Its table of contents, and at an object store one byte, which shows cold storage.
+    /// The holder's table of contents is read, and at an object store one byte, which shows whether it is in cold
+    /// storage.
     Outline,
-    /// Every stored byte of its tenants.
+    /// Every stored byte of the tenants that come from the holder is checked.
     Contents,
 }
 
@@ -39,17 +41,18 @@ pub(in crate::commands) struct HolderSearch<'a> {
     /// The archive that has left the tenants out. Without its key, only what the archives show in the clear is judged.
     pub newest: &'a Archive,
     pub check: HolderCheck,
-    /// Says why the objects of the first schema do not fit the second.
+    /// A function that returns the reason why the objects of the first schema do not fit the second, or `None` if they
+    /// fit.
     pub misfit: fn(&Definition, &Definition) -> Result<Option<String>>,
 }
 
-/// What an earlier archive is worth for the tenants that it has read. The texts name the archive.
+/// Whether an earlier archive can serve as the holder of the tenants that it has read. The texts name the archive.
 enum Candidate {
-    /// There is nothing to read from it if it was not opened.
+    /// The archive can be used. The value is what a restore reads from it, or `None` if it was not opened.
     Usable(Option<HeldTenants>),
-    /// Its copy is lost, so the next older one is the best that is left.
+    /// The archive's copy of the tenants is lost, so the next older one is the best that is left.
     Damaged(String),
-    /// Its copy may be intact, so an older one must not take its place.
+    /// The archive cannot be used now, but its copy may be intact, so an older one must not take its place.
     Unusable(String),
 }
 
@@ -71,8 +74,8 @@ struct Found<'a> {
 }
 
 impl HolderSearch<'_> {
-    /// Searches for the `wanted` tenants. Each has its name, or its hash where the archive hides the names. Also returns
-    /// what a restore reads of each holder.
+    /// Finds the holders of the `wanted` tenants, each of which is given with its name, or with its hash where the
+    /// archive hides the names. Returns the holders and the gaps, and what a restore reads of each holder.
     pub fn run(
         &self,
         wanted: &BTreeMap<TenantHash, String>,
@@ -219,7 +222,7 @@ impl HolderSearch<'_> {
         if !shows_names(self.newest) {
             return Ok(Ok(None));
         }
-        // This storage keeps what a restore has downloaded.
+        // The storage of the newest archive is used, because it keeps what a restore has downloaded.
         let storage = self.newest.place().0.clone();
         match Archive::open_in(storage, &holding.entry.file) {
             Err(error) if stops_search(&error) => Err(error),
@@ -288,7 +291,7 @@ impl HolderSearch<'_> {
         Ok(Candidate::Usable(Some(part)))
     }
 
-    /// Tells `status` and retention, so that the older copies stay.
+    /// Records beside a holder that it is damaged, so that `status` reports it and retention keeps the older copies.
     fn mark_damaged(&self, archive: &Archive) {
         if !self.session.is_dry_run
             && let Err(failed) = record::verified(archive, false)
@@ -334,8 +337,8 @@ impl<'a> Found<'a> {
         }
     }
 
-    /// Enters what the archive at `place` is worth for the tenants that it has `held`. Returns false if an older archive
-    /// should take its place.
+    /// Records the result of examining the archive at index `place` for the tenants that it has `held`. Returns false
+    /// if an older archive should take its place.
     fn enter(
         &mut self,
         search: &HolderSearch<'_>,
@@ -367,8 +370,8 @@ impl<'a> Found<'a> {
         }
     }
 
-    /// Adds a gap for each tenant that is not restored as it was last saved. The `unseen` archives matter only for
-    /// tenants whose holders no record names.
+    /// Ends the search and returns its result, with a gap for each tenant that is not restored as it was last saved.
+    /// The `unseen` archives matter only for tenants whose holders no record names.
     fn finish(
         mut self,
         stock: &Stock,
@@ -399,7 +402,7 @@ impl<'a> Found<'a> {
     }
 }
 
-/// True for an error that says nothing about the archive.
+/// True for an error that ends the search, because it says nothing about the archive, such as a lost connection.
 fn stops_search(error: &Error) -> bool {
     matches!(
         error.kind(),

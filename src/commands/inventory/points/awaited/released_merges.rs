@@ -41,7 +41,8 @@ struct RecordedMerge {
     tenants: Vec<String>,
 }
 
-/// The tenants of printed merges that no later job has restored. A job that cannot be read says nothing.
+/// The tenants that restores of release 0.1.4 have left to printed merges, and that no later job has restored. A job
+/// that cannot be read is ignored.
 pub(super) fn awaited(stock: &Stock, jobs: &StateDir) -> Vec<AwaitedTenants> {
     let codes = [Verdict::Complete, Verdict::Incomplete].map(|it| Some(it.exit_code()));
     let all = jobs.jobs().into_iter().flatten().flat_map(|it| it.state);
@@ -94,7 +95,7 @@ pub(super) fn awaited(stock: &Stock, jobs: &StateDir) -> Vec<AwaitedTenants> {
     found
 }
 
-/// Only a restore that ended as incomplete can have printed merges.
+/// The restores in the recorded request of `job`, if it has ended as incomplete. Other jobs cannot have printed merges.
 fn requests_of(jobs: &StateDir, job: &State) -> Vec<RecordedRestore> {
     if job.exit_code != Some(Verdict::Incomplete.exit_code()) {
         return Vec::new();
@@ -104,7 +105,7 @@ fn requests_of(jobs: &StateDir, job: &State) -> Vec<RecordedRestore> {
     request.map(|it| it.work.restore).unwrap_or_default()
 }
 
-/// A test for the tenants of `holder` that this job has restored into `target`.
+/// A predicate that is true for the tenants of `holder` that this job has restored into `target`.
 fn restored_by<'a>(
     jobs: &StateDir,
     job: &'a State,
