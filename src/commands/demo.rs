@@ -18,7 +18,8 @@ const COLLECTION: &str = "Article";
 const COPY: &str = "ArticleRestored";
 const DIMENSIONS: usize = 64;
 const BATCH: usize = 500;
-/// Each object of a repeated batch costs a search, for which the sandbox compares all vectors.
+/// The batch size of the demo's restore. It is small, because each object of a repeated batch costs a search, for which
+/// the sandbox compares all vectors.
 const WRITE_BATCH: usize = 100;
 
 /// The request that reads a page.
@@ -60,7 +61,8 @@ pub async fn demo(objects: usize, folder: &Path, say: &(dyn Fn(&str) + Sync)) ->
     Ok(())
 }
 
-/// Adds how long `step` took. A debug build adds nothing, because its speed is not that of the installed program.
+/// The `result` of a step, followed by how long the `step` took. A debug build adds nothing, because its speed is not
+/// that of the installed program.
 fn with_duration(result: &str, step: &str, began: Instant) -> String {
     if cfg!(debug_assertions) {
         return result.to_owned();

@@ -64,7 +64,7 @@ impl KeyFile {
         matches!(self.keys.get(user), Some(None))
     }
 
-    /// Enters a user with its key, or as awaited. Durable on return.
+    /// Stores the `key` of a user, or, without one, that the user is about to be created. Durable on return.
     pub fn enter(&mut self, user: &str, key: Option<&SecretString>) -> Result<()> {
         let key = key.map(|key| key.expose_secret().to_owned());
         self.keys.insert(user.to_owned(), key);

@@ -28,17 +28,17 @@ pub(in crate::commands) struct Transfer<'a> {
     session: &'a Session,
     client: Arc<Client>,
     options: &'a AccessOptions,
-    /// With the new names of the collections.
+    /// The roles, users and assignments that the target is to have, with the new names of the collections.
     wanted: AccessRules,
     is_incomplete: AtomicBool,
-    /// Set once this run has gone through everything that was missing.
+    /// Set once this attempt has gone through everything that was missing.
     applied: OnceCell<()>,
     has_added: AtomicBool,
 }
 
 impl<'a> Transfer<'a> {
-    /// Reads both ends and shows the plan. Refuses a target or a key that cannot take the rules. `None` unless the
-    /// request is a restore or a copy with `--with-access`.
+    /// Reads the roles and users of both ends and shows the plan. Refuses a target or an API key that cannot take them.
+    /// Returns `None` unless the request is a restore or a copy with `--with-access`.
     pub async fn prepare(
         session: &'a Session,
         request: &'a Request,
@@ -104,7 +104,8 @@ impl<'a> Transfer<'a> {
         path.map(KeyFile::open).transpose()
     }
 
-    /// What can be added to `there`, and the users who cannot, because there is no file for their keys.
+    /// The items that the target's rules `there` lack and that can be added, and the users who cannot, because there is
+    /// no file for their keys.
     fn missing_in(&self, there: &AccessRules) -> (Vec<AccessItem>, Vec<&str>) {
         let users = self.wanted.users.keys().map(String::as_str);
         let left_out: Vec<&str> = users
@@ -181,7 +182,8 @@ impl<'a> Transfer<'a> {
         Err(error.with_kept("nothing was changed"))
     }
 
-    /// Adds what is missing, and reports what still differs. Does nothing if this run has done so before.
+    /// Adds the missing roles, users and assignments, and reports what still differs. Does nothing if this attempt has
+    /// done so before.
     pub fn apply(&self) -> Running<'_, ()> {
         Box::pin(async {
             self.applied
@@ -191,7 +193,7 @@ impl<'a> Transfer<'a> {
         })
     }
 
-    /// Adds to the error of a job that this run has changed roles or users.
+    /// Adds to the `error` of a job that this attempt has added roles or users, if it has.
     pub fn explain(&self, error: Error) -> Error {
         if !self.has_added.load(Ordering::Relaxed) {
             return error;
@@ -208,7 +210,7 @@ impl<'a> Transfer<'a> {
     async fn add_missing(&self) -> Result<()> {
         let (session, client) = (self.session, &self.client);
         let (mut keys, mut there) = (self.key_file()?, of_server(session, client).await?);
-        // An earlier run has created them and lost their keys.
+        // Users whom an earlier attempt has created, and whose keys it has lost, count as missing.
         let is_awaited = |user: &str| keys.as_ref().is_some_and(|keys| keys.awaits(user));
         there.users.retain(|name, _| !is_awaited(name));
         let (items, left_out) = self.missing_in(&there);
@@ -315,7 +317,7 @@ impl<'a> Transfer<'a> {
         }
     }
 
-    /// A job is incomplete if something could not be added.
+    /// Marks the `outcome` of the job as incomplete if a role, a user or an assignment could not be added.
     pub fn judge(&self, outcome: &mut Outcome) {
         if self.is_incomplete.load(Ordering::Relaxed) {
             let note = "incomplete: some roles, users or assignments are missing at the target";
@@ -326,7 +328,7 @@ impl<'a> Transfer<'a> {
     }
 }
 
-/// The permissions that a key needs to add this.
+/// The actions that an API key must be permitted in order to add `item`.
 fn actions(item: &AccessItem) -> &'static [&'static str] {
     match item {
         AccessItem::Role(..) => &["create_roles"],

@@ -45,7 +45,8 @@ impl<V: Verb> Verb for WithAccess<'_, V> {
     }
 
     async fn run(&self, stage: V::Stage, job: &Job, facts: V::Facts) -> Result<V::Facts> {
-        // A run that begins after the last object opens no ends.
+        // An attempt that begins after the last object never calls `ends`, so later stages add the roles and users,
+        // too.
         let is_it = |other: &V::Stage| other.name() == stage.name();
         if !self.before(&facts)?.iter().any(is_it) {
             self.add_access().await?;

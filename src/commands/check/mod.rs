@@ -33,7 +33,8 @@ pub(crate) fn check_indexes<'a>(
     })
 }
 
-/// Searches also find an object that a repair has left with a nudge.
+/// Warns if a repair of the collection is unfinished. The check cannot show that, because searches also find an object
+/// whose vector the repair has left changed by one bit.
 fn warn_of_unfinished_repair(session: &Session, plan: &ScanPlan) -> Result<()> {
     for state in session
         .state

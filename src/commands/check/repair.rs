@@ -1,7 +1,7 @@
 //! `col check --repair`: a job of the kind `restore` with one stage and no batches.
 //!
-//! The indexes themselves hold its progress. So each run scans from the start, finds only what is still missing, and
-//! needs no proof that the collection is that of the run before.
+//! The indexes themselves hold its progress. So each attempt scans from the start, finds only what is still missing,
+//! and needs no proof that the collection is that of the attempt before.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -82,7 +82,7 @@ pub(in crate::commands) async fn cancel(
     session::cancel::delete_job_folder_and_tell_user(session, folder, &state)
 }
 
-/// Puts true values back, and deactivates the tenants that the job has activated.
+/// Restores the vectors that the repair has left changed by one bit, and deactivates the tenants that it has activated.
 fn undo<'a>(
     session: &'a Session,
     client: &'a Arc<Client>,
@@ -253,7 +253,7 @@ impl Operation for RepairOperation<'_> {
     }
 }
 
-/// The only stage.
+/// The only stage of a repair, which scans the collection and has the missed objects indexed again.
 #[derive(Clone, Copy)]
 struct Mend;
 
@@ -292,7 +292,7 @@ impl Verb for Repair<'_> {
 
     async fn run(&self, _: Mend, _: &Job, _: RepairFacts) -> Result<RepairFacts> {
         let (mut mended, mut rounds) = (0, RepairRounds::default());
-        // Mending can cut other objects off in a graph, so only a scan that mends nothing counts.
+        // Indexing an object again can make others unreachable in a graph, so only a scan that repairs nothing counts.
         let mut report = loop {
             let scan = Scan::new(self.session, &self.plan, Some(&self.mending), &|_| Ok(()))?;
             let scan: Running<'_, CheckReport> = Box::pin(scan.run());
@@ -311,7 +311,7 @@ impl Verb for Repair<'_> {
         }
         report.mended = mended;
         let summary = Some(summary_of(&report));
-        // A tenant may have been deactivated between the two writes of an object.
+        // Changes may be left to undo, because a tenant may have been deactivated between the two writes of an object.
         undo(self.session, &self.plan.client, &self.mending.folder).await?;
         Ok(RepairFacts { summary })
     }

@@ -1,4 +1,5 @@
-//! The writes of a repair. The record of a standby learns of each beforehand, and the indexes are flushed afterwards.
+//! The writes of a repair. Each is entered in the record of a standby beforehand, and the indexes are flushed
+//! afterwards.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,18 +12,18 @@ use crate::journal::JobFolder;
 use crate::model::{Key, Tenant};
 use crate::weaviate::Mender;
 
-/// What one run of a repair mends with.
+/// What one attempt of a repair needs to have objects indexed again.
 pub(super) struct Mending<'a> {
     pub folder: Arc<JobFolder>,
     pub mender: Arc<Mender>,
     pub standby: Option<RepairedStandby<'a>>,
-    /// True if an earlier run may have ended between mending and flushing.
+    /// True if an earlier attempt may have ended after it had objects indexed again, and before it flushed the indexes.
     pub follows_another: bool,
     pub is_first_scan: AtomicBool,
 }
 
 impl Mending<'_> {
-    /// Finishes what earlier runs have begun in these tenants.
+    /// Completes the interrupted writes of earlier attempts in these `tenants`, and flushes their indexes.
     pub async fn resolve(&self, check: &IndexCheck<'_>, tenants: &BTreeSet<Tenant>) -> Result<()> {
         if self.resolve_doubts(check, tenants).await? || self.follows_another {
             check.await_indexing_queue_and_flush(tenants).await?;
@@ -30,7 +31,8 @@ impl Mending<'_> {
         Ok(())
     }
 
-    /// Mends confirmed misses, and returns what searches miss of these objects once that is durable.
+    /// Has the server index the objects of the confirmed `misses` again. Returns what searches still miss of these
+    /// objects once that is durable.
     pub async fn mend(&self, check: &IndexCheck<'_>, misses: Vec<Miss>) -> Result<Vec<Miss>> {
         let keys = keys_of_misses(&misses);
         let tenants: BTreeSet<Tenant> = keys.iter().map(|key| key.tenant.clone()).collect();
@@ -44,7 +46,7 @@ impl Mending<'_> {
         check.await_indexing_and_search_again(&keys).await
     }
 
-    /// True if there were any.
+    /// Repairs the objects in these `tenants` whose last write has an unknown outcome. Returns true if there were any.
     async fn resolve_doubts(
         &self,
         check: &IndexCheck<'_>,

@@ -18,13 +18,14 @@ const FIRST_IDS: usize = 3;
 #[derive(Debug, Default)]
 pub(crate) struct CheckReport {
     pub objects: u64,
-    /// The objects that searches miss in at least one index.
+    /// The number of objects that searches miss in at least one index.
     pub unfindable: u64,
-    /// Those of them that are missing from an index. The others are only not reached.
+    /// The number of unfindable objects that are missing from an index. The others are in it, but searches do not reach
+    /// them.
     pub missing: u64,
-    /// Those of them that duplicates do not explain.
+    /// The number of unfindable objects that duplicate vectors do not explain.
     pub repairable: u64,
-    /// The size of the largest group of equal vectors in a graph that has cut objects off.
+    /// The size of the largest group of equal vectors in a graph in which searches do not reach some objects.
     duplicates: usize,
     pub mended: u64,
     /// The selected tenants that were not active at the start.
@@ -32,7 +33,7 @@ pub(crate) struct CheckReport {
     /// The tenants that were deleted or deactivated during the scan.
     pub closed: Vec<String>,
     pub(super) skips_inactive: bool,
-    /// By tenant, index, and whether the objects are only cut off.
+    /// The missed objects, by tenant, by index, and by whether they are in the index and only not reached.
     holes: BTreeMap<(Tenant, Index, bool), Holes>,
     gaps: CheckGaps,
 }
@@ -45,7 +46,7 @@ struct Holes {
 }
 
 impl CheckReport {
-    /// What no check covers. Every result says it.
+    /// The sentence about what no check covers, which every result includes.
     pub const LIMIT: &str = "keyword searches and filters on properties are not checked";
 
     pub(super) fn add_misses(&mut self, misses: &[Miss]) {
@@ -95,7 +96,7 @@ impl CheckReport {
         }
     }
 
-    /// One line for each tenant, index and finding.
+    /// One line of text for each tenant, index and kind of miss, with the number of objects and their first ids.
     pub fn holes(&self) -> impl Iterator<Item = String> {
         self.holes
             .iter()
@@ -120,7 +121,7 @@ impl CheckReport {
             })
     }
 
-    /// What was not checked, and what has cut objects off, one sentence each.
+    /// One sentence for each thing that was not checked, and for the cause of unreachable objects.
     pub fn notes(&self) -> Vec<String> {
         let CheckGaps {
             notes,

@@ -26,16 +26,16 @@ const GRACE: Duration = Duration::from_secs(30);
 /// The number of active tenants that are scanned together.
 const WINDOW: usize = 100;
 
-/// Receives each object with each index in which searches miss it.
+/// A callback that receives each object with each index in which searches miss it.
 pub(crate) type OnMiss<'a> = &'a (dyn Fn(&Miss) -> Result<()> + Sync);
 
-/// The collection and its selected tenants, which are sorted.
+/// What a scan covers: the collection and its selected tenants, which are sorted.
 pub(super) struct ScanPlan {
     pub client: Arc<Client>,
     pub name: CollectionName,
     pub version: String,
     pub definition: Definition,
-    /// Only [`Tenant::NONE`] in a collection without tenants.
+    /// The selected tenants that are active; only [`Tenant::NONE`] in a collection without tenants.
     pub active: Vec<Tenant>,
     pub to_activate: Vec<String>,
     pub left_out: Vec<String>,
@@ -120,7 +120,8 @@ impl<'a> Scan<'a> {
         })
     }
 
-    /// After an error, the job may have activated tenants among its obligations.
+    /// Scans all selected tenants and returns the report. After an error, tenants that the job has activated may remain
+    /// among its obligations.
     pub async fn run(mut self) -> Result<CheckReport> {
         let (plan, policy) = (self.plan, self.session.context().policy);
         self.report.inactive.clone_from(&plan.left_out);
@@ -143,7 +144,8 @@ impl<'a> Scan<'a> {
         Ok(self.report)
     }
 
-    /// Starts again without the tenants that have closed, if a request has failed.
+    /// Scans the tenants of one `window`. If a request fails because some of them were deleted or deactivated, starts
+    /// again without those.
     async fn scan_window(&mut self, mut window: Vec<Tenant>) -> Result<()> {
         self.reported = None;
         // A request could activate a tenant that was deactivated since the plan.
@@ -161,13 +163,14 @@ impl<'a> Scan<'a> {
                     }
                 }
             }
-            // The old one may have given up an index because of such a tenant.
+            // A new check is needed, because the old one may have given up an index because of such a tenant.
             self.check = self.plan.check(self.session)?;
         }
         Ok(())
     }
 
-    /// False if searches have failed and the window has lost a tenant.
+    /// Searches for every object of the tenants in `window`, and adds the misses to the report. Returns false if
+    /// searches have failed and the window has lost a tenant, so that it must be scanned again.
     async fn search(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
         let (session, ScanPlan { client, name, .. }) = (self.session, self.plan);
         if let Some(first) = window.first().filter(|_| !self.is_grpc_confirmed) {
@@ -229,7 +232,7 @@ impl<'a> Scan<'a> {
         Ok(true)
     }
 
-    /// Removes the tenants that are no longer active. True if there was one.
+    /// Removes the tenants that are no longer active from `window`. Returns true if there was one.
     async fn remove_closed(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
         let mut names: Vec<String> = window
             .iter()

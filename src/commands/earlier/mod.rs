@@ -15,7 +15,7 @@ use crate::job::{Identity, JobKind};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::CollectionName;
 
-/// The unfinished job with the same key. It is locked; its journal is not open.
+/// The unfinished job that has the same source and target as a new command. It is locked; its journal is not open.
 pub(super) struct Earlier {
     pub folder: Arc<JobFolder>,
     pub state: State,
@@ -25,12 +25,12 @@ pub(super) struct Earlier {
 /// What happens to an unfinished job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// The user has not said what to do with it.
+    /// The command is refused, because the user has not said what to do with the job.
     Refused,
     Continues,
-    /// It is undone, as the user has asked, and a new job starts.
+    /// The job is undone, as the user has asked, and a new job starts.
     Restarts,
-    /// It cannot continue, and a new job starts. With the reason, if the user should know it.
+    /// The job cannot continue, and a new job starts. The value is the reason, if the user should know it.
     Replaced(Option<String>),
 }
 
@@ -72,7 +72,7 @@ impl Earlier {
         self.fate == Fate::Refused
     }
 
-    /// The folder and the state.
+    /// The folder and the state of the unfinished job.
     pub fn job(&self) -> (&JobFolder, &State) {
         (&self.folder, &self.state)
     }
@@ -115,10 +115,12 @@ impl Earlier {
         ))
     }
 
-    /// The error that leaves the decision to the user.
+    /// The error for a command that meets this unfinished job without `--resume` or `--restart`. It leaves the decision
+    /// to the user.
     pub fn refusal(&self, session: &Session) -> Error {
         let State { job, stopped, .. } = &self.state;
-        // After a kill the summary is a little behind; the journal is not. Opening it changes its files.
+        // After a kill the tally in the state is a little behind, and that in the journal is not. A dry run does not
+        // open the journal, because that changes its files.
         let opened = (!session.is_dry_run).then(|| self.folder.open_store().ok());
         let tally = opened.flatten().map_or(self.state.tally, |it| it.job.tally);
         let why = stopped.as_ref().map(|it| format!(": {}", it.message));
@@ -144,7 +146,7 @@ impl Earlier {
     pub fn cannot_start_over(&self) -> Error {
         let (job, mut message) = (&self.state.job, String::new());
         if let Fate::Replaced(Some(why)) = &self.fate {
-            // What follows the reason is what another job would do.
+            // The text after the last semicolon says that the job starts over, which a partitioned one does not.
             message = format!("{}; ", why.rsplit_once("; ").map_or(&**why, |it| it.0));
         }
         message += &format!("job {job} is partitioned and cannot start over by itself");

@@ -1,4 +1,4 @@
-//! Questions that one pass over sorted keys answers, in constant memory.
+//! Compares and counts the objects of collections and archives in one pass over their sorted keys, in constant memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ pub(crate) struct Unarchived {
     pub earliest: Option<i64>,
 }
 
-/// Compares every live object with the archive.
+/// Counts the objects of the `live` collection that the archive lacks or has with another update time.
 pub(crate) async fn unarchived(
     policy: &Policy,
     live: &impl Source,
@@ -66,7 +66,8 @@ pub(crate) async fn ids(policy: &Policy, source: &impl Source) -> Result<BTreeSe
     Ok(ids)
 }
 
-/// One lane per frame, sorted by first key. The lanes of a backup do not overlap, so this is the order of keys.
+/// One lane for each frame of the archive, sorted by their first keys. The lanes of a backup do not overlap, so this is
+/// the order of keys.
 pub(crate) fn lanes_in_order(archive: &Archive) -> Vec<Bounds> {
     let frames = archive
         .trailer()
@@ -90,11 +91,11 @@ pub(crate) fn lanes_in_order(archive: &Archive) -> Vec<Bounds> {
 /// What remains in a collection after a clear by id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Remains {
-    /// Objects that cannot be deleted.
+    /// The number of objects that cannot be deleted.
     pub stuck: u64,
-    /// Objects that were created or changed after the clear started.
+    /// The number of objects that were created or changed after the clear started.
     pub newer: u64,
-    /// Objects that cannot be read, if it depends on their contents whether they are deleted.
+    /// The number of objects that cannot be read, if it depends on their contents whether they are deleted.
     #[serde(default)]
     pub unread: u64,
 }
@@ -133,7 +134,8 @@ pub(crate) async fn remains(
     })
 }
 
-/// The server returns its time in whole seconds, rounded down.
+/// True if an object that was `created` at this time may be older than the server's time `began`. A second is added,
+/// because the server returns its time in whole seconds, rounded down.
 pub(crate) fn is_older(created: i64, began: i64) -> bool {
     created < began + 1_000
 }
@@ -207,7 +209,7 @@ pub(crate) fn rejected_in(text: &str, of: Member) -> Result<BTreeSet<Key>> {
     Ok(reasons_in(text, of)?.into_keys().collect())
 }
 
-/// Like [`rejected_in`], with the reason for each key.
+/// The rejected keys of a collection in the text of a `rejects.jsonl`, each with the reason.
 pub(crate) fn reasons_in(text: &str, of: Member) -> Result<BTreeMap<Key, String>> {
     #[derive(serde::Deserialize)]
     struct Line {

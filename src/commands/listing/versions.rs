@@ -19,17 +19,17 @@ use crate::journal::StateDir;
 use crate::model::Key;
 use crate::sync::Mutex;
 
-/// The length and the checksum before each run, in bytes.
+/// The size, in bytes, of the length and the checksum before each sorted run in the file.
 const HEAD: usize = 4 + 8;
-/// The maximum number of versions in a run.
+/// The maximum number of versions in one sorted run of the file.
 const MAX_RUN: usize = 2_000;
 
 /// The version of an object that a job has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Version {
-    /// The one with this update time.
+    /// The job has the version with this update time.
     Updated(i64),
-    /// Any version, or none.
+    /// The job may have any version of the object, or none.
     Uncertain,
     Deleted,
 }
@@ -62,7 +62,7 @@ impl Version {
     }
 }
 
-/// A file of versions.
+/// A file that stores the version of each object by its key.
 pub(crate) struct Versions {
     path: PathBuf,
     file: File,
@@ -174,7 +174,7 @@ impl Versions {
         self.file.set_len(0).doing(|| self.cannot_write())
     }
 
-    /// The versions that are recorded now, after one key and up to another.
+    /// A reader of the versions that are recorded now, for the keys `after` one and up to `until`.
     pub fn between(&self, after: Option<Key>, until: Option<Key>) -> VersionReader<'_> {
         let mut waiting = self.runs.lock().clone();
         waiting.retain(|run| after.as_ref().is_none_or(|after| run.last > *after));
@@ -199,7 +199,7 @@ impl Versions {
         reader
     }
 
-    /// Those of these keys that are recorded. They may come in any order.
+    /// Those of the `keys` that have a recorded version. They may be given in any order.
     pub fn among<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> Result<BTreeSet<Key>> {
         let sorted = Vec::from_iter(BTreeSet::from_iter(keys.into_iter().cloned()));
         let (mut recorded, mut found) = (self.around(&sorted), BTreeSet::new());
@@ -269,7 +269,7 @@ pub(crate) struct VersionReader<'a> {
     waiting: Vec<Run>,
     /// The rest of each run that is being read, with its offset.
     open: Vec<(u64, VecDeque<(Key, Version)>)>,
-    /// What [`VersionReader::of`] has read too far.
+    /// The entry that [`VersionReader::of`] has read beyond the key that it was asked for.
     peeked: Option<(Key, Version)>,
 }
 

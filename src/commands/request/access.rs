@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// How roles, users and assignments are treated.
+/// The options of `--with-access`, which moves roles, users and their assignments.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct AccessOptions {
     /// The absolute path of the file for the keys of new users. Without it, no user is created.

@@ -15,7 +15,7 @@ use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
 use crate::model::CollectionName;
 
-/// The backup of one collection.
+/// The options for the backup of one collection.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct BackupOptions {
@@ -26,9 +26,9 @@ pub struct BackupOptions {
     pub(crate) group: Vec<CollectionName>,
     /// The folder for the archive; created if missing.
     pub destination: PathBuf,
-    /// The layout.
+    /// The format of the archive, which decides whether it is one file or a folder.
     pub format: Format,
-    /// The compression.
+    /// The compression of the archived objects.
     pub codec: Codec,
     /// True to back up only the definition.
     pub schema_only: bool,
@@ -48,24 +48,24 @@ pub struct BackupOptions {
     pub(crate) activate_every: Option<Duration>,
     /// The selected objects and properties.
     pub subset: Subset,
-    /// Whether the group of the archive's files may read them.
+    /// True to let the Unix group of the archive's files read them.
     pub is_group_readable: bool,
     /// True to create each object at the destination once, and to replace and delete none. Needs a folder format.
     #[serde(default)]
     pub is_append_only: bool,
-    /// What the user says about the archive.
+    /// The tags, the note and the cluster label that are stored in the archive.
     pub labels: Labels,
     /// Set to block writes while the collection is read.
     pub block_writes: Option<BlockedUntil>,
-    /// Who gets the archive as a stream. The destination is then only a folder for working files.
+    /// The pipe that gets the archive as a stream. The destination is then only a folder for working files.
     #[serde(skip)]
     pub(crate) delivery: Option<Delivery>,
     /// After a verified backup, keep the archives of this number of runs and delete older ones.
     pub keep_last: Option<NonZeroU32>,
-    /// `keep_last` deletes no archive with one of these tags.
+    /// The tags whose archives `keep_last` never deletes.
     #[serde(default)]
     pub keep_tags: Vec<String>,
-    /// Further rules beside `keep_last`.
+    /// The calendar rules by which archives are kept in addition to `keep_last`.
     #[serde(default)]
     pub(crate) keep_periods: KeptPeriods,
     /// Set to store only what differs from the last base. Needs a folder format.
@@ -90,7 +90,7 @@ pub(crate) struct KeptPeriods {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Differential {
-    /// A base of this age is replaced by a new one.
+    /// The age at which a base is replaced by a new one.
     pub full_every: Duration,
     /// True to read every object, and not only those with another update time.
     pub compares_content: bool,
@@ -108,13 +108,13 @@ impl Default for Differential {
 /// The public keys for new archives.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EncryptTo {
-    /// Sorted; none stands for the passphrase of the keyring.
+    /// The public keys of the recipients, sorted. An empty list stands for the passphrase of the keyring.
     pub keys: Vec<String>,
     pub index_key: Option<String>,
 }
 
 impl BackupOptions {
-    /// Everything in the collection, as a folder of JSON lines with zstd.
+    /// The options that back up everything in `collection`, as a folder of JSON lines with zstd.
     pub fn new(collection: CollectionName, destination: impl Into<PathBuf>) -> Self {
         BackupOptions {
             collection,
@@ -143,7 +143,7 @@ impl BackupOptions {
         }
     }
 
-    /// What is kept after the backup; `None` if nothing is deleted.
+    /// The retention policy that is applied after the backup; `None` if nothing is deleted.
     pub(crate) fn retention(&self) -> Option<Policy> {
         let KeptPeriods {
             daily,
@@ -173,7 +173,7 @@ impl BackupOptions {
             || !self.subset.properties.is_empty()
     }
 
-    /// Refuses what needs to replace or delete something.
+    /// With `--append-only`, refuses the options that need to replace or delete something at the destination.
     pub(crate) fn check_append_only(&self) -> Result<()> {
         let (what, hint) = match self.format {
             _ if !self.is_append_only => return Ok(()),
@@ -199,18 +199,19 @@ impl BackupOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BlockedUntil {
-    /// Until the collection is read, and at most for this time in each run.
+    /// Writes are blocked until the collection is read, and at most for this time in each attempt.
     Read(Option<Duration>),
-    /// Until the collection is cleared after the backup.
+    /// Writes are blocked until the collection is cleared after the backup.
     Cleared,
 }
 
-/// What the user says about an archive. Its header keeps it, so it is a part of the job's identity.
+/// The tags, the note and the cluster label of an archive. Its header keeps them, so they are a part of the job's
+/// identity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Labels {
     /// Words to select archives by.
     pub tags: Vec<String>,
-    /// Any text.
+    /// A free text that describes the archive.
     pub note: String,
     /// The name of the cluster; empty to use its address.
     pub cluster: String,

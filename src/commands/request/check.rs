@@ -5,12 +5,12 @@ use serde::{Deserialize, Serialize};
 use crate::commands::live::source::Inactive;
 use crate::model::CollectionName;
 
-/// What is checked of one collection.
+/// The options for the check of one collection's indexes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct CheckOptions {
     pub collection: CollectionName,
-    /// Names and patterns; empty means all.
+    /// The tenants to check, as names or patterns; empty means all.
     pub tenants: Vec<String>,
-    /// By default, inactive tenants make the result incomplete. Only a repair activates them.
+    /// What happens to inactive tenants. By default they make the result incomplete, and only a repair activates them.
     pub inactive: Inactive,
 }

@@ -8,7 +8,7 @@ use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
 
-/// The clear of one collection.
+/// The options for the clear of one collection.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ClearOptions {
@@ -16,7 +16,7 @@ pub struct ClearOptions {
     pub collection: CollectionName,
     /// True to delete the collection as well.
     pub delete_schema: bool,
-    /// The method.
+    /// Whether the collection is re-created or its objects are deleted by id.
     pub method: ClearMethod,
     /// The tenants to clear; empty means all.
     pub tenants: Vec<String>,
@@ -24,7 +24,7 @@ pub struct ClearOptions {
     pub subset: Subset,
     /// Where to back the collection up before anything is deleted.
     pub backup_to: Option<PathBuf>,
-    /// True if that backup may only create objects.
+    /// True if the backup to `backup_to` may only create files, and never replace or delete one.
     #[serde(default)]
     pub is_append_only: bool,
     /// What happens to inactive tenants.
@@ -42,7 +42,7 @@ pub struct ClearOptions {
 }
 
 impl ClearOptions {
-    /// All objects of the collection. The definition is kept.
+    /// The options that delete all objects of `collection` and keep its schema.
     pub fn new(collection: CollectionName) -> Self {
         ClearOptions {
             collection,
@@ -75,7 +75,7 @@ pub enum ClearMethod {
 }
 
 impl ClearMethod {
-    /// The name on the command line.
+    /// The name of this method on the command line, such as `by-id`.
     pub fn name(self) -> &'static str {
         match self {
             ClearMethod::Auto => "auto",
@@ -84,7 +84,7 @@ impl ClearMethod {
         }
     }
 
-    /// The method of that name.
+    /// The method that has this `name` on the command line.
     pub fn parse(name: &str) -> Result<Self> {
         [ClearMethod::Auto, ClearMethod::Recreate, ClearMethod::ById]
             .into_iter()
@@ -103,10 +103,10 @@ pub enum ClearInactive {
     /// Refuse to clear a collection that has inactive tenants.
     #[default]
     Refuse,
-    /// Activate them to count their objects, then deactivate them again.
+    /// Activate the inactive tenants to count their objects, then deactivate them again.
     Activate,
-    /// Keep them and their objects.
+    /// Keep the inactive tenants and their objects.
     Skip,
-    /// Delete their objects without counting them.
+    /// Delete the objects of the inactive tenants without counting them.
     Delete,
 }

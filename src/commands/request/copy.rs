@@ -13,7 +13,7 @@ use crate::job::ConflictPolicy;
 use crate::model::CollectionName;
 use crate::pipe::TenantMove;
 
-/// The copy of one collection.
+/// The options for the copy of one collection.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CopyOptions {
@@ -31,7 +31,7 @@ pub struct CopyOptions {
     pub skip_vectors: bool,
     /// True to let the target's server compute missing vectors.
     pub revectorize: bool,
-    /// Leave cross-references out, and the properties that hold them.
+    /// True to leave cross-references out, and the properties that hold them.
     pub skip_references: bool,
     /// True to write to an existing collection.
     pub merge: bool,
@@ -58,7 +58,7 @@ pub struct CopyOptions {
     /// True to add midnight and UTC to a text that becomes a date.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) coerce_dates: bool,
-    /// Set to keep the target as a standby, with the most that one run may delete there.
+    /// Set to keep the target as a standby, with the limit on what one sync may delete there.
     #[serde(default)]
     pub(crate) sync: Option<MaxDeletes>,
     /// True to take an existing collection without a record as the standby.
@@ -67,12 +67,13 @@ pub struct CopyOptions {
     /// True if the user has not named the source, so that its deletion does not stop the others.
     #[serde(skip)]
     pub(crate) is_matched: bool,
-    /// Stands for `reshape` in a job that has recorded only the changed definition: the hash of the changes.
+    /// The hash of the user's changes to the schema. It stands for `reshape` in a job that has recorded only the
+    /// changed schema.
     pub(crate) reshape_hash: Option<String>,
 }
 
 impl CopyOptions {
-    /// Everything in `collection`, into a new collection called `name`.
+    /// The options that copy everything in `collection` into a new collection called `name`.
     pub fn new(collection: CollectionName, name: CollectionName) -> Self {
         CopyOptions {
             collection,
@@ -105,7 +106,8 @@ impl CopyOptions {
 /// How writes to the source are blocked at the end of a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockWrites {
-    /// If the last changes are not copied within this time, writes are allowed again and the run stops.
+    /// The longest time for which writes are blocked. If the last changes are not copied by then, writes are allowed
+    /// again and the attempt stops.
     pub at_most: Duration,
     /// True to leave the source blocked after success.
     pub stays: bool,
@@ -117,11 +119,11 @@ pub struct BlockWrites {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum MaxDeletes {
-    /// A tenth, or a few objects that are less than half.
+    /// A tenth of the standby's objects, or a few objects that are less than half of them.
     #[default]
     Default,
     Objects(u64),
-    /// Of the objects in the standby.
+    /// This percentage of the objects in the standby.
     Percent(f64),
 }
 

@@ -6,24 +6,24 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::CollectionName;
 
-/// The drill of one group of collections that refer to each other.
+/// The options for the drill of one group of collections that refer to each other.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct DrillOptions {
     /// The first collection of the group, which names the job.
     pub collection: CollectionName,
     pub destination: PathBuf,
-    /// One for each collection.
+    /// The archive of each collection of the group.
     pub archives: Vec<PathBuf>,
     pub settings: DrillSettings,
 }
 
-/// What is the same for every group.
+/// The options of a drill that are the same for every group of collections.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct DrillSettings {
-    /// A lower recall@10 counts as a difference.
+    /// The lowest recall@10 that passes. A lower one counts as a difference.
     pub min_recall: Option<f64>,
-    /// True to allow the cluster that the archives come from.
+    /// True to allow a drill on the cluster that the archives come from.
     pub same_cluster: bool,
     pub skip_references: bool,
     pub force_schema: bool,

@@ -10,7 +10,7 @@ use super::drill::DrillSettings;
 use crate::error::Result;
 use crate::model::CollectionName;
 
-// The options of that release. Never add one.
+// The options of release `91d56b5f`. Never add one.
 const BACKUP: &str = "collection destination format codec schema_only verify skip_vectors tenants inactive subset \
     subset.filter subset.may_lack_ids subset.properties is_group_readable is_append_only labels labels.tags labels.note \
     labels.cluster block_writes keep_last differential differential.full_every differential.compares_content encrypt_to \
@@ -31,7 +31,7 @@ pub(super) fn remove_defaults(verb: &str, options: &mut Value) -> Result<()> {
         }
         "clear" => (CLEAR, json!(ClearOptions::new(any))),
         "drill" => (DRILL, json!({"settings": DrillSettings::default()})),
-        // Restores and copies are one job each.
+        // Restores and copies are one job each and form no run, so their options are not hashed.
         _ => return Ok(()),
     };
     remove(options, &defaults, released, "");

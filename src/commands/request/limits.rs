@@ -1,4 +1,4 @@
-//! The settings that may change between the runs of a job.
+//! The settings that may change between the attempts of a job.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -15,13 +15,13 @@ use crate::weaviate::Replicas;
 #[serde(default)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Batches, workers, rate and memory.
+    /// The batch size, the number of workers, and the limits on rate and memory.
     pub tuning: Tuning,
     /// The size of the files in a folder archive, in bytes; `None` is the default size.
     pub part_size: Option<u64>,
     /// How long to retry without progress; `None` means forever.
     pub retry_for: Option<Duration>,
-    /// An unfinished backup or run that is older than this starts over.
+    /// The age beyond which an unfinished backup or run starts over instead of being resumed.
     pub resume_within: Duration,
     /// True to continue while nodes are down. The result is then incomplete.
     pub allow_degraded: bool,
@@ -55,7 +55,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// The session with these limits.
+    /// A copy of `session` that has these limits.
     pub(crate) fn applied_to(&self, session: &Session) -> Session {
         Session {
             tuning: Tuning {

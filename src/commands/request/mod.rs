@@ -47,17 +47,17 @@ pub(super) const FILE: &str = "request.json";
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Work {
-    /// One job for each collection.
+    /// A backup, with one job for each collection.
     Backup(Vec<BackupOptions>),
-    /// One job for all archives.
+    /// A restore, with one job for all archives.
     Restore(Vec<RestoreOptions>),
-    /// One job for all collections.
+    /// A copy, with one job for all collections.
     Copy(Vec<CopyOptions>),
-    /// One job for each collection.
+    /// A clear, with one job for each collection.
     Clear(Vec<ClearOptions>),
-    /// One job for each group of collections.
+    /// A drill, with one job for each group of collections.
     Drill(Vec<DrillOptions>),
-    /// One job for each collection.
+    /// A repair of indexes, with one job for each collection.
     Repair(Vec<CheckOptions>),
 }
 
@@ -76,12 +76,12 @@ pub struct Request {
     pub(crate) partition: Option<Partition>,
     /// True if the user has confirmed every deletion in advance.
     pub(crate) is_forced: bool,
-    /// What was asked for and cannot be done. Every run of the request ends with these errors.
+    /// The parts that were asked for and cannot be done. Every attempt of the request ends with these errors.
     pub(crate) left_out: Vec<LeftOut>,
     /// What the calling program needs for a resume, such as its hooks.
     pub(crate) caller: Value,
     has_ids: bool,
-    /// If the collections differ in their ids: the places of those that have some, each in a file of its own.
+    /// If the collections differ in their `--ids`: the indexes of those that have some, each in a file of its own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     own_ids: Vec<usize>,
 }
@@ -121,16 +121,16 @@ impl LeftOut {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
     Read,
-    /// It adds something, or blocks writes for a while.
+    /// The job adds something, or blocks writes for a while.
     Write,
-    /// It may delete or overwrite something.
+    /// The job may delete or overwrite something.
     Destroy,
 }
 
-/// What a request needs to be allowed. The caller checks it at every start.
+/// The access to its servers that a request needs. The caller checks at every start that it is allowed.
 pub(crate) struct Needs {
     pub main: Access,
-    /// For a copy.
+    /// The access to the source of a copy; `None` for other verbs.
     pub source: Option<Access>,
     /// The collections whose data is deleted or overwritten.
     pub destroyed: Vec<String>,
@@ -157,7 +157,8 @@ impl Work {
         }
     }
 
-    /// False if the work depends on complete indexes.
+    /// True if the work may end before the server has indexed its vectors. That holds only for a restore or a copy that
+    /// switches no alias.
     pub fn may_skip_index_wait(&self) -> bool {
         match self {
             Work::Copy(all) => all.iter().all(|it| it.switch_alias.is_none()),
@@ -216,8 +217,8 @@ impl Work {
         needs
     }
 
-    /// Equal for two backups or clears that treat their collections alike, whichever these are. A new option at its
-    /// default does not change it.
+    /// A hash that is equal for two backups or clears that treat their collections alike, whichever these are. A new
+    /// option at its default does not change it.
     pub fn hash_of_options(&self) -> Result<String> {
         let (mut work, mut hasher) = (self.clone(), blake3::Hasher::new());
         work.make_paths_absolute()?;
@@ -249,7 +250,8 @@ impl Work {
         Ok(())
     }
 
-    /// The selected ids with the place of their collection, or without a place if all collections have the same.
+    /// The ids of `--ids`, each set with the index of its collection, or without an index if all collections have the
+    /// same.
     fn ids(&mut self) -> Vec<(Option<usize>, IdSet)> {
         let mut subsets = self.subsets();
         let differ = subsets.windows(2).any(|pair| pair[0].ids != pair[1].ids);
@@ -305,7 +307,8 @@ impl Request {
         }
     }
 
-    /// True if its jobs form a run: there are several, a pattern may match several, or roles and users go with them.
+    /// True if the jobs of this request form a run: there are several, a pattern may match several, or roles and users
+    /// go with them.
     pub(super) fn is_run(&self) -> bool {
         let is_piped =
             matches!(&self.work, Work::Backup(all) if all.iter().any(|it| it.delivery.is_some()));

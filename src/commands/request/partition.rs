@@ -6,7 +6,7 @@ use super::{Request, Work};
 use crate::archive::Format;
 use crate::error::{Error, Kind, Result};
 
-/// A job in shares, and what this process does of it.
+/// A job that is divided into shares, and the part of it that this process does.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Partition {
     /// The name of the job in the checkpoint.
@@ -17,7 +17,8 @@ pub(crate) struct Partition {
     pub task: Task,
 }
 
-/// Whichever task finds all shares done finishes the job, too.
+/// The shares of a partitioned job that one process does. Whichever process finds all shares done finishes the job,
+/// too.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Task {
     /// The share with this number.
@@ -25,12 +26,13 @@ pub(crate) enum Task {
     /// Every share that is missing and that nobody works on.
     #[default]
     Rest,
-    /// No share.
+    /// No share; the process only finishes the job.
     Finish,
 }
 
 impl Request {
-    /// Refuses what needs the disk of one machine, or one process.
+    /// Refuses the options that cannot be used with `--checkpoint` or `--partition`, because they need the disk of one
+    /// machine, or one process.
     pub(in crate::commands) fn check_for_checkpoint(&self) -> Result<()> {
         let refused = |message: &str, hint: &str| {
             Err(Error::new(Kind::Usage, message)

@@ -17,7 +17,8 @@ use crate::journal::{Reached, State, StateDir};
 /// How a job or a run has reached one of its servers.
 pub(crate) struct Endpoint {
     pub id: JobId,
-    /// `None` for a job of a program that does not record it.
+    /// The URL, the profile and the origin of the address with which the server was reached; `None` for a job of a
+    /// program that does not record them.
     pub reached: Option<Reached>,
     pub address: Option<String>,
 }
@@ -54,7 +55,8 @@ pub(crate) struct Recorded {
 }
 
 impl Recorded {
-    /// What is left to do of a job: the whole run, if it belongs to one. Refuses what cannot be resumed now.
+    /// The request that a resume of `job` continues: that of the whole run, if the job belongs to one. Refuses what
+    /// cannot be resumed now.
     pub fn to_resume(jobs: &StateDir, job: &State) -> Result<Self> {
         let id = &job.job;
         if let Some(run) = RunState::of_job(jobs, job)?
@@ -102,7 +104,7 @@ impl Recorded {
         })
     }
 
-    /// The request of a single job, finished or not, with what any of its runs has asked for.
+    /// The request of a single job, finished or not, with the options that any of its attempts has added.
     pub fn of_job(jobs: &StateDir, job: &State) -> Result<Self> {
         let folder = jobs.folder(&job.job);
         let mut request = match Request::load(&folder, |name| jobs.read_about(&job.job, name))? {
@@ -138,7 +140,8 @@ impl Recorded {
         }
         let (mut needs, identity) = (request.work.needs(), &job.spec.identity);
         if identity.merge {
-            // The archives of a restore are not open yet, and they may name its collections.
+            // The destroyed collections are taken from the job's identity, because the archives of a restore, which may
+            // name them, are not open yet.
             needs.destroyed = identity.targets().map(str::to_owned).collect();
         }
         Ok(Recorded {
@@ -157,7 +160,7 @@ impl Recorded {
     }
 }
 
-/// Refuses a job that is done, and one whose reader is gone.
+/// Refuses to resume a job that is done, or one that wrote to a pipe, whose reader is gone.
 pub(crate) fn check_resumable(job: &State) -> Result<()> {
     let id = &job.job;
     if job.is_done {

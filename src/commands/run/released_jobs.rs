@@ -1,5 +1,5 @@
-//! The options of a job without a `request.json`, as far as its state tells them. The names here are those that the
-//! releases wrote.
+//! Rebuilds the options of a job without a `request.json`, as far as its state tells them. The names here are those
+//! that the releases wrote.
 
 use std::path::PathBuf;
 
@@ -21,7 +21,8 @@ use crate::job::{Identity, JobKind};
 use crate::journal::{Flag, Note, State, StateDir};
 use crate::model::{CollectionName, Definition, IdSet};
 
-/// What the job does. Its notes have further wishes, as those of every job.
+/// The verb and the options of `job`, rebuilt from its state. The caller adds the options that its notes record, as for
+/// every job.
 pub(in crate::commands) fn work_of(jobs: &StateDir, job: &State) -> Result<Work> {
     let (identity, subset) = (&job.spec.identity, subset(jobs, job)?);
     Ok(match identity.kind {
@@ -169,7 +170,8 @@ fn copies(identity: &Identity, subset: &Subset) -> Result<Vec<CopyOptions>> {
         .collect()
 }
 
-/// The backup before the clear is already done.
+/// The options of a clear with this `identity`. They have no `--backup-to`, because that backup was done before the job
+/// was created.
 fn clear(identity: &Identity, subset: Subset) -> Result<ClearOptions> {
     Ok(ClearOptions {
         delete_schema: identity.setting("definition").is_some(),

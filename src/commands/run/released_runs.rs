@@ -1,4 +1,5 @@
-//! Earlier releases gave the backups of a profile no label. Their unfinished ones are found only without it.
+//! Finds the unfinished backups of earlier releases, which gave the backups of a profile no cluster label. They can be
+//! continued only without one.
 
 use crate::commands::request::{Request, Work};
 use crate::commands::run::state::{RunState, RunStatus};

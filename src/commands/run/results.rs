@@ -21,20 +21,21 @@ use crate::model::CollectionName;
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct CollectionResult {
-    /// For a restore or a copy, the target. `None` for an archive that could not be read and whose name does not tell.
+    /// The name of the collection; for a restore or a copy, that of the target. `None` for an archive that could not be
+    /// read and whose name does not tell.
     pub(crate) collection: Option<String>,
-    /// `None` if the command has ended before it came to the collection.
+    /// The exit code for this collection; `None` if the command has ended before it came to it.
     pub(crate) exit_code: Option<u8>,
     pub(crate) error: Option<Error>,
     /// The archive that was written, or that a restore reads.
     pub(crate) archive: Option<String>,
-    /// `None` if the collection was not compared.
+    /// Whether a comparison has found the collection equal; `None` if it was not compared.
     pub(crate) is_verified: Option<bool>,
     pub(crate) job: Option<JobId>,
 }
 
 impl CollectionResult {
-    /// A collection that needs no job, because the earlier `job` has restored it from this archive.
+    /// The result for a collection that needs no job, because the earlier `job` has restored it from this archive.
     pub(crate) fn already_restored(request: &RestoreOptions, job: &JobId) -> Self {
         CollectionResult {
             collection: target_of(request),
@@ -84,7 +85,7 @@ impl Outcomes {
         {
             all.iter_mut().for_each(|it| it.archive = None);
         }
-        // A flag, such as --with-access, can fail by itself, too.
+        // A flag, such as --with-access, can be left out by itself, too, and is no collection.
         let left_out = request
             .left_out
             .iter()
@@ -105,7 +106,7 @@ impl Outcomes {
         result
     }
 
-    /// A collection that has a job of its own.
+    /// The result for a collection that has a job of its own, as in a backup or a clear.
     fn of_member(&self, name: &str, jobs: &StateDir, job: Option<&State>) -> CollectionResult {
         let result = self.of_subject(name);
         let finished = job.filter(|_| result.exit_code.is_some() && result.error.is_none());
@@ -117,7 +118,7 @@ impl Outcomes {
         }
     }
 
-    /// The collections that one restore or copy writes.
+    /// The results for the collections that one restore or copy writes.
     fn of_targets(
         &self,
         work: &Work,
@@ -177,7 +178,7 @@ fn take_own_verdict(result: &mut CollectionResult, entry: &Value) {
     (result.exit_code, result.error) = (code, None);
 }
 
-/// The same answer as that of `jobs show`.
+/// Whether the comparison of `job` has found no difference, as `jobs show` reports it; `None` if there was none.
 fn is_verified(jobs: &StateDir, job: &State) -> Option<bool> {
     let verdict = jobs.history(&job.job).verified();
     verdict.map(|it| it == Verdict::Complete)
@@ -195,7 +196,8 @@ fn collection_of(archive: &Path) -> Option<String> {
     Some(name.to_owned())
 }
 
-/// A part that has failed before the job. Its subject is a collection or the path of an archive.
+/// The result for a part of the request that has failed before the job. Its subject is a collection or the path of an
+/// archive.
 fn of_left_out(part: &LeftOut) -> CollectionResult {
     let subject = &part.subject;
     let is_collection = CollectionName::parse(subject).is_ok();

@@ -15,7 +15,8 @@ use crate::storage::small_file::rfc3339;
 
 const FILE: &str = "run.json";
 
-/// A command that follows another one within this time is a restart. A later one is the next backup of a schedule.
+/// The time within which a command that follows another one counts as its restart. A later one is the next backup of a
+/// schedule.
 const RESTARTS_WITHIN: Duration = Duration::from_mins(30);
 
 /// A command that starts one job for each of several collections.
@@ -25,20 +26,21 @@ pub(crate) struct RunState {
     pub kind: JobKind,
     #[serde(with = "rfc3339")]
     pub started: Timestamp,
-    /// The same for every run with the same verb, server, selection and destination.
+    /// A hash that is the same for every run with the same verb, server, selection and destination.
     pub key: String,
-    /// A hash of its other options. Only a command with the same ones continues it.
+    /// A hash of the run's other options. Only a command with the same ones continues the run.
     pub options: String,
     pub collections: Vec<String>,
     /// The address of the server.
     pub address: String,
     pub reached: Option<Reached>,
-    /// How the last process has ended; `None` while it works, and after a kill.
+    /// The exit code of the run's last process; `None` while that works, and after a kill.
     pub exit_code: Option<u8>,
-    /// The time from its start to the end of its last process.
+    /// The time from the start of the run to the end of its last process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lasted: Option<Duration>,
-    /// Set if a restart loop has begun it: the time since the start of the first run of that loop.
+    /// Set if the run is a restart of an earlier one that failed: the time since the start of the first run of that
+    /// restart loop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeats_after: Option<Duration>,
 }
@@ -90,7 +92,7 @@ impl RunState {
         self.has_started(job) && self.collections.iter().any(|name| name == own)
     }
 
-    /// True also for the job of a collection that the run's pattern no longer matches.
+    /// True if this run has started the job, even if its pattern no longer matches the job's collection.
     pub(super) fn has_started(&self, job: &State) -> bool {
         RUN.of(job)
             .is_ok_and(|id| id.as_deref() == Some(self.id.as_str()))
@@ -123,14 +125,15 @@ impl RunState {
             && time_since(self.started) > RESTARTS_WITHIN
     }
 
-    /// If a command that starts now restarts this outdated run: the time since the start of the first run of the loop.
+    /// The time since the start of the first run of a restart loop, if a command that starts now counts as a restart of
+    /// this outdated run. A restart loop is a series of runs that a scheduler starts again after each failure.
     pub(super) fn age_of_loop(&self) -> Option<Duration> {
         let age = time_since(self.started);
         let is_restart = self.is_outdated() && age.saturating_sub(self.lasted?) <= RESTARTS_WITHIN;
         is_restart.then(|| age.saturating_add(self.repeats_after.unwrap_or_default()))
     }
 
-    /// The status of a run that no process works on, in one word.
+    /// How far the run has come according to its `jobs`. It assumes that no process works on the run.
     pub fn status(&self, jobs: &[Listed]) -> RunStatus {
         match self.exit_code {
             _ if self.members(jobs).any(|job| !job.is_done) => RunStatus::Unfinished,

@@ -41,7 +41,7 @@ pub(crate) struct Pages<R> {
 }
 
 impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
-    /// The pages of these lanes, in this order. `doing` describes the read in messages.
+    /// A reader of the pages of the lanes with these `bounds`, in this order. `doing` describes the read in messages.
     pub fn of(
         policy: &Policy,
         doing: &'static str,
@@ -65,20 +65,20 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
         }
     }
 
-    /// For a caller that needs each page as it is when it is asked for.
+    /// Turns off reading ahead, for a caller that needs each page as it is at the moment when it is asked for.
     pub fn without_reading_ahead(mut self) -> Self {
         self.reads_ahead = false;
         self
     }
 
-    /// Keeps this rate.
+    /// Makes the reads keep to this `rate`.
     pub fn at(mut self, rate: Arc<RateLimiter>) -> Self {
         self.rate = Some(rate);
         self
     }
 
-    /// For one of `count` readers of the same source: together their first pages are as large as that of a single
-    /// reader.
+    /// Makes this the reader `number` among `count` readers of the same source. Together their first pages are as large
+    /// as that of a single reader.
     pub fn one_of(mut self, count: usize, number: LaneId) -> Self {
         let share = u32::try_from(count).unwrap_or(u32::MAX).max(1);
         self.objects = (self.objects / share).max(1);

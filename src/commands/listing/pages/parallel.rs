@@ -14,13 +14,13 @@ use crate::error::{Error, Kind, Result};
 use crate::job::Bounds;
 use crate::pipe::{Page, Source};
 
-/// The same as the lanes of a job; more readers only add latency.
+/// The number of lanes that are read in parallel. It is the same as the lanes of a job; more readers only add latency.
 const READERS: usize = 4;
 
 /// All pages of several lanes, in order.
 pub(crate) struct ParallelPages {
     readers: Vec<Reader>,
-    /// The reader whose turn it is.
+    /// The index of the reader that has the next page.
     at: usize,
     /// The number of lanes that are not yet finished.
     left: usize,
@@ -33,7 +33,7 @@ struct Reader {
 }
 
 impl ParallelPages {
-    /// The pages of these lanes, in this order. `pages` reads some of them.
+    /// Starts to read these `lanes`, whose pages are returned in this order. `pages` makes a reader for some of them.
     pub fn of<S: Source>(lanes: Vec<Bounds>, pages: impl Fn(Vec<Bounds>) -> Pages<Arc<S>>) -> Self {
         let left = lanes.len();
         let mut shares = vec![Vec::new(); READERS.min(left)];
