@@ -230,7 +230,7 @@ pub struct VectorSettings {
 }
 
 /// The vectors that are the mean of the vectors that an object refers to.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Centroids {
     /// Their names; empty for the unnamed one.
     pub vectors: BTreeSet<String>,

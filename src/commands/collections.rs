@@ -453,10 +453,32 @@ pub fn definitions_in(session: &Session, file: &Path) -> Result<Vec<Definition>>
         notes.iter().for_each(|note| session.warn(note));
         Ok(definition)
     };
-    read_definitions(file)?
+    let all = read_definitions(file)?.into_iter();
+    let all = all.map(|it| without_objects(session, it));
+    all.collect::<Result<Vec<_>>>()?
         .into_iter()
         .map(translated)
         .collect()
+}
+
+/// Removes the objects and the other lists that an export has beside the members of its schema, with a note. The only list in
+/// a schema is that of its properties.
+fn without_objects(session: &Session, definition: Definition) -> Result<Definition> {
+    let Value::Object(members) = definition.value()? else {
+        return Ok(definition);
+    };
+    let is_data = |(name, value): &(String, Value)| {
+        name == "objects" || value.is_array() && name != "properties"
+    };
+    let (data, schema): (Vec<_>, Vec<_>) = members.into_iter().partition(is_data);
+    if data.is_empty() {
+        return Ok(definition);
+    }
+    let names = Vec::from_iter(data.into_iter().map(|it| it.0)).join("`, `");
+    let note =
+        format!("only the schema in the file is used; these members were not read: `{names}`");
+    session.reporter.event(&Event::Note(&note));
+    Definition::parse(Value::from_iter(schema).to_string())
 }
 
 fn read_definitions(file: &Path) -> Result<Vec<Definition>> {
@@ -473,18 +495,26 @@ fn read_definitions(file: &Path) -> Result<Vec<Definition>> {
         return Ok(definitions);
     }
     match Archive::open(file) {
+        // The file is too large to be read whole, and its first pass has found no more of the schema than the name.
+        Ok(archive)
+            if text.is_none() && archive.foreign().is_some_and(|it| it.lacks_definition) =>
+        {
+            let message = format!("`{}` has objects, and no member `schema`", file.display());
+            Err(Error::new(Kind::Incompatible, message).with_hint(ONLY_SCHEMA))
+        }
         Ok(archive) => Ok(vec![archive.definition().clone()]),
         // The flags in such a hint say how a restore reads objects, and none are read here.
         Err(error) if file.is_file() && error.remedy() == Some(&Remedy::DescribeFile) => {
             let document = text.and_then(|it| it.parse::<Value>().ok());
-            let hint = "pass a file with only the schema: \
-                        a JSON object with the members `class` and `properties`";
             let definitions = document.and_then(|it| read(&it["schema"].to_string()));
-            definitions.ok_or_else(|| error.with_hint(hint))
+            definitions.ok_or_else(|| error.with_hint(ONLY_SCHEMA))
         }
         Err(error) => Err(error),
     }
 }
+
+const ONLY_SCHEMA: &str =
+    "pass a file with only the schema: a JSON object with the members `class` and `properties`";
 
 /// No definition is larger than this. A larger file must be an archive, and is not read as a whole.
 const LARGEST_DEFINITION: u64 = 16 << 20;

@@ -84,6 +84,7 @@ pub(crate) use restore::earlier_options::EarlierRestore;
 pub(crate) use restore::opening::{OpenedArchives, Wishes};
 pub(crate) use restore::triage::{Triage, Triaged};
 pub(crate) use restore::{has_waiting_restore, use_other_archives};
+pub(crate) use run::jobs::damaged::DamagedJob;
 pub(crate) use run::jobs::{
     Entry, cancel, cancel_run, describe_run, options_for_rejects, run_id_of, run_of, status_of_run,
 };

@@ -17,7 +17,7 @@ use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess,
 use crate::model::{Beacon, DataType, PropertyType, Renames, plain_json_string};
 
 /// How a value is compared, derived from its type.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Hint {
     Plain,
     Int,
@@ -61,6 +61,18 @@ impl Hint {
             .collect()
     }
 
+    /// Changes `all` for a comparison with a collection that has the `others`. An `int` that is no `int` there is compared like
+    /// a `number`, because the same value would otherwise have two forms.
+    pub(crate) fn align(all: &mut HashMap<String, Hint>, others: &HashMap<String, Hint>) {
+        for (name, hint) in all {
+            match (&mut *hint, others.get(name)) {
+                (Hint::Int, Some(Hint::Plain)) => *hint = Hint::Plain,
+                (Hint::Object(members), Some(Hint::Object(others))) => Hint::align(members, others),
+                _ => {}
+            }
+        }
+    }
+
     fn member(&self, name: &str) -> &Hint {
         match self {
             Hint::Object(members) => members.get(name).unwrap_or(&Hint::Plain),
@@ -74,7 +86,7 @@ impl Hint {
 }
 
 /// The names under which collections are compared.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Names {
     /// The name of the collection itself, which may differ between the two ends.
     pub own: String,

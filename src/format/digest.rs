@@ -58,6 +58,18 @@ impl Shape {
         Ok(shape)
     }
 
+    /// This shape for a comparison with objects of the `other` one, in which a property may have another numeric type.
+    pub(crate) fn aligned_with(&self, other: &Shape) -> Arc<Self> {
+        let mut hints = self.hints.clone();
+        Hint::align(&mut hints, &other.hints);
+        Arc::new(Shape {
+            names: self.names.clone(),
+            hints,
+            sole_vector: self.sole_vector.clone(),
+            centroids: self.centroids.clone(),
+        })
+    }
+
     /// The name under which the server stores a vector; empty for the unnamed one.
     pub(crate) fn vector_name<'a>(&'a self, name: Option<&'a str>) -> &'a str {
         name.or(self.sole_vector.as_deref()).unwrap_or_default()

@@ -56,6 +56,7 @@ pub(crate) enum Verb {
     Backup,
     Restore,
     Copy,
+    Create,
     Clear,
     Remove,
     List,
@@ -63,6 +64,8 @@ pub(crate) enum Verb {
     Prune,
     Drill,
     ResumeJob,
+    /// `jobs cancel` for a job that cannot say which server it has used.
+    CancelDamagedJob,
     /// The running command with all its arguments.
     Same,
 }
@@ -73,6 +76,7 @@ impl Verb {
             Verb::Backup => " col backup",
             Verb::Restore => " col restore",
             Verb::Copy => " col copy",
+            Verb::Create => " col create",
             Verb::Clear => " col clear",
             Verb::Remove => " col rm",
             Verb::List => " col ls",
@@ -80,6 +84,7 @@ impl Verb {
             Verb::Prune => " backups prune",
             Verb::Drill => " backups drill",
             Verb::ResumeJob => " jobs resume",
+            Verb::CancelDamagedJob => " jobs cancel",
             Verb::Same => "",
         }
     }
@@ -93,7 +98,14 @@ impl Verb {
             // A drill runs on another server.
             Verb::Drill => vec![&server.profile, &server.keys],
             Verb::Restore => vec![&server.profile, &server.connection, &server.keys],
-            Verb::Backup | Verb::Copy | Verb::Clear | Verb::Remove | Verb::List | Verb::Health => {
+            Verb::Backup
+            | Verb::CancelDamagedJob
+            | Verb::Create
+            | Verb::Copy
+            | Verb::Clear
+            | Verb::Remove
+            | Verb::List
+            | Verb::Health => {
                 vec![&server.profile, &server.connection]
             }
         }

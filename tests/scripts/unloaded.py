@@ -93,6 +93,7 @@ def whole_collections(site):
     must(site.cluster.port(1), "DELETE", f"objects/Grower/{new['id']}")
     site.run(f"col copy Apple Grower --to : --name-suffix Other {BRIEFLY}", 5, says=named[:1])
     assert site.objects("GrowerOther") == site.intact[1]
+    site.run(f"col restore --from n --latest Apple Grower --merge --force {BRIEFLY}", 5, says=[named[0], "restore of `Grower`"])
     site.run("col rm Apple", 15, says=["could not be counted"])
     site.run("col rm Apple Crate --force", 0)
     site.run("col restore --from n --latest Apple --verify", 0)
@@ -100,6 +101,8 @@ def whole_collections(site):
     code, text = site.run(restore, 0, 5, 7)
     if code != 0:
         site.run("col rm Crate --force", 0)
+        if "restart the server" in text:
+            site.restart()
         site.run(f"{restore} --restart --force", 0)
     assert site.contents() == site.intact, text
 

@@ -12,7 +12,7 @@ use super::Run;
 use crate::cli::config::address::Address;
 use crate::cli::config::backups::{BackupTable, RULES, flag_of};
 use crate::cli::config::profile::ProfileSettings;
-use crate::cli::config::{existing_profile, places};
+use crate::cli::config::{existing_profile, named_profile, places};
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::draft::Draft;
 use crate::cli::flags::restore::is_path;
@@ -87,6 +87,10 @@ impl FromProfile {
             STATUS | "jobs prune" => true,
             "col restore" | "col verify" | "col create" => {
                 is_by_collection(draft) || names_ids(draft)
+            }
+            "col diff" => {
+                names_latest(draft)
+                    && matches!(named_profile(Some("latest"), environment), Ok(None))
             }
             path => path.starts_with("backups "),
         };
@@ -258,6 +262,11 @@ fn add_kept_tags(draft: &mut Draft<'_>, table: &BackupTable) {
 
 fn is_by_collection(draft: &Draft<'_>) -> bool {
     draft.is_typed("all") || ["latest", "run", "at"].iter().any(|flag| draft.has(flag))
+}
+
+/// True if an end of a comparison is written like `latest:COLLECTION`.
+fn names_latest(draft: &Draft<'_>) -> bool {
+    draft.names().iter().any(|it| it.starts_with("latest:"))
 }
 
 /// True if none of the archives can be meant as a file.

@@ -371,6 +371,13 @@ async fn cancel(run: &Run, args: &JobsCancelArgs) -> Result<Done> {
     session.is_moved = args.moved;
     let jobs = &session.state;
     let ended = match Entry::find(jobs, &args.id)? {
+        Entry::Job(id)
+            if commands::state_of_job(jobs, &id)
+                .is_err_and(|it| it.kind() == Kind::JournalDamaged) =>
+        {
+            cancel_damaged_job(run, &session, args, &id).await?;
+            None
+        }
         Entry::Job(id) => {
             // A damaged run must not keep the job from being cancelled.
             let of_job = RunState::of_job(jobs, &commands::state_of_job(jobs, &id)?);
@@ -393,6 +400,29 @@ async fn cancel(run: &Run, args: &JobsCancelArgs) -> Result<Done> {
     };
     ended.map_or(Ok(()), |ended| commands::cancel_run(&session, &ended))?;
     Ok(Done::default())
+}
+
+async fn cancel_damaged_job(
+    run: &Run,
+    session: &Session,
+    args: &JobsCancelArgs,
+    id: &JobId,
+) -> Result<()> {
+    if args.remove_target {
+        let message =
+            format!("job {id} is damaged, so it cannot prove which collections it has created");
+        return Err(
+            Error::new(Kind::JournalDamaged, message).with_hint("leave --remove-target out")
+        );
+    }
+    let Some(damaged) = commands::DamagedJob::prepare(session, id)? else {
+        return Ok(());
+    };
+    let cancelled = cancel_job(run, session, args, id).await;
+    if cancelled.is_err() {
+        damaged.put_back(session)?;
+    }
+    cancelled
 }
 
 async fn cancel_job(run: &Run, session: &Session, args: &JobsCancelArgs, id: &JobId) -> Result<()> {

@@ -19,9 +19,10 @@ use crate::cli::run::access::refuse_piped_access;
 use crate::cli::run::clear::BackupFirst;
 use crate::commands::request::LeftOut;
 use crate::commands::{self, ChosenArchives, OpenedArchives, Reshape, Session, Wishes};
-use crate::error::{Error, IoContext, Kind, Result};
+use crate::error::{AdvisedOption, Error, IoContext, Kind, Remedy, Result};
 use crate::event::{Event, Reporter as _};
 use crate::model::{CollectionName, Definition};
+use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::read_small_text;
 
 /// Restores archives, or the one on standard input.
@@ -109,8 +110,37 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     }
     run.warn_of_omitted_access(&session, args, &opened.requests)
         .await?;
+    let creation = hint_to_create_first(args, &opened.requests);
     let request = request_of(run, args, opened.requests, opened.left_out)?;
-    run.carry_out(&session, &ends, request).await
+    let mut done = run.carry_out(&session, &ends, request).await?;
+    if let Some(hint) = creation {
+        done.error = done.error.map(|error| match error.remedy() {
+            Some(Remedy::UseOptions(all)) if all.contains(&AdvisedOption::SkipReferences) => {
+                error.with_hint(hint)
+            }
+            _ => error,
+        });
+    }
+    Ok(done)
+}
+
+/// The hint for a missing target of references, if the file of `--schema` defines one for which the command has no objects.
+fn hint_to_create_first(args: &RestoreArgs, requests: &[RestoreOptions]) -> Option<String> {
+    let file = args.schema.as_ref().filter(|_| !args.changes_existing())?;
+    let defined = &requests.first()?.reading.definitions;
+    let restored = Vec::from_iter(requests.iter().filter_map(|it| it.reshape.schema.as_ref()));
+    let has = |all: &[&Definition], name: &CollectionName| {
+        all.iter().any(|it| it.name().is_ok_and(|it| it == *name))
+    };
+    let mut referred = restored
+        .iter()
+        .flat_map(|it| it.referred_collections().unwrap_or_default());
+    referred.find(|it| has(&Vec::from_iter(defined), it) && !has(&restored, it))?;
+    Some(format!(
+        "create the collections of the schema with `{}`, and then run `{}`; or pass --skip-references",
+        PrintedCommand::of(Verb::Create, file.display()),
+        PrintedCommand::same().with([Flag::Merge])
+    ))
 }
 
 pub(super) fn request_of(

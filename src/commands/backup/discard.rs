@@ -15,19 +15,25 @@ use crate::commands::session::server::Server;
 use crate::commands::session::{Session, has_archive_got_its_final_name};
 use crate::error::{Kind, Result};
 use crate::event::Event;
-use crate::journal::{Flag, JobFolder, State};
+use crate::journal::{JobFolder, State};
 use crate::model::CollectionName;
 use crate::storage::Staging;
 use crate::weaviate::Role;
 
-/// In the job's state: the deletion of its unfinished archive has begun, so a job that outlives it cannot continue.
-pub(super) const DISCARDED: Flag = Flag::named("discarded");
+pub(super) use crate::commands::session::notes::DISCARDED;
 
 /// Removes an unfinished backup: its hidden archive, its lease and its folder.
 pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
     let identity = &state.spec.identity;
     let storage = storage_of(identity)?;
-    if let Some(name) = ARCHIVE.of(state)? {
+    // The state of a job whose own was damaged does not name the archive.
+    let name = match ARCHIVE.of(state)? {
+        None if DISCARDED.is_in(state) => {
+            lease::recorded_archive(&*storage, &identity.source, &state.job)?
+        }
+        name => name,
+    };
+    if let Some(name) = name {
         match folder.update_state(|state| DISCARDED.set(state)) {
             Err(error) if error.kind() == Kind::Locked => return Err(error),
             // A full disk must not prevent the deletion that frees it.

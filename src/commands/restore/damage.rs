@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::catalog::Entry;
 use crate::commands::driver::Driver;
 use crate::commands::inventory::{minute, next_older, read_marks, record, replace_archives};
-use crate::commands::request::{Request, Work};
+use crate::commands::request::{Request, RestoreOptions, Work};
 use crate::commands::restore::RestoreOperation;
 use crate::commands::restore::facts::DAMAGED;
 use crate::commands::restore::group::Group;
@@ -102,6 +102,14 @@ pub(crate) fn use_other_archives(
 }
 
 impl RestoreOperation<'_> {
+    /// The identity of the job for these archives.
+    pub(in crate::commands) fn identity_of(
+        session: &Session,
+        all: &[RestoreOptions],
+    ) -> Result<Identity> {
+        Ok(Group::of(session, all)?.identity)
+    }
+
     /// Lets a command with `--resume` continue the job that differs from it only in archives that were damaged.
     pub(super) fn adopt_waiting_job(&self) -> Result<()> {
         let (session, wanted) = (self.session, &self.group.identity);

@@ -1,12 +1,121 @@
 //! The way back for a restore whose target the server lists and has not loaded.
+//!
+//! A merge of several collections first waits for such a target, because the server may still be starting. Then it leaves the
+//! target out, with the collections that refer to it, and merges the others. Its job records what is left out.
+
+use std::collections::BTreeSet;
 
 use crate::archive::Contents;
+use crate::commands::driver::Driver;
 use crate::commands::inventory::minute;
-use crate::commands::restore::RestoreOperation;
-use crate::error::Error;
+use crate::commands::request::{LeftOut, RestoreOptions, Work};
+use crate::commands::restore::{RestoreOperation, may_continue, restore};
+use crate::commands::session::Outcome;
+use crate::commands::session::server::Server;
+use crate::error::{Error, Result};
 use crate::printed::{PrintedCommand, Verb};
 
+/// True if a restore may do without some of these collections. Those of `--replace` and `--switch-alias` go back together.
+fn is_divisible(requests: &[RestoreOptions]) -> bool {
+    let is_plain_merge = |it: &RestoreOptions| {
+        it.merge && !it.replace && it.switch_alias.is_none() && it.retry.is_none()
+    };
+    requests.len() > 1 && requests.iter().all(is_plain_merge)
+}
+
 impl RestoreOperation<'_> {
+    /// Runs a restore. Returns its result, and the collections that it has left out because they are not loaded.
+    #[allow(dead_code)]
+    pub(in crate::commands) async fn restore_what_loads(
+        driver: &Driver<'_>,
+        server: &Server,
+        requests: &[RestoreOptions],
+    ) -> (Result<Outcome>, Vec<LeftOut>) {
+        let (mut request, mut all) = (driver.request.clone(), requests.to_vec());
+        let mut left_out = Vec::new();
+        loop {
+            let driver = Driver {
+                request: &request,
+                ..driver.clone()
+            };
+            let may_divide =
+                is_divisible(&all) && !driver.is_resumed_by_id && request.partition.is_none();
+            let error = match restore(&driver, server, &all).await {
+                Err(error) if may_divide && error.unloaded().is_some() => error,
+                outcome => return (outcome, left_out),
+            };
+            let more = match RestoreOperation::open(driver.session, server, all.clone()) {
+                // A job that has begun keeps its collections.
+                Ok(it) if !may_continue(driver.session, &it.group.identity) => {
+                    it.find_unloaded(&error).await
+                }
+                _ => Vec::new(),
+            };
+            if !(1..all.len()).contains(&more.len()) {
+                return (Err(error), left_out);
+            }
+            let places = BTreeSet::from_iter(more.iter().map(|it| it.0));
+            let kept = all
+                .into_iter()
+                .enumerate()
+                .filter(|it| !places.contains(&it.0));
+            all = kept.map(|it| it.1).collect();
+            request.work = Work::Restore(all.clone());
+            request.left_out.extend(more.iter().map(|it| it.1.clone()));
+            left_out.extend(more.into_iter().map(|it| it.1));
+        }
+    }
+
+    /// The collections whose targets are not loaded, after those that refer to them; each with its place. `first` is the error
+    /// of one.
+    async fn find_unloaded(&self, first: &Error) -> Vec<(usize, LeftOut)> {
+        let (mut found, parts) = (Vec::new(), &self.group.parts);
+        for (place, part) in parts.iter().enumerate() {
+            let name = &part.name;
+            let mut own = None;
+            if first
+                .unloaded()
+                .is_none_or(|it| it.collection != name.as_str())
+            {
+                // Another attempt finds out about single tenants, and reports any other error.
+                if !self.requests[place].tenants.is_empty() {
+                    continue;
+                }
+                own = self.client.expect_loaded(name, None).await.err();
+                if own.as_ref().and_then(Error::unloaded).is_none() {
+                    continue;
+                }
+            }
+            let cause = own.as_ref().unwrap_or(first);
+            let error = Error::new(cause.kind(), cause.message())
+                .with_kept(format!(
+                    "`{name}` is left out, and the others were not stopped by it"
+                ))
+                .with_hint_of(cause);
+            found.push((place, LeftOut::of(name.as_str(), &error)));
+        }
+        let awaited = |place: usize, found: &[(usize, LeftOut)]| {
+            let referred = parts[place].wanted.definition.referred_collections().ok()?;
+            let mut missing = found.iter().map(|it| &parts[it.0].name);
+            let is_open =
+                !self.requests[place].skip_references && found.iter().all(|it| it.0 != place);
+            Some((place, missing.find(|it| is_open && referred.contains(*it))?))
+        };
+        while let Some((place, target)) = (0..parts.len()).find_map(|it| awaited(it, &found)) {
+            let name = &parts[place].name;
+            let message = format!("`{name}` is left out, because it refers to `{target}`");
+            // The last error is that of the command, and should be a cause.
+            found.insert(
+                0,
+                (
+                    place,
+                    LeftOut::of(name.as_str(), &Error::new(first.kind(), message)),
+                ),
+            );
+        }
+        found
+    }
+
     /// Adds to the hint how the other collections of the job can be restored meanwhile.
     pub(super) fn offer_exclusion(&self, error: Error) -> Error {
         let mut parts = self.group.parts.iter();
@@ -14,7 +123,9 @@ impl RestoreOperation<'_> {
             .unloaded()
             .and_then(|unloaded| parts.find(|it| it.name.as_str() == unloaded.collection));
         let is_chosen = self.requests.iter().all(|it| it.is_restore_point);
-        let Some(part) = broken.filter(|_| is_chosen && self.requests.len() > 1) else {
+        let Some(part) = broken
+            .filter(|_| is_chosen && self.requests.len() > 1 && !is_divisible(&self.requests))
+        else {
             return error;
         };
         error.with_further_hint(&format!(

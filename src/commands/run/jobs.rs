@@ -1,5 +1,7 @@
 //! `jobs ls|show|resume|cancel|prune`: the jobs and runs in a state directory. Reads their states, not their journals.
 
+pub(in crate::commands) mod damaged;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;

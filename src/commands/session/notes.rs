@@ -73,3 +73,6 @@ pub(in crate::commands) fn is_sync_job(state: &State) -> bool {
 /// Set if a merging job has recorded every object that it has written, in all its attempts, so that it can tell its own
 /// writes from those of others.
 pub(in crate::commands) const RECORDS_WRITES: Flag = Flag::named("records writes");
+
+/// In the state of a backup: the deletion of its unfinished archive has begun, so a job that outlives it cannot continue.
+pub(in crate::commands) const DISCARDED: Flag = Flag::named("discarded");

@@ -68,14 +68,15 @@ impl StateDirFindings {
                 Ok(job) if job_concerns_server(job, address) => job,
                 Err(error) if !it.is_running => {
                     let message = format!("job {} cannot be read: {error}", it.id);
-                    self.findings.push(Finding::problem(
-                        "jobs",
-                        message,
-                        error
-                            .hint()
-                            .filter(|_| error.kind() == Kind::Failed)
-                            .map_or(format!("`elysiactl jobs show {}`", it.id), str::to_owned),
-                    ));
+                    let remedy = match (error.kind(), error.hint()) {
+                        (Kind::JournalDamaged, _) => {
+                            format!("`{}`", PrintedCommand::of(Verb::CancelDamagedJob, &it.id))
+                        }
+                        (Kind::Failed, Some(hint)) => hint.to_owned(),
+                        _ => format!("`elysiactl jobs show {}`", it.id),
+                    };
+                    self.findings
+                        .push(Finding::problem("jobs", message, remedy));
                     continue;
                 }
                 _ => continue,

@@ -3,6 +3,8 @@
 //! The server takes a list of beacons. Exports often have only the ids, and Weaviate's clients accept these if the property
 //! refers to one collection.
 
+use serde_json::Value;
+
 use super::json::{elements_of, plain_text};
 use super::lists;
 use crate::model::{CollectionName, DataType, ObjectId};
@@ -23,7 +25,7 @@ pub(crate) fn from_ids(text: &str, targets: &[CollectionName]) -> Option<String>
     }
     let list = lists::as_json(text).ok()?;
     let elements = elements_of(&list).ok()?;
-    let is_reference = |element: &str| element.starts_with('{');
+    let is_reference = |element: &str| element.starts_with('{') && id_in_reply(element).is_none();
     if elements.iter().all(|it| is_reference(it)) {
         return None;
     }
@@ -31,11 +33,22 @@ pub(crate) fn from_ids(text: &str, targets: &[CollectionName]) -> Option<String>
         if is_reference(element) {
             Some(element.to_owned())
         } else {
-            beacon(&plain_text(element))
+            beacon(&id_in_reply(element).unwrap_or_else(|| plain_text(element)))
         }
     });
     let converted: Vec<String> = converted.collect::<Option<_>>()?;
     Some(format!("[{}]", converted.join(",")))
+}
+
+/// The id of a referenced object as a GraphQL reply has it: `{"_additional": {"id": …}}`.
+fn id_in_reply(element: &str) -> Option<String> {
+    if !element.contains("_additional") {
+        return None;
+    }
+    let object: Value = serde_json::from_str(element).ok()?;
+    let id = object["_additional"]["id"].as_str();
+    id.filter(|_| object.get("beacon").is_none())
+        .map(str::to_owned)
 }
 
 /// Why a value is no reference to one of `targets`, with the forms that are accepted.
@@ -69,6 +82,7 @@ mod tests {
             (format!("['{ID}']"), Some(1)),
             (format!("{{{ID},{ID}}}"), Some(2)),
             (format!(r#"[{beacon},"{ID}"]"#), Some(2)),
+            (format!(r#"[{{"_additional":{{"id":"{ID}"}}}}]"#), Some(1)),
             (format!("[{beacon}]"), None),
             (format!(r#"["{ID}", "7"]"#), None),
             ("7".to_owned(), None),

@@ -1,5 +1,7 @@
 //! Ordinary slips of a new user: a command deletes only what was meant, and a printed command finishes the job.
 
+mod accidents;
+mod files;
 mod patterns;
 mod recovery;
 mod retention;

@@ -6,6 +6,7 @@ use super::outline::{LISTS, List, Outline};
 use super::source::{Sort, Source};
 use super::{Reading, file_names};
 use crate::error::{Error, Kind, Remedy, Result};
+use crate::format::values::json::{beginning, some_of};
 use crate::model::{CollectionName, Definition};
 
 /// The collection of a file.
@@ -253,4 +254,65 @@ pub(super) fn owner(
         }
         _ => Owner::Unknown,
     }
+}
+
+/// Removes the lists of the other collections of a file from which the user has chosen the collection `own`. Returns the note
+/// about them. A list is that of a collection if the schema defines its name, or if the name is written like a collection's.
+pub(super) fn drop_unchosen(
+    outline: &mut Outline,
+    reading: &Reading,
+    own: &CollectionName,
+) -> Result<Option<String>> {
+    let is_own = |list: &List| !is_general(list) && name_of(list).as_ref() == Some(own);
+    if !reading.collections.contains(own) || !outline.lists.iter().any(is_own) {
+        return Ok(None);
+    }
+    let mut defined = BTreeSet::new();
+    for definition in definitions_in(outline)?.iter().chain(&reading.definitions) {
+        defined.insert(definition.name()?);
+    }
+    let is_unchosen = |list: &mut List| {
+        let is_collection = |name: &CollectionName| {
+            defined.contains(name) || list.path.last().is_some_and(|it| it == name.as_str())
+        };
+        !is_general(list)
+            && list.findings.recognised > 0
+            && list.findings.classes.names().all(|it| it != own)
+            && name_of(list).is_some_and(|name| name != *own && is_collection(&name))
+    };
+    let dropped = Vec::from_iter(outline.lists.extract_if(.., is_unchosen));
+    if dropped.is_empty() {
+        return Ok(None);
+    }
+    let count: u64 = dropped.iter().map(|it| it.place.count).sum();
+    outline.stated_count = outline.stated_count.map(|it| it.saturating_sub(count));
+    let names = Vec::from_iter(dropped.iter().map(|it| it.path.join(".")));
+    Ok(Some(format!(
+        "--name chooses `{own}`, so the other collections of the file are left out: {}",
+        some_of(names.iter())
+    )))
+}
+
+/// The hint for a file that cannot be read, if the user's schema has tenants and the file has lists that may be named after them.
+pub(super) fn hint_for_tenant_lists(outline: &Outline, reading: &Reading) -> Option<String> {
+    let [schema] = &reading.definitions[..] else {
+        return None;
+    };
+    let own = schema
+        .name()
+        .ok()
+        .filter(|_| matches!(schema.has_tenants(), Ok(true)))?;
+    let lists = outline.lists.iter().filter(|it| it.findings.recognised > 0);
+    let may_be_tenant = |list: &List| {
+        list.path.len() == 1 && !is_general(list) && name_of(list).as_ref() != Some(&own)
+    };
+    let first = lists
+        .clone()
+        .next()
+        .filter(|_| lists.clone().all(may_be_tenant))?;
+    let name = beginning(first.path.first()?);
+    Some(format!(
+        "if each list is a tenant, restore the output of `jq '{{objects: .[\"{name}\"]}}' FILE` with --tenant-for-all {name}, \
+         and then each other list in the same way with --merge"
+    ))
 }

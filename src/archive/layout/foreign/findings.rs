@@ -215,6 +215,15 @@ impl Findings {
         ))
     }
 
+    /// Says that objects without `properties` are restored with their other members; `None` if there are no such objects.
+    pub fn describe_flat(&self) -> Option<String> {
+        Some(format!(
+            "{} without `properties`; other members, such as `{}`, are restored as properties",
+            counted(self.flat, "object"),
+            self.first_flat.as_ref()?
+        ))
+    }
+
     /// True if every object names its collection.
     pub fn are_all_classed(&self) -> bool {
         self.classes.count() == self.objects

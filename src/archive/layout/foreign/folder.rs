@@ -118,10 +118,8 @@ pub(super) fn tables_in(at: &Location) -> Result<(Vec<String>, Vec<String>)> {
         found.descend(at)?;
     }
     if found.tables.is_empty() {
-        return Err(refusal(
-            "the folder is not an archive: it has no `metadata.json`",
-        )
-        .with_hint("if it holds archives, name one of them, or restore from it with --from and --latest <NAME> or --all"));
+        let error = refusal("the folder is not an archive: it has no `metadata.json`");
+        return Err(error.with_hint(hint_without_tables(at, &found)));
     }
     if !found.folders.is_empty() {
         let message = format!(
@@ -135,6 +133,20 @@ pub(super) fn tables_in(at: &Location) -> Result<(Vec<String>, Vec<String>)> {
         found.tables.iter().map(|it| at.within(it)).collect(),
         found.others,
     ))
+}
+
+/// The hint for a folder without tables, which may hold documents of another program, or archives.
+fn hint_without_tables(at: &Location, found: &Entries) -> String {
+    let is_archive = |name: &String| name.contains("_full_") || name.contains("_diff_");
+    let is_document = |name: &String| !name.contains('/') && name.ends_with(".json");
+    if found.others.iter().any(is_document) && !found.others.iter().any(is_archive) {
+        let pattern = at.path().join("*.json");
+        return format!(
+            "to restore the documents in it, pass `{}` in the place of the folder",
+            pattern.display()
+        );
+    }
+    "if it holds archives, name one of them, or restore from it with --from and --latest <NAME> or --all".to_owned()
 }
 
 /// True if a folder whose `metadata.json` is not ours has tables, and is no damaged archive.

@@ -176,6 +176,12 @@ impl Survey {
             notes: choice.notes,
             ..Foreign::default()
         };
+        if siblings.is_empty() {
+            let own = choice.definition.name()?;
+            foreign
+                .notes
+                .extend(choice::drop_unchosen(&mut outline, &told.reading, &own)?);
+        }
         let metadata = outline.metadata.as_deref().unwrap_or("{}");
         let is_ours = outline.has_seal || mark(metadata).is_some();
         let mapping = Mapping::new(told, Some(&choice.definition))?;
@@ -250,11 +256,10 @@ impl Survey {
         // The cells of a table are properties; nobody has to be asked.
         if findings.flat > 0 && !source.is_table() {
             foreign.flat = findings.flat;
-            foreign.notes.push(format!(
-                "{} without `properties`; other members, such as `{}`, are restored as properties",
-                counted(findings.flat, "object"),
-                findings.first_flat.as_deref().unwrap_or_default()
-            ));
+            // Without --flat, the restore asks or refuses.
+            foreign
+                .notes
+                .extend(findings.describe_flat().filter(|_| told.reading.flat));
         }
         let unread = doubts.iter().cloned().chain(findings.doubt()).collect();
         doubts.extend(outline.next_page.iter().map(|member| {
@@ -479,7 +484,16 @@ pub(in crate::archive) fn collections_in(
 }
 
 fn found(pass: FirstPass, told: &Told) -> Result<Found> {
-    let survey = Survey::after(pass.clone(), told)?;
+    let survey = Survey::after(pass.clone(), told).map_err(|error| {
+        match choice::hint_for_tenant_lists(&pass.outline, &told.reading) {
+            Some(hint)
+                if error.kind() == Kind::Incompatible && told.reading.tenant_for_all.is_none() =>
+            {
+                error.with_remedy(Remedy::DescribeFile, hint)
+            }
+            _ => error,
+        }
+    })?;
     if survey.is_ours {
         return Err(broken_seal());
     }

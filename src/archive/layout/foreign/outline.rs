@@ -123,8 +123,37 @@ impl Outline {
         }
         match text.peek_token()? {
             Some(byte) => Err(text.unexpected(Some(byte))),
-            None => Ok(outline),
+            None => outline.or_bare_schema(source),
         }
+    }
+
+    /// The outline of a document with only a schema, if the text is nothing but the schema of one collection.
+    fn or_bare_schema(self, source: &Source) -> Result<Self> {
+        let is_properties = |list: &List| list.path == ["properties"];
+        let may_have_objects = |list: &List| {
+            list.findings.recognised > 0 || list.path.iter().any(|it| LISTS.contains(&it.as_str()))
+        };
+        if self.class.is_none()
+            || self.schema.is_some()
+            || !self.lists.iter().any(is_properties)
+            || self.lists.iter().any(may_have_objects)
+        {
+            return Ok(self);
+        }
+        // A text that is too long to be read whole is no schema.
+        let text = source.open_beginning(LONGEST_FIRST)?.text().ok();
+        let is_schema = |text: &String| {
+            let value: Value = serde_json::from_str(text).unwrap_or_default();
+            let properties = value["properties"].as_array();
+            properties.is_some_and(|all| all.iter().all(|it| it.get("dataType").is_some()))
+        };
+        Ok(match text.filter(is_schema) {
+            Some(schema) => Outline {
+                schema: Some(schema),
+                ..Outline::default()
+            },
+            None => self,
+        })
     }
 
     /// True if no list has objects, so that the members of the text may be columns.

@@ -23,6 +23,7 @@ use crate::engine::Stop;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::job::JobId;
 use crate::storage::Storage;
+use crate::storage::small_file::read_bytes;
 use crate::sync::{Heartbeat, Mutex};
 pub(super) use acquire::LeaseRequest;
 use lease_file::{Note, now};
@@ -60,6 +61,16 @@ pub(super) fn remove(storage: &Arc<dyn Storage>, collection: &str, job: &JobId) 
         Writer::new(storage, collection, job.as_str()).resign()?;
     }
     storage.remove(&key(collection, job))
+}
+
+/// The name of the archive that the lease of a job records; `None` without a readable lease.
+pub(super) fn recorded_archive(
+    storage: &dyn Storage,
+    collection: &str,
+    job: &JobId,
+) -> Result<Option<String>> {
+    let bytes = read_bytes(storage, &key(collection, job), 1 << 20)?;
+    Ok(bytes.and_then(|it| Note::parse(&it)?.archive))
 }
 
 impl Lease {

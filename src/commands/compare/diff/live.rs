@@ -455,6 +455,10 @@ struct Restored {
 }
 
 impl Judge for Restored {
+    fn allows_copies(&self) -> bool {
+        true
+    }
+
     fn computed(&self) -> Option<&Computed> {
         Some(&self.computed)
     }

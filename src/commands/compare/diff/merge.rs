@@ -54,6 +54,11 @@ pub(super) trait Judge: Sync {
         None
     }
 
+    /// True if the first end may have the same object several times, and the second end once.
+    fn allows_copies(&self) -> bool {
+        false
+    }
+
     /// Vectors that only one end needs to have.
     fn computed(&self) -> Option<&Computed> {
         None
@@ -87,6 +92,7 @@ pub(super) struct Side {
     page: Option<HashedPage>,
     at: usize,
     last: Option<Key>,
+    last_hash: Option<[u8; 32]>,
     pub tallies: Tallies,
 }
 
@@ -98,6 +104,7 @@ impl Side {
             page: None,
             at: 0,
             last: None,
+            last_hash: None,
             tallies: Tallies::default(),
         }
     }
@@ -126,6 +133,8 @@ pub(super) struct HashedObject {
     times: Times,
     /// True if the object before it has the same key.
     is_repeated: bool,
+    /// True if that object also has the same content.
+    is_copy: bool,
     /// True if the object after it on its page has the same key.
     is_repeated_next: bool,
     is_last_of_page: bool,
@@ -155,11 +164,14 @@ impl KeyStream for Side {
         };
         self.at += 1;
         let before = self.last.replace(entry.key.clone());
+        let is_repeated = before.as_ref() == Some(&entry.key);
+        let hash_before = std::mem::replace(&mut self.last_hash, entry.hash);
         let object = HashedObject {
             kind: entry.kind,
             hash: entry.hash,
             times: entry.times,
-            is_repeated: before.as_ref() == Some(&entry.key),
+            is_repeated,
+            is_copy: is_repeated && entry.hash.is_some() && entry.hash == hash_before,
             is_repeated_next: entries.get(self.at).is_some_and(|it| it.key == entry.key),
             is_last_of_page: self.at == entries.len(),
         };
@@ -263,6 +275,14 @@ impl<'a> Merge<'a> {
             self.judge.meet(&key, two.times);
         }
         let (change, times) = match pair {
+            Pair::First(one) if one.is_copy && self.judge.allows_copies() => {
+                *self
+                    .counts
+                    .explained
+                    .entry("equal repeats of an object")
+                    .or_default() += 1;
+                return;
+            }
             Pair::First(one) if one.is_repeated => (Change::RepeatedInOne, [Some(one.times), None]),
             Pair::First(one) => (Change::Missing, [Some(one.times), None]),
             Pair::Second(two) if two.is_repeated => {

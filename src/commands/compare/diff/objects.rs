@@ -214,7 +214,10 @@ impl Ends {
         if reaches.is_empty() {
             return Ok(Vec::new());
         }
-        let shape = Shape::stored(&end.definition, names.clone())?;
+        let mut shape = Shape::stored(&end.definition, names.clone())?;
+        for other in [&self.one, &self.two] {
+            shape = shape.aligned_with(&*Shape::of(&other.definition)?);
+        }
         let ranges = Vec::from_iter(reaches.iter().map(|it| it.range.clone()));
         let feeds = end.feeds(
             round.session,

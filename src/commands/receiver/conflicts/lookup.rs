@@ -67,15 +67,17 @@ impl TargetObjectReader {
     /// target's objects are hashed by the same rules, with the target's schema.
     pub fn new(
         live: CollectionHandle,
-        ours: ContentHasher,
+        mut ours: ContentHasher,
         with_vectors: bool,
         mender: Option<Arc<Mender>>,
     ) -> Result<Self> {
+        let stored = Shape::of(&live.definition)?.aligned_with(&ours.shape);
+        ours.shape = ours.shape.aligned_with(&stored);
         Ok(TargetObjectReader {
             name: live.name.clone(),
             fields: Fields::whole_objects(with_vectors),
             theirs: ContentHasher {
-                shape: Shape::of(&live.definition)?,
+                shape: stored,
                 ..ours.clone()
             },
             deleted: Mutex::default(),

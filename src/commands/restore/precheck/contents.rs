@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::archive::{Archive, Selection, TenantEntry, Trailer, dimensions};
 use crate::commands::restore::precheck::affected_objects::Affected;
 use crate::commands::restore::precheck::dimensions::Lengths;
-use crate::commands::restore::precheck::duplicates::{Repeated, Repeats};
+use crate::commands::restore::precheck::duplicates::{CopyCheck, Repeated, Repeats};
 use crate::commands::restore::precheck::values::fits_text;
 use crate::count::counted;
 use crate::error::Result;
-use crate::format::{Declared, undeclared_members};
+use crate::format::{Declared, Shape, undeclared_members};
 use crate::job::Lane;
 use crate::journal::StateDir;
 use crate::model::{Definition, Key, PropertyType, Tenant, Times};
@@ -49,6 +49,8 @@ pub(in crate::commands::restore) struct Contents {
     pub misfit_objects: u64,
     /// Ids that occur more than once in a document of another program, by tenant.
     pub repeated: BTreeMap<Tenant, Repeated>,
+    /// True if the objects of each repeated id are equal, so that nothing is lost by keeping one.
+    pub are_repeats_equal: bool,
     /// The number of objects that have expired by the time to live of the target.
     pub expired: u64,
 }
@@ -167,10 +169,36 @@ async fn read(
         }
     }
     if let Some(repeats) = repeats {
-        reader.found.repeated = repeats.all(|| stop(passed))?;
+        let (repeated, keys) = repeats.all(|| stop(passed))?;
+        reader.found.repeated = repeated;
+        if let Some(check) = CopyCheck::of(keys, Shape::of(measure.definition)?) {
+            reader.found.are_repeats_equal = are_copies(&source, check, || stop(passed)).await?;
+        }
     }
     reader.found.distinct_ids = ids.map(|ids| ids.len() as u64);
     Ok(reader.found)
+}
+
+/// True if the objects of each repeated id are equal. Reads the archive once more.
+async fn are_copies(
+    source: &impl Source,
+    mut check: CopyCheck,
+    mut stop: impl FnMut() -> Result<()>,
+) -> Result<bool> {
+    for bounds in source.lanes() {
+        let mut lane = Lane::alone(bounds);
+        while check.are_equal {
+            stop()?;
+            let page = source.fetch(&lane, &lane.cursor, PAGE).await?;
+            page.objects.walk(&mut check)?;
+            if page.is_last {
+                break;
+            }
+            lane.cursor = page.end;
+            tokio::task::yield_now().await;
+        }
+    }
+    Ok(check.are_equal)
 }
 
 /// The number of selected objects. Reads the archive.

@@ -6,13 +6,18 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs::File;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Seek as _, Write as _};
+use std::sync::Arc;
 
 use crate::error::{IoContext as _, Result};
+use crate::format::{Digester, Shape};
 use crate::journal::StateDir;
-use crate::model::{Key, ObjectId, Tenant};
+use crate::model::{Key, ObjectId, Tenant, Times};
+use crate::pipe::{Vector, Visit};
 
 /// The number of keys in a part, unless there are more than [`MAX_PARTS`] parts.
 const AT_ONCE: u64 = 1 << 20;
+/// The greatest number of repeated ids whose objects are compared. With more, the objects count as different.
+const MAX_COMPARED: usize = 1 << 20;
 /// Each part is an open file.
 const MAX_PARTS: u64 = 200;
 
@@ -35,6 +40,63 @@ pub(in crate::commands::restore) struct Repeats {
     /// How often each key was repeated.
     again: HashMap<u64, u64>,
     found: BTreeMap<Tenant, Repeated>,
+    /// The hashes of the repeated keys of all parts, up to one more than [`MAX_COMPARED`].
+    repeated_keys: HashSet<u64>,
+}
+
+/// A visitor that finds out whether the objects with a repeated id are all equal to the first one with that id.
+pub(super) struct CopyCheck {
+    /// The digest of the first object with each repeated key, by the hash of the key.
+    firsts: HashMap<u64, Option<[u8; 32]>>,
+    digester: Digester,
+    /// The hash of the current object's key, if that is repeated.
+    current: Option<u64>,
+    pub are_equal: bool,
+}
+
+impl CopyCheck {
+    /// `None` if no key is repeated, or too many are.
+    pub fn of(repeated_keys: HashSet<u64>, shape: Arc<Shape>) -> Option<Self> {
+        (1..=MAX_COMPARED)
+            .contains(&repeated_keys.len())
+            .then(|| CopyCheck {
+                firsts: repeated_keys.into_iter().map(|it| (it, None)).collect(),
+                digester: Digester::new(shape),
+                current: None,
+                are_equal: true,
+            })
+    }
+}
+
+impl Visit for CopyCheck {
+    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
+        self.current = Some(hash_of(key)).filter(|it| self.firsts.contains_key(it));
+        self.current
+            .map_or(Ok(()), |_| self.digester.object(key, times))
+    }
+
+    fn property(&mut self, name: &str, json: &str) -> Result<()> {
+        self.current
+            .map_or(Ok(()), |_| self.digester.property(name, json))
+    }
+
+    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
+        self.current
+            .map_or(Ok(()), |_| self.digester.vector(name, vector))
+    }
+
+    fn end(&mut self) -> Result<()> {
+        if let Some(first) = self.current.and_then(|it| self.firsts.get_mut(&it)) {
+            self.digester.end()?;
+            let digest = self.digester.last();
+            self.are_equal &= *first.get_or_insert(digest) == digest;
+        }
+        Ok(())
+    }
+}
+
+fn hash_of(key: &Key) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(key)
 }
 
 impl Repeats {
@@ -50,16 +112,20 @@ impl Repeats {
             seen: HashSet::new(),
             again: HashMap::new(),
             found: BTreeMap::new(),
+            repeated_keys: HashSet::new(),
         })
     }
 
     pub(super) fn see(&mut self, key: &Key) -> Result<()> {
-        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(key);
+        let hash = hash_of(key);
         let part = hash % (self.waiting.len() as u64 + 1);
         match self.waiting.get_mut(part as usize) {
             Some(file) => return write_key(file, key).doing(failure),
             None if self.seen.insert(hash) => return Ok(()),
             None => {}
+        }
+        if self.repeated_keys.len() <= MAX_COMPARED {
+            self.repeated_keys.insert(hash);
         }
         let repeated = self.found.entry(key.tenant.clone()).or_default();
         let again = self.again.entry(hash).or_default();
@@ -70,11 +136,11 @@ impl Repeats {
         Ok(())
     }
 
-    /// All repeated ids, after every key was seen.
+    /// All repeated ids, after every key was seen, and the keys for a [`CopyCheck`].
     pub(super) fn all(
         mut self,
         mut stop: impl FnMut() -> Result<()>,
-    ) -> Result<BTreeMap<Tenant, Repeated>> {
+    ) -> Result<(BTreeMap<Tenant, Repeated>, HashSet<u64>)> {
         for file in std::mem::take(&mut self.waiting) {
             stop()?;
             self.seen.clear();
@@ -86,7 +152,7 @@ impl Repeats {
                 self.see(&read_key(&mut file).doing(failure)?)?;
             }
         }
-        Ok(self.found)
+        Ok((self.found, self.repeated_keys))
     }
 }
 
@@ -134,7 +200,7 @@ mod tests {
             let folder = tempfile::tempdir().unwrap();
             let mut repeats = Repeats::in_parts(parts, &StateDir::look(folder.path())).unwrap();
             keys.iter().for_each(|key| repeats.see(key).unwrap());
-            let found = repeats.all(|| Ok(())).unwrap();
+            let (found, _) = repeats.all(|| Ok(())).unwrap();
             assert_eq!(found.len(), 1, "{parts}");
             let found = &found[&Tenant::named("a")];
             assert_eq!((found.ids, found.objects), (2, 3), "{parts}");

@@ -16,6 +16,7 @@ use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::retry::check_found;
 use crate::count::{counted, grouped};
 use crate::error::{AdvisedOption, Result};
+use crate::event::Event;
 use crate::model::{Definition, Tenant};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::{TenantStatus, creatable, dropped_vectors};
@@ -83,7 +84,14 @@ impl Precheck<'_> {
             }
             expected = expected_of(contents, &selection);
             let repeated = repeated_in(contents, &selection);
-            left_out.extend(repeated_words(&repeated));
+            match repeated_words(&repeated) {
+                Some(words) if contents.are_repeats_equal => {
+                    let note =
+                        format!("{words}; the repeated objects are equal, so nothing is lost");
+                    self.session.reporter.event(&Event::Note(&note));
+                }
+                words => left_out.extend(words),
+            }
             repeated_objects = repeated.objects;
             tenants = ids_by_tenant(contents, &selection);
         }

@@ -20,6 +20,7 @@ use serde_json::json;
 use crate::count::some_of;
 use crate::error::{Error, Reaction, Result, Unloaded};
 use crate::model::{CollectionName, Definition, Tenant};
+use crate::printed::{PrintedCommand, Verb};
 use crate::sync::erased;
 use crate::weaviate::api::calls::{Collection, TenantStatus};
 use crate::weaviate::http::client::Client;
@@ -412,7 +413,14 @@ impl Client {
                 tenants,
             };
             let message = evidence.describe(&unloaded, &name, &nodes);
-            let hint = self.hint_for(&unloaded, has_tenants);
+            let hint = match &evidence {
+                Evidence::Failed(_, said) if signs::needs_restart(said) => format!(
+                    "restart the server, which still holds files from an earlier attempt to load `{name}`; if a restore has \
+                     just created it, run `{}` before that, and afterwards the restore with --restart",
+                    PrintedCommand::of(Verb::Remove, &name)
+                ),
+                _ => self.hint_for(&unloaded, has_tenants),
+            };
             let mut error = Error::transient(message).with_hint(hint);
             if self.loading.is_final.load(Ordering::Relaxed) {
                 error = error.with_reaction(Reaction::Permanent);

@@ -17,13 +17,18 @@ const NO_INDEX: [&str; 3] = [
 /// Each is followed by the name of a shard.
 const BEFORE_SHARD: [&str; 2] = ["Unable to load shard ", "init shard "];
 /// A shard also fails to load for these reasons, which say nothing about its files.
-const PASSING: [&str; 5] = [
+const PASSING: [&str; 4] = [
     "memory pressure",
     "too many open files",
     "context canceled",
     "deadline exceeded",
-    "already registered",
 ];
+
+/// True if these words say that the node still holds the files of a shard from an earlier attempt to load its collection. Only
+/// a restart releases them (1.34).
+pub(super) fn needs_restart(said: &str) -> bool {
+    said.contains("bucket already registered")
+}
 
 impl<'a> Sign<'a> {
     pub fn of(said: &'a str) -> Option<Self> {
@@ -81,6 +86,10 @@ mod tests {
                 west(),
             ),
             ("Unable to load shard west: open: too many open files", None),
+            (
+                r#"init shard west of index crate: create id property: bucket "crate/west/lsm/property__id": bucket already registered"#,
+                west(),
+            ),
             ("memory pressure: cannot init shard", None),
             (r#"tenant not found: "west""#, None),
         ] {
