@@ -2,6 +2,7 @@
 //! consent.
 
 mod archives;
+mod basics;
 mod blocked;
 mod cautions;
 mod checks;
@@ -32,7 +33,6 @@ mod mistakes;
 mod monitoring;
 mod object_stores;
 mod output;
-mod owner;
 mod patches;
 mod permissions;
 mod pipes;

@@ -87,7 +87,10 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
         .flat_map(labels)
         .any(|label| !label.is_empty());
     let columns = if has_labels { 2 } else { 0 };
-    let drilled = usize::from(archives.iter().any(|it| drills.of_archive(it).is_some()));
+    // A terminal has no room for a column of drills, so there the status names the drill.
+    let is_narrow = run.screen.folds_tables();
+    let drilled =
+        usize::from(!is_narrow && archives.iter().any(|it| drills.of_archive(it).is_some()));
     let heading = [
         &HEADING,
         &["drill"][..drilled],
@@ -95,7 +98,15 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     ]
     .concat();
     let rows = archives.iter().map(|it| {
-        let mut cells = cells(it, it.status().name());
+        let status = match drills
+            .of_archive(it)
+            .filter(|_| is_narrow && it.status().is_good())
+        {
+            Some(drill) if drill.is_passed() => "drilled",
+            Some(_) => "drill failed",
+            None => it.status().name(),
+        };
+        let mut cells = cells(it, status);
         cells[3] = holds_with(it, &listing.outline(it));
         let drill = [drill::cell(drills.of_archive(it))];
         [&cells, &drill[..drilled], &labels(it)[..columns]].concat()

@@ -145,6 +145,14 @@ impl FromProfile {
         is_append_only: bool,
         environment: &Environment,
     ) -> Result<()> {
+        if self.table.is_none() && !draft.is_typed("output") {
+            let used = draft.value("output").unwrap_or_default();
+            let own = table.text("output").unwrap_or_default();
+            self.loud_warnings.push(format!(
+                "`ELYSIACTL_OUTPUT` sends this backup to `{used}`, and not to `{own}` as the profile says; \
+                 the profile's retention does not apply there"
+            ));
+        }
         self.is_output_implied = self.table.is_some() && !draft.is_typed("output");
         let is_whole = !OF_A_PART.split(' ').any(|flag| draft.has(flag));
         add_tenant_treatment(draft, table);
@@ -184,8 +192,7 @@ impl FromProfile {
             return Ok(());
         }
         let why_not = match &self.table {
-            None if draft.is_typed("output") || draft.has("keep-last") => return Ok(()),
-            None => "`ELYSIACTL_OUTPUT` names another destination than its `output`",
+            None => return Ok(()),
             Some(_) if !draft.has("verify") => "the backup is not verified",
             Some(_) => {
                 if !draft.has("keep-last") {
