@@ -39,10 +39,6 @@ pub(crate) struct ShardIndexes {
     /// True if the node has `ASYNC_INDEXING`.
     #[serde(skip)]
     pub has_queue: bool,
-    /// True if every node says that it indexes each batch at once, so that no shard of the collection has a queue.
-    #[serde(skip)]
-    #[allow(dead_code)]
-    pub is_queue_ruled_out: bool,
 }
 
 impl ShardIndexes {
@@ -95,9 +91,6 @@ impl Client {
             _ => return Ok(None),
         };
         let Nodes { nodes } = self.parse("list nodes", &reply)?;
-        let is_queue_ruled_out = nodes
-            .iter()
-            .all(|it| it.batch_stats["queueLength"].is_number());
         let mut all = Vec::new();
         for node in nodes {
             all.extend(node.shards.into_iter().flatten().map(|shard| ShardIndexes {
@@ -105,7 +98,6 @@ impl Client {
                 // This is the queue of the workers that index at once.
                 has_queue: node.batch_stats.is_object()
                     && node.batch_stats["queueLength"].is_null(),
-                is_queue_ruled_out,
                 ..shard
             }));
         }
