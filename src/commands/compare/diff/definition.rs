@@ -202,7 +202,8 @@ mod tests {
             seen
         };
         for (one, two) in [("1.27.0", "1.32.0"), ("1.32.0", "1.27.0")] {
-            let found = settings(&end(one, 1), &end(two, 2), &Renames::default()).unwrap();
+            let (names, notes) = (Renames::default(), &mut Vec::new());
+            let found = settings(&end(one, 1), &end(two, 2), &names, notes).unwrap();
             let detail = "/setting: A has 1, B has 2".to_owned();
             assert_eq!(found, [Difference::Setting { detail }], "{one} and {two}");
         }
