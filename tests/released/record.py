@@ -233,6 +233,40 @@ STAGED_SINCE_089ECC31 = {
     "copy-inactive": staged(f"{COPY} --merge", "objects references", copy_and(lambda world, _: import_notes(world))),
 }
 
+
+def skip_and(change):
+    """Returns a function that saves all tenants in `vault`, then only the active ones, and applies `change`."""
+
+    def spoil(world):
+        for flag in ("--activate-tenants", "--skip-inactive"):
+            world.output(f"col backup --all -o vault --format jsonl {flag} {world.label()}")
+            time.sleep(1)
+        for path in [*world.root.glob("vault/.*.report.*"), world.root / "state"]:
+            remove(path)
+        change(world)
+
+    return spoil
+
+
+# These have files that 9f697fac did not write: the holders of a restore point, and the marks of awaited tenants.
+STAGED_SINCE_9F697FAC = {
+    "restore-point": staged(
+        "col restore --from vault --all --verify",
+        "[create] [create-tenants] objects references [make-searchable] [count] verify",
+        skip_and(lose_everything),
+    ),
+    "merge-point": staged(
+        "col restore --from vault --latest Note --merge --verify", "[create] [create-tenants] objects", skip_and(lose_notes)
+    ),
+    "replace-point": staged(
+        "col restore --from vault --latest Note --tenant cold --replace",
+        "[create] [create-tenants] objects",
+        skip_and(import_notes),
+    ),
+    "backup": Job(f"col backup Note -o out --activate-tenants --verify {SMALL}", "", 0, stages="[objects] verify"),
+}
+STAGED_BY_COMMIT = {"9f697fac": STAGED_SINCE_089ECC31, "1d5e8d88": STAGED_SINCE_9F697FAC}
+
 # From 91d56b5f on. These are stopped by a signal, or run to their end if they name no request.
 STATES = {
     "backup-run": Job(f"col backup Article Author -o out --cluster-label example {SMALL}", PAGE, 2),
@@ -556,7 +590,7 @@ class World:
                 content = self.without_machine(content)
             is_of_a_job = "state" in path.parts or path.name.endswith((".lease", ".report.json"))
             is_text = is_of_a_job and "journal" not in path.parts and path.name.endswith((".json", ".lease", "lock"))
-            if is_text or path.name == "config.toml" or "unlinked" in path.parts:
+            if is_text or path.name == "config.toml" or path.suffix == ".awaited" or "unlinked" in path.parts:
                 text = content.decode()
                 for value, placeholder in own.items():
                     text = text.replace(value, placeholder)
@@ -615,7 +649,7 @@ def record_jobs(options, target):
 
 def record_stages(options, target):
     """Kills each job in each stage: at the middle one of its writes, or of its reads if it writes nothing."""
-    for name, job in (STAGED_SINCE_089ECC31 if options.commit == "9f697fac" else STAGED).items():
+    for name, job in STAGED_BY_COMMIT.get(options.commit, STAGED).items():
         with World(options) as world:
             set_up(world, job)
             world.job = job
@@ -705,6 +739,94 @@ def record_recovery(options, target):
             remove(path)
         world.save(world.root, target / "recovery/files")
         (target / "recovery/server.json").write_text(world.collections())
+
+
+class Customers:
+    """`Doc` refers to `User`, and both have the tenants `a` to `e`. The profile skips inactive tenants."""
+
+    NAMES = ("User", "Doc")
+
+    def __init__(self, world, flags="", settings=""):
+        self.world, self.nights = world, []
+        for name in ("Article", "Author", "Note"):
+            world.request("DELETE", f"/v1/schema/{name}")
+        title, owner = {"name": "title", "dataType": ["text"]}, {"name": "owner", "dataType": ["User"]}
+        for name, properties in zip(self.NAMES, ([title], [title, owner]), strict=True):
+            settings_of_all = {"vectorizer": "none", "vectorIndexType": "flat", "multiTenancyConfig": {"enabled": True}}
+            world.call("POST", "/v1/schema", {"class": name, "properties": properties} | settings_of_all)
+            world.call("POST", f"/v1/schema/{name}/tenants", [{"name": it} for it in "abcde"])
+        for position, tenant in enumerate("abcde"):
+            self.write(tenant, range(10 * position + 1, 10 * position + 5))
+        world.output(f"config init --output vault --cluster-label example {flags}")
+        profile = world.root / ".config/elysiactl/config.toml"
+        profile.write_text(profile.read_text().replace("activate_tenants", "skip_inactive") + settings)
+        self.back_up()
+
+    def write(self, tenant, numbers):
+        self.world.write("User", tenant, numbers)
+        for number in numbers:
+            self.world.write("Doc", tenant, [number], owner=beacons("User", number))
+
+    def deactivate(self, tenants):
+        for name in self.NAMES:
+            self.world.set_inactive(name, tenants, "COLD")
+
+    def back_up(self):
+        """Makes a backup, and returns a time between it and the next one."""
+        self.nights.append({"started": int(time.time()), "server": json.loads(self.world.collections())})
+        for collection in self.nights[-1]["server"]:
+            del collection["definition"]
+        self.world.output("col backup")
+        time.sleep(1)
+        between = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+        time.sleep(1)
+        return between
+
+    def save(self, target):
+        root = self.world.root
+        for path in [*root.glob("vault/.*.report.*"), root / "state"]:
+            remove(path)
+        self.world.save(root, target / "files")
+        (target / "server.json").write_text(self.world.collections())
+        lines = (json.dumps(it, separators=(",", ":")) for it in self.nights)
+        (target / "nights.json").write_text("[\n" + ",\n".join(lines) + "\n]\n")
+
+
+def record_points(options, target):
+    """Destinations whose last archives leave tenants out, with each kind of mark and without one."""
+    with World(options) as world:
+        customers = Customers(world)
+        customers.deactivate("cd")
+        before = customers.back_up()
+        for name in customers.NAMES:
+            world.request("DELETE", f"/v1/schema/{name}/tenants", b'["e"]')
+        customers.back_up()
+        world.output(f"col restore --all --at {before} --tenant e --merge --force")
+        customers.deactivate("e")
+        customers.back_up()
+        customers.save(target / "points/restored")
+    with World(options) as world:
+        customers = Customers(world)
+        customers.deactivate("e")
+        customers.back_up()
+        for name in reversed(customers.NAMES):
+            world.request("DELETE", f"/v1/schema/{name}")
+        newest = (max(world.root.glob(f"vault/{name}_*")).name for name in customers.NAMES)
+        ended, code = world.run("col restore " + " ".join(f"vault/{it}" for it in newest))
+        assert code == 3, (code, ended)
+        customers.back_up()
+        customers.save(target / "points/awaited")
+    with World(options) as world:
+        shutil.copy(target.parent / "91d56b5f/differentials/test.key", world.root)
+        public = re.search(r"age1\w+", (world.root / "test.key").read_text())[0]
+        remove(world.root / "test.key")
+        customers = Customers(world, f"--encrypt-to {public}", "differential = true\n")
+        customers.write("d", [35])
+        customers.deactivate("e")
+        customers.back_up()
+        customers.deactivate("d")
+        customers.back_up()
+        customers.save(target / "points/encrypted")
 
 
 def earlier_lines(target, name):
@@ -864,6 +986,7 @@ def main():
         "differentials": record_differentials,
         "nights": record_nights,
         "recovery": record_recovery,
+        "points": record_points,
         "metrics": record_metrics,
         "output": record_output,
         "commands": record_commands,

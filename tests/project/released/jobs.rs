@@ -301,6 +301,7 @@ fn a_job_of_791078a_does_not_change_a_collection_of_somebody_else() {
         other.objects.truncate(1);
         store.restore(&Store::new().snapshot());
         other.create(world);
+        other.set_states(world);
         let before = store.dump(other.name());
         world.run(&format!("jobs resume {}", job.id)).with(8);
         assert_eq!(store.dump(other.name()), before, "{name}");

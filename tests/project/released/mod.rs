@@ -7,6 +7,7 @@ mod library;
 mod lists;
 mod nights;
 mod parsers;
+mod points;
 mod recovery;
 mod stages;
 mod states;
@@ -16,6 +17,9 @@ mod later_library;
 #[rustfmt::skip]
 #[path = "../../released/089ecc31/library.rs"]
 mod library_of_089ecc31;
+#[rustfmt::skip]
+#[path = "../../released/1d5e8d88/library.rs"]
+mod library_of_1d5e8d88;
 #[rustfmt::skip]
 #[path = "../../released/9f697fac/library.rs"]
 mod library_of_9f697fac;
@@ -33,8 +37,8 @@ use support::program::World;
 use uuid::Uuid;
 
 /// The released commits, oldest first.
-const RELEASES: [&str; 6] = [
-    "791078a", "74c35ea", "91d56b5f", "f60ddd8b", "089ecc31", "9f697fac",
+const RELEASES: [&str; 7] = [
+    "791078a", "74c35ea", "91d56b5f", "f60ddd8b", "089ecc31", "9f697fac", "1d5e8d88",
 ];
 
 /// A path below this folder.
@@ -81,6 +85,7 @@ fn unpack(from: &Path, to: &Path, replacements: &[(String, String)]) {
             path.set_extension("");
         } else if ending == "lease"
             || ending == "toml"
+            || ending == "awaited"
             || ending == "json" && path.starts_with(to.join("state"))
         {
             let mut text = String::from_utf8(std::mem::take(content)).unwrap();
@@ -211,6 +216,10 @@ impl Collection {
         for alias in &self.aliases {
             store.add_alias(alias, name);
         }
+    }
+
+    fn set_states(&self, world: &World) {
+        let (store, name) = (world.store(), self.name());
         for tenant in &self.inactive {
             store.set_activity(name, tenant, Activity::Cold);
         }
@@ -226,8 +235,15 @@ fn id(number: i32) -> Uuid {
 /// A server with the collections in this file.
 fn server(file: &Path) -> World {
     let world = World::new(Settings::default());
-    for collection in Collection::all_in(file) {
+    let mut collections = Collection::all_in(file);
+    // `Doc` refers to `User`, which must exist first.
+    collections.sort_by_key(|it| it.name() == "Doc");
+    for collection in &collections {
         collection.create(&world);
+    }
+    // The server refuses a reference to an inactive tenant, so the states come last.
+    for collection in &collections {
+        collection.set_states(&world);
     }
     world
 }

@@ -1,4 +1,5 @@
-//! Restores, merges, replaces and copies that `089ecc31` left unfinished in each of their stages, and `9f697fac` in some.
+//! Restores, merges, replaces and copies that `089ecc31` left unfinished in each of their stages, and later releases
+//! in some. `1d5e8d88` has also left a backup in its verification.
 //!
 //! A recording is named `JOB.STAGE`. Its collection has an active and an inactive tenant, references and an alias.
 
@@ -12,7 +13,7 @@ use crate::released::{entries, released};
 
 /// Runs the check on every recording whose name starts with `prefix`, and names those that fail.
 fn for_each_stage(prefix: &str, check: fn(&KilledJob)) {
-    let mut folders = ["089ecc31/jobs", "9f697fac/jobs"]
+    let mut folders = ["089ecc31/jobs", "9f697fac/jobs", "1d5e8d88/jobs"]
         .map(|it| entries(&released(it)))
         .concat();
     folders.retain(|it| {
@@ -22,7 +23,7 @@ fn for_each_stage(prefix: &str, check: fn(&KilledJob)) {
             .starts_with(prefix)
     });
     assert!(!folders.is_empty(), "no recording starts with `{prefix}`");
-    budget::raise_to(2 * folders.len());
+    budget::raise_to(3 * folders.len());
     folders.retain(|folder| catch_unwind(|| check(&KilledJob::of(folder))).is_err());
     assert!(folders.is_empty(), "failed: {folders:#?}");
 }
@@ -59,6 +60,11 @@ fn resume_by_id(job: &KilledJob) {
 #[test]
 fn a_restore_is_continued_from_each_stage() {
     for_each_stage("restore", resume_by_id);
+}
+
+#[test]
+fn a_backup_is_continued_from_its_verification() {
+    for_each_stage("backup", resume_by_id);
 }
 
 #[test]

@@ -1,0 +1,81 @@
+//! Destinations of `1d5e8d88` whose last archives leave inactive tenants out, and whose archives record no restore point.
+//!
+//! `Doc` refers to `User`, and both have the tenants `a` to `e`. In `restored`, `e` was deleted, brought back and deactivated.
+//! In `awaited`, a restore has left `e` missing. In `encrypted`, the archives are differentials, and `d` and `e` are inactive.
+
+use elysiactl::sandbox::{Settings, Store};
+use support::program::{Ended, World, start};
+
+use crate::released::jobs::replacements;
+use crate::released::{released, server, unpack};
+
+const NAMES: [&str; 2] = ["Doc", "User"];
+
+fn recorded(name: &str) -> World {
+    let folder = released("1d5e8d88/points").join(name);
+    let world = server(&folder.join("server.json"));
+    unpack(
+        &folder.join("files"),
+        world.path(),
+        &replacements(&world, &[]),
+    );
+    std::fs::rename(world.at(".config"), world.at("config")).unwrap();
+    world
+}
+
+/// Runs the runbook on an empty server, and requires that it returns all that the server of `world` has.
+fn assert_is_recovered(world: &World) {
+    let empty = World::new(Settings::default());
+    let mut command = empty.command("col restore --all --verify --resume");
+    command.args(["--from", &world.at("vault"), "--decrypt-with"]);
+    command.arg(released("91d56b5f/differentials/test.key"));
+    start(command).wait().with(0);
+    let state = |store: &Store| NAMES.map(|name| (store.dump(name), store.tenants(name)));
+    assert_eq!(state(empty.store()), state(world.store()));
+}
+
+fn back_up_and_prune(world: &World) {
+    world.run("col backup -q").with(0);
+    world.run("backups prune --keep-last 1 --force").with(0);
+}
+
+#[test]
+fn a_tenant_that_a_release_has_brought_back_keeps_its_holder() {
+    let world = recorded("restored");
+    assert_is_recovered(&world);
+    back_up_and_prune(&world);
+    assert_is_recovered(&world);
+    world.run("status").with(0);
+}
+
+#[test]
+fn encrypted_differentials_of_a_release_stay_the_holders_of_their_tenants() {
+    let world = recorded("encrypted");
+    assert_is_recovered(&world);
+    back_up_and_prune(&world);
+    assert_is_recovered(&world);
+}
+
+/// The restores in the remedies of `status`.
+fn printed_restores(status: &Ended) -> Vec<Vec<String>> {
+    let lines = status.json();
+    let problems = lines.iter().filter(|it| it["is_problem"] == true);
+    let spans = problems.flat_map(|it| it["remedy"].as_str().unwrap().split('`'));
+    let restores = spans.filter_map(|it| it.strip_prefix("elysiactl col restore "));
+    restores.map(|it| shlex::split(it).unwrap()).collect()
+}
+
+#[test]
+fn a_tenant_that_a_release_awaits_is_kept_and_reported_until_it_is_restored() {
+    let world = recorded("awaited");
+    back_up_and_prune(&world);
+    for words in printed_restores(&world.run("status --json").with(13)) {
+        let mut command = world.command("col restore --force");
+        command.args(words);
+        start(command).wait().with(0);
+    }
+    let saved = server(&released("1d5e8d88/points/restored/server.json"));
+    for name in NAMES {
+        assert_eq!(world.store().dump(name), saved.store().dump(name));
+    }
+}

@@ -1,0 +1,109 @@
+//! Written by `library.py`. If this does not compile, a released item has changed: see `src/compat/mod.rs`.
+#![allow(warnings, unused, clippy::all)]
+use elysiactl as e;
+fn v<T>() -> T { unreachable!() }
+struct Own<X, const N: u8>(X);
+trait Auto: Send + Sync + Unpin + std::panic::UnwindSafe + std::panic::RefUnwindSafe {} impl<T: Send + Sync + Unpin + std::panic::UnwindSafe + std::panic::RefUnwindSafe> Auto for T {}
+trait Data: Auto + Clone + std::fmt::Debug {} impl<T: Auto + Clone + std::fmt::Debug> Data for T {}
+trait Serde: serde::ser::Serialize + serde::de::DeserializeOwned {} impl<T: serde::ser::Serialize + serde::de::DeserializeOwned> Serde for T {}
+use e::api::BackupOptions; use e::api::BlockWrites; use e::commands::BlockWrites as _; use e::api::BlockedUntil; use e::commands::BlockedUntil as _; use e::api::ClearInactive; use e::commands::ClearInactive as _;
+use e::commands::ClearMethod as _; use e::api::ClearOptions; use e::api::Codec; use e::format::Codec as _; use e::api::CollectionName; use e::model::CollectionName as _; use e::api::ConflictPolicy; use e::job::ConflictPolicy as _;
+use e::api::Connection; use e::weaviate::Connection as _; use e::api::CopyOptions; use e::api::Differential; use e::api::Error; use e::error::Error as _; use e::api::Event; use e::event::Event as _; use e::archive::Format as _;
+use e::api::Inactive; use e::commands::Inactive as _; use e::api::JobId; use e::job::JobId as _; use e::api::Kind; use e::error::Kind as _; use e::api::Labels; use e::commands::Labels as _; use e::api::Limits; use e::api::Outcome;
+use e::commands::Outcome as _; use e::api::Outcomes; use e::api::Plan; use e::event::Plan as _; use e::api::Question; use e::archive::Reading as _; use e::api::Reporter; use e::event::Reporter as _;
+impl<X: Reporter> Reporter for Own<X, 0> where Self: Send + Sync { fn event(self: &Self, _: &Event<'_>) -> () { v() } } impl<X: Reporter> Reporter for Own<X, 1> where Self: Send + Sync { fn event(self: &Self, _: &Event<'_>) -> () { v() }
+fn notice(self: &Self, _: Notice<'_>) -> () { v() } } use e::api::Reshape; use e::commands::Reshape as _; use e::api::RestoreOptions; use e::api::Result; use e::error::Result as _; use e::api::Risk; use e::api::Runner; use e::api::Stop;
+use e::engine::Stop as _; use e::api::Subset; use e::commands::Subset as _; use e::api::Tuning; use e::job::Tuning as _; use e::api::Unfinished; use e::commands::Unfinished as _; use e::archive::Archive; use e::archive::ArchiveSink;
+use e::archive::ArchiveSource; use e::archive::Batch; use e::archive::Contents; use e::archive::Foreign; use e::archive::Frame; use e::archive::Hex; use e::archive::Integrity; use e::archive::KeyText; use e::archive::Options;
+use e::archive::Salvaged; use e::archive::Sealed; use e::archive::Selection; use e::pipe::Selection as _; use e::archive::SinkOptions; use e::archive::StreamedDocument; use e::archive::TenantEntry; use e::archive::Trailer;
+use e::archive::UnfinishedArchive; use e::archive::VERSION; use e::pipe::dimensions as _; use e::pipe::is_tenant_name as _; use e::catalog::Candidate; use e::catalog::FILE; use e::catalog::Removal; use e::catalog::Verification;
+use e::cli::args::Cli; use e::cli::args::Command; use e::cli::args::Environment; use e::cli::args::Invocation; use e::cli::args::Refusal; use e::cli::args::backup::BackupArgs; use e::cli::args::backup::Compression;
+use e::cli::args::backups::BackupsCheckArgs; use e::cli::args::backups::BackupsCommand; use e::cli::args::backups::BackupsLsArgs; use e::cli::args::backups::BackupsPruneArgs; use e::cli::args::backups::BackupsShowArgs;
+use e::cli::args::backups::ScopeArgs; use e::cli::args::collections::ClearArgs; use e::cli::args::collections::ColCommand; use e::cli::args::collections::CreateArgs; use e::cli::args::collections::LsArgs;
+use e::cli::args::collections::RmArgs; use e::cli::args::collections::ShowArgs; use e::cli::args::ends::TargetArgs; use e::cli::args::ends::copy::CopyArgs; use e::cli::args::ends::diff::DiffArgs; use e::cli::args::env_file::ADDRESSES;
+use e::cli::args::env_file::OVERRIDDEN; use e::cli::args::globals::ConnectionArgs; use e::cli::args::globals::HeaderArg; use e::cli::args::globals::LogShape; use e::cli::args::globals::OutputArgs; use e::cli::args::job::MonitoringArgs;
+use e::cli::args::job::ReportFormat; use e::cli::args::job::ResumeArgs; use e::cli::args::job::TuningArgs; use e::cli::args::pages::VARIABLE; use e::cli::args::restore::ForeignArgs; use e::cli::args::restore::OnConflict;
+use e::cli::args::restore::RestoreArgs; use e::cli::args::restore::VerifyArgs; use e::cli::args::subset::ObjectArgs; use e::cli::args::subset::SubsetArgs; use e::cli::args::tools::CompletionsArgs; use e::cli::args::tools::ConfigCommand;
+use e::cli::args::tools::DemoArgs; use e::cli::args::tools::JobArgs; use e::cli::args::tools::JobsCancelArgs; use e::cli::args::tools::JobsCommand; use e::cli::args::tools::JobsLsArgs; use e::cli::args::tools::JobsPruneArgs;
+use e::cli::args::tools::JobsResumeArgs; use e::cli::args::tools::JobsWatchArgs; use e::cli::args::tools::ManArgs; use e::cli::args::tools::SandboxArgs; use e::cli::args::values::Rate; use e::cli::args::values::Timeouts;
+use e::cli::config::KeyScope; use e::cli::config::OfJob; use e::cli::config::Origin; use e::cli::config::Purpose; use e::cli::config::Sourced; use e::cli::config::address::Address; use e::cli::config::profile::Access;
+use e::cli::config::profile::HookSettings; use e::cli::config::HookSettings as _; use e::cli::config::profile::Profile; use e::cli::config::secrets::Credential; use e::cli::confirm::Confirmer; use e::cli::exit::ExitCode;
+use e::cli::listeners::Detail; use e::cli::listeners::Drawing; use e::cli::listeners::JsonLines; use e::cli::listeners::Listener; impl<X: Listener> Listener for Own<X, 0> where Self: Reporter {
+fn end(self: &Self, _: &e::cli::listeners::Ending<'_>) -> Result<()> { v() } } impl<X: Listener> Listener for Own<X, 1> where Self: Reporter { fn end(self: &Self, _: &e::cli::listeners::Ending<'_>) -> Result<()> { v() }
+fn clear(self: &Self) -> () { v() } } use e::cli::listeners::Log; use e::cli::listeners::LogFormat; use e::cli::listeners::Metrics; use e::cli::listeners::ProgressFile; use e::cli::listeners::Quiet; use e::cli::listeners::RunState;
+use e::cli::listeners::SHOWN_REJECTS; use e::cli::listeners::Slots; use e::cli::listeners::Speed; use e::cli::listeners::Terminal; use e::cli::output::Clock; use e::cli::output::ColorChoice; use e::cli::output::Out;
+use e::cli::output::Paint; use e::cli::protect::ALWAYS; use e::model::matches_glob as _; use e::cli::screen::Screen; use e::cli::screen::Slot; use e::cli::screen::Streams; use e::commands::Archived; use e::commands::BackupRequest;
+use e::commands::Change; use e::commands::ClearPlan; use e::commands::ClearRequest; use e::commands::CollectionRow; use e::commands::Comparison; use e::commands::CopyAnswer; use e::commands::CopyRequest; use e::commands::Counts;
+use e::commands::DiffRequest; use e::commands::Difference; use e::commands::End; use e::commands::EndTally; use e::commands::FIRST_LOOK; use e::commands::Fate; use e::commands::Freshness; use e::commands::Listing;
+use e::commands::MAX_LISTED_PARTS; use e::commands::PrunePlan; use e::commands::PruneRequest; use e::commands::Pruned; use e::commands::PrunedArchives; use e::commands::RestoreRequest; use e::commands::Retry; use e::commands::Scope;
+use e::commands::Session; use e::commands::Status; use e::commands::pipes::Delivery; use e::engine::Committer; use e::engine::Context; use e::engine::Ends; use e::engine::Learned;
+impl<X: Learned> Learned for Own<X, 0> where Self: Clone + Default + serde::ser::Serialize + serde::de::DeserializeOwned + Send + Sync { const VERSION: u32 = X::VERSION; } use e::engine::Memory; use e::engine::Stage;
+impl<X: Stage> Stage for Own<X, 0> where Self: Copy + Send + Sync { fn name(self: Self) -> &'static str { v() } } impl<X: Stage> Stage for Own<X, 1> where Self: Copy + Send + Sync { fn name(self: Self) -> &'static str { v() }
+fn activity(self: Self) -> &'static str { v() } } use e::engine::Verb; impl<X: Verb> Verb for Own<X, 0> where Self: Send + Sync { type Stage = X::Stage; type Facts = X::Facts;
+fn before(self: &Self, _: &Self::Facts) -> Result<Vec<Self::Stage>> { v() } fn after(self: &Self, _: &Self::Facts) -> Result<Vec<Self::Stage>> { v() }
+fn run(self: &Self, _: Self::Stage, _: &Job, _: Self::Facts) -> (impl Future<Output = Result<Self::Facts>> + Send) { async { v() } }
+fn ends(self: &Self, _: Pass, _: &Job, _: &Self::Facts) -> (impl Future<Output = Result<Ends>> + Send) { async { v() } } fn summary(self: &Self, _: &Job, _: &Self::Facts) -> Result<Summary> { v() } }
+impl<X: Verb> Verb for Own<X, 1> where Self: Send + Sync { type Stage = X::Stage; type Facts = X::Facts; fn before(self: &Self, _: &Self::Facts) -> Result<Vec<Self::Stage>> { v() }
+fn after(self: &Self, _: &Self::Facts) -> Result<Vec<Self::Stage>> { v() } fn run(self: &Self, _: Self::Stage, _: &Job, _: Self::Facts) -> (impl Future<Output = Result<Self::Facts>> + Send) { async { v() } }
+fn ends(self: &Self, _: Pass, _: &Job, _: &Self::Facts) -> (impl Future<Output = Result<Ends>> + Send) { async { v() } } fn summary(self: &Self, _: &Job, _: &Self::Facts) -> Result<Summary> { v() }
+fn passes(self: &Self) -> Vec<Pass> { v() } fn dependents(self: &Self, _: Member) -> Vec<Member> { v() } fn members(self: &Self) -> u32 { v() }
+fn make_room(self: &Self, _: &Job, _: &Self::Facts) -> (impl Future<Output = Result<bool>> + Send) { async { v() } } } use e::error::IoContext; impl<T, X: IoContext<T>> IoContext<T> for Own<X, 0> where Self: Sized {
+fn doing(self: Self, _: (impl FnOnce() -> String)) -> Result<T> { v() } } use e::error::Reaction; use e::event::Load; use e::event::Notice; use e::event::Silent; use e::format::Both; use e::format::ContentCollector; use e::format::Decoder;
+use e::format::Digest; use e::format::Digester; use e::format::Encoder; use e::format::Framing; use e::format::LineSplitter; use e::format::LineWriter; use e::format::MAX_LINE; use e::format::ObjectContent; use e::format::Part;
+use e::format::Record; use e::format::SEPARATOR; use e::format::Scanner; use e::format::Shape; use e::format::Tallies; use e::format::Vectors; use e::format::parquet::ColumnNames; use e::format::parquet::Columns;
+use e::format::parquet::ForeignReader; impl<X: e::format::parquet::Input> e::format::parquet::Input for Own<X, 0> where Self: Send + Sync + 'static { fn length(self: &Self) -> u64 { v() }
+fn read_exact_at(self: &Self, _: &mut [u8], _: u64) -> Result<()> { v() } } use e::format::parquet::PartReader; use e::format::parquet::PartWriter; use e::format::parquet::Rows; use e::job::Bounds; use e::job::Conflicts; use e::job::Cursor;
+use e::job::Facts; use e::job::Identity; use e::job::IllegalStep; use e::job::Intent; use e::job::Job; use e::job::JobKind; use e::job::Lane; use e::job::LaneId; use e::job::Member; use e::job::Pass; use e::job::Phase; use e::job::Receipt;
+use e::job::Spec; use e::job::Step; use e::job::Summary; use e::job::Tally; use e::job::TenantTally; use e::job::VectorTally; use e::journal::Claim; use e::journal::Flag; use e::journal::HeaderFrom; use e::journal::Holder;
+use e::journal::JobFolder; use e::journal::KeptBatch; use e::journal::KeptIds; use e::journal::KeyFrom; use e::journal::Listed; use e::journal::Note; use e::journal::Obligation; use e::journal::Opened; use e::journal::Reached;
+use e::journal::Rejects; use e::journal::Rollback; use e::journal::State; use e::journal::StateDir; use e::journal::Stopped; impl<X: e::journal::Store> e::journal::Store for Own<X, 0> where Self: Send {
+fn append(self: &mut Self, _: &[e::journal::Entry]) -> Result<()> { v() } fn last_number(self: &Self) -> u64 { v() } } use e::journal::StoreKind; use e::model::Beacon; use e::model::DEPTH_LIMIT; use e::model::DataType;
+use e::model::Definition; use e::model::Evaluation; use e::model::Filter; use e::model::IdSet; use e::model::Key; use e::model::ObjectId; use e::model::PropertyType; use e::model::Renames; use e::model::TOO_DEEP; use e::model::Tenant;
+use e::model::Times; use e::model::VectorSettings; use e::pipe::Appetite; use e::pipe::Applied; use e::pipe::Budget; use e::pipe::GroupBatch; use e::pipe::Mask; impl<X: Mask> Mask for Own<X, 0> where Self: Send + Sync { }
+impl<X: Mask> Mask for Own<X, 1> where Self: Send + Sync { fn shows(self: &Self, _: usize, _: &Key) -> bool { v() } fn shows_property(self: &Self, _: usize, _: &str) -> bool { v() }
+fn shows_vector(self: &Self, _: usize, _: &str) -> bool { v() } } use e::pipe::Masked; use e::pipe::Nothing; use e::pipe::Page; use e::pipe::Portion; use e::pipe::PropertiesOf; use e::pipe::Reject; use e::pipe::Sink;
+impl<X: Sink> Sink for Own<X, 0> where Self: Send + Sync + 'static { type Batch = X::Batch; const NEEDS_INTENT: bool = X::NEEDS_INTENT; fn begin(self: &Self, _: &Lane) -> Self::Batch { v() }
+fn append(self: &Self, _: &mut Self::Batch, _: &Page) -> Result<Appetite> { v() } fn apply(self: &Self, _: &mut Self::Batch) -> (impl Future<Output = Result<Applied>> + Send) { async { v() } } fn barrier(self: &Self) -> Result<()> { v() } }
+impl<X: Sink> Sink for Own<X, 1> where Self: Send + Sync + 'static { type Batch = X::Batch; const NEEDS_INTENT: bool = X::NEEDS_INTENT; fn begin(self: &Self, _: &Lane) -> Self::Batch { v() }
+fn append(self: &Self, _: &mut Self::Batch, _: &Page) -> Result<Appetite> { v() } fn apply(self: &Self, _: &mut Self::Batch) -> (impl Future<Output = Result<Applied>> + Send) { async { v() } } fn barrier(self: &Self) -> Result<()> { v() }
+const WORKERS: u32 = X::WORKERS; const MAX_PAGE_OBJECTS: u32 = X::MAX_PAGE_OBJECTS; const PAGES_PER_LANE: usize = X::PAGES_PER_LANE; fn origin(self: &Self) -> Option<u64> { v() }
+fn piece(self: &Self, _: &mut Self::Batch) -> Result<Option<Page>> { v() } fn done(_: &Self::Batch) -> usize { v() } } use e::pipe::Source; impl<X: Source> Source for Own<X, 0> where Self: Send + Sync + 'static {
+fn lanes(self: &Self) -> Vec<Bounds> { v() } fn fetch(self: &Self, _: &Lane, _: &Cursor, _: Budget) -> (impl Future<Output = Result<Page>> + Send) { async { v() } }
+fn again(self: &Self, _: &Lane, _: &Intent, _: &[Key]) -> (impl Future<Output = Result<Page>> + Send) { async { v() } }
+fn split_point(self: &Self, _: &Lane, _: &Page) -> (impl Future<Output = Result<Option<Cursor>>> + Send) { async { v() } }
+fn skip_unreadable(self: &Self, _: &Lane, _: &Cursor, _: &str) -> (impl Future<Output = Result<Option<Page>>> + Send) { async { v() } } } impl<X: Source> Source for Own<X, 1> where Self: Send + Sync + 'static {
+fn lanes(self: &Self) -> Vec<Bounds> { v() } fn fetch(self: &Self, _: &Lane, _: &Cursor, _: Budget) -> (impl Future<Output = Result<Page>> + Send) { async { v() } }
+fn again(self: &Self, _: &Lane, _: &Intent, _: &[Key]) -> (impl Future<Output = Result<Page>> + Send) { async { v() } }
+fn split_point(self: &Self, _: &Lane, _: &Page) -> (impl Future<Output = Result<Option<Cursor>>> + Send) { async { v() } }
+fn skip_unreadable(self: &Self, _: &Lane, _: &Cursor, _: &str) -> (impl Future<Output = Result<Option<Page>>> + Send) { async { v() } } const SIZE_UNKNOWN: bool = X::SIZE_UNKNOWN;
+fn lanes_of_group(self: &Self) -> Vec<(Member, Bounds)> { v() } } use e::pipe::Suspicion; use e::pipe::TimeOuts; use e::pipe::Vector; use e::pipe::Visit; impl<X: Visit> Visit for Own<X, 0> where Self: Sized {
+fn object(self: &mut Self, _: &Key, _: Times) -> Result<()> { v() } fn property(self: &mut Self, _: &str, _: &str) -> Result<()> { v() } fn vector(self: &mut Self, _: Option<&str>, _: Vector<'_>) -> Result<()> { v() }
+fn end(self: &mut Self) -> Result<()> { v() } } impl<X: Visit> Visit for Own<X, 1> where Self: Sized { fn object(self: &mut Self, _: &Key, _: Times) -> Result<()> { v() } fn property(self: &mut Self, _: &str, _: &str) -> Result<()> { v() }
+fn vector(self: &mut Self, _: Option<&str>, _: Vector<'_>) -> Result<()> { v() } fn end(self: &mut Self) -> Result<()> { v() } fn misfit(self: &mut Self, _: &str, _: &str, _: &str) -> Result<()> { v() }
+fn needs_property(self: &Self, _: &str) -> bool { v() } fn needs_numbers(self: &Self) -> bool { v() } } use e::pipe::Walk; impl<X: Walk> Walk for Own<X, 0> where Self: Send + Sync {
+fn walk(self: &Self, _: &mut (dyn Visit)) -> Result<()> { v() } } use e::retry::LONGEST_ASKED; use e::retry::Progress; use e::retry::Tries; use e::retry::Waiting; use e::sandbox::Activity; use e::sandbox::Dumped; use e::sandbox::Fault;
+use e::sandbox::Faults; use e::sandbox::Mode; use e::sandbox::NamedVector; use e::sandbox::Object; use e::sandbox::ObjectFault; use e::sandbox::RequestInfo; use e::sandbox::Rule; use e::sandbox::Sandbox; use e::sandbox::Snapshot;
+fn f1069(a: &e::sandbox::Store, b: &str, c: &str, d: bool) { e::sandbox::Store::damage(a, b, c, d); } use e::sandbox::UsageLimits; use e::storage::AppendFile; impl<X: AppendFile> AppendFile for Own<X, 0> where Self: Handle {
+fn write_at(self: &Self, _: &[u8], _: u64) -> Result<()> { v() } fn truncate(self: &Self, _: u64) -> Result<()> { v() } fn sync(self: &Self) -> Result<()> { v() } } use e::storage::Call; use e::storage::Destination; use e::storage::Handle;
+impl<X: Handle> Handle for Own<X, 0> where Self: Send + Sync { fn read_exact_at(self: &Self, _: &mut [u8], _: u64) -> Result<()> { v() } fn read_at(self: &Self, _: &mut [u8], _: u64) -> std::io::Result<usize> { v() }
+fn length(self: &Self) -> Result<u64> { v() } } use e::storage::Hooked; use e::storage::Local; use e::storage::Staging; use e::storage::Storage; impl<X: Storage> Storage for Own<X, 0> where Self: Send + Sync {
+fn make_folder(self: &Self, _: &str) -> Result<()> { v() } fn put(self: &Self, _: &str, _: &[u8]) -> Result<()> { v() } fn write(self: &Self, _: &str, _: &[u8]) -> Result<Box<(dyn e::storage::Written)>> { v() }
+fn append_file(self: &Self, _: &str) -> Result<Box<(dyn AppendFile)>> { v() } fn read(self: &Self, _: &str) -> Result<Box<(dyn Handle)>> { v() } fn exists(self: &Self, _: &str) -> Result<bool> { v() }
+fn is_folder(self: &Self, _: &str) -> Result<bool> { v() } fn list(self: &Self, _: &str) -> Result<Vec<(String, u64)>> { v() } fn rename(self: &Self, _: &str, _: &str) -> Result<()> { v() }
+fn replace(self: &Self, _: &str, _: &str) -> Result<()> { v() } fn remove(self: &Self, _: &str) -> Result<()> { v() } fn remove_empty(self: &Self, _: &str) -> Result<()> { v() } fn sync_folder(self: &Self, _: &str) -> Result<()> { v() }
+fn check_writable(self: &Self) -> Result<Option<String>> { v() } fn check_permitted(self: &Self) -> Result<()> { v() } fn free_bytes(self: &Self) -> Result<u64> { v() } fn path(self: &Self, _: &str) -> std::path::PathBuf { v() } }
+impl<X: Storage> Storage for Own<X, 1> where Self: Send + Sync { fn make_folder(self: &Self, _: &str) -> Result<()> { v() } fn put(self: &Self, _: &str, _: &[u8]) -> Result<()> { v() }
+fn write(self: &Self, _: &str, _: &[u8]) -> Result<Box<(dyn e::storage::Written)>> { v() } fn append_file(self: &Self, _: &str) -> Result<Box<(dyn AppendFile)>> { v() } fn read(self: &Self, _: &str) -> Result<Box<(dyn Handle)>> { v() }
+fn exists(self: &Self, _: &str) -> Result<bool> { v() } fn is_folder(self: &Self, _: &str) -> Result<bool> { v() } fn list(self: &Self, _: &str) -> Result<Vec<(String, u64)>> { v() }
+fn rename(self: &Self, _: &str, _: &str) -> Result<()> { v() } fn replace(self: &Self, _: &str, _: &str) -> Result<()> { v() } fn remove(self: &Self, _: &str) -> Result<()> { v() } fn remove_empty(self: &Self, _: &str) -> Result<()> { v() }
+fn sync_folder(self: &Self, _: &str) -> Result<()> { v() } fn check_writable(self: &Self) -> Result<Option<String>> { v() } fn check_permitted(self: &Self) -> Result<()> { v() } fn free_bytes(self: &Self) -> Result<u64> { v() }
+fn path(self: &Self, _: &str) -> std::path::PathBuf { v() } fn create(self: &Self, _: &str, _: &[u8]) -> Result<bool> { v() } fn is_append_only(self: &Self) -> bool { v() } fn has_late_writers(self: &Self) -> bool { v() }
+fn swap(self: &Self, _: &str, _: Option<&[u8]>, _: &[u8]) -> Result<Swapped> { v() } fn impatient(self: &Self) -> Option<std::sync::Arc<(dyn Storage)>> { v() } fn keep_downloads(self: &Self, _: std::fs::File) -> () { v() }
+fn read_whole(self: &Self, _: &str, _: u64) -> Result<Vec<u8>> { v() } fn has_file(self: &Self, _: &str) -> Result<bool> { v() } fn list_starting(self: &Self, _: &str) -> Result<Vec<(String, u64)>> { v() }
+fn can_rename(self: &Self) -> bool { v() } fn remove_file(self: &Self, _: &str) -> Result<()> { v() } fn locked_until(self: &Self, _: &str) -> Result<Option<jiff::Timestamp>> { v() } } use e::storage::Stream; use e::storage::Swapped;
+impl<X: e::storage::Written> e::storage::Written for Own<X, 0> where Self: Send { fn sync(self: &Self) -> Result<()> { v() } } use e::sync::Mutex; use e::sync::RwLock; use e::weaviate::Client; use e::weaviate::Collection;
+use e::weaviate::CollectionEraser; use e::weaviate::CollectionSink; use e::weaviate::CollectionSource; use e::weaviate::Fitted; use e::weaviate::GrpcMethod; use e::weaviate::IdSource; use e::weaviate::Incarnation; use e::weaviate::Loss;
+use e::weaviate::Meta; use e::weaviate::PropertyRules; use e::weaviate::ReadPlan; use e::weaviate::Recognise; impl<X: Recognise> Recognise for Own<X, 0> where Self: Send + Sync {
+fn check_if_stale(self: &Self) -> futures_util::future::BoxFuture<'_, Result<()>> { v() } fn distrust(self: &Self) -> () { v() } fn wants_written(self: &Self) -> bool { v() }
+fn knows_any(self: &Self, _: &mut (dyn Iterator<Item = &Key>)) -> bool { v() } fn writes(self: &Self) -> &tokio::sync::RwLock<()> { v() } fn wrote(self: &Self, _: Vec<Key>) -> futures_util::future::BoxFuture<'_, Result<()>> { v() } }
+use e::weaviate::ReferenceSink; use e::weaviate::Requirements; use e::weaviate::Role; use e::weaviate::SettingDifference; use e::weaviate::ShardState; use e::weaviate::ShardStatus; use e::weaviate::TenantStatus; use e::weaviate::Wanted;
