@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 use crate::sandbox::server::call::Call;
 use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::server::settings::Mode;
-use crate::sandbox::store::class::{Class, Shard};
+use crate::sandbox::store::class::{Activity, Class};
 use crate::sandbox::store::memory::capitalised;
+use crate::sandbox::store::shards::Shard;
 
 /// The links under `/v1`.
 pub(in crate::sandbox) fn links() -> Answer {
@@ -137,7 +138,10 @@ fn shards(class: &Class) -> Vec<Value> {
         })
     };
     // An inactive tenant has no shard on the node.
-    let is_there = |shard: &&Shard| !class.has_tenants() || class.partition(&shard.name).is_ok();
+    let is_there = |shard: &&Shard| {
+        let partition = class.partitions.get(&shard.name);
+        partition.is_none_or(|it| it.activity == Activity::Hot)
+    };
     class.shards.iter().filter(is_there).map(shown).collect()
 }
 

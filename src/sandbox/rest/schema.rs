@@ -275,8 +275,7 @@ pub(in crate::sandbox) fn shards(call: &Call<'_>, name: &str) -> Answer {
     };
     let listed: Vec<Value> = class
         .shards
-        .iter()
-        .filter(|shard| call.tenant().is_empty() || call.tenant() == shard.name)
+        .selected(call.tenant())
         .map(|shard| {
             if call.settings.is_node_away {
                 return json!({"name": shard.name, "per_node_status": {}, "vectorQueueSize": 0});
@@ -320,12 +319,7 @@ pub(in crate::sandbox) fn update_shard(call: &Call<'_>, name: &str, shard: &str)
         return Err(Reply::error(500, text));
     }
     let mut data = call.store.write();
-    let shards = data.class_mut(name).map(|class| &mut class.shards);
-    for found in shards
-        .into_iter()
-        .flatten()
-        .filter(|found| found.name == shard)
-    {
+    if let Some(found) = data.class_mut(name).and_then(|it| it.shards.get_mut(shard)) {
         found.read_only = status == "READONLY";
     }
     Ok(Reply::ok(&json!({"status": status})))

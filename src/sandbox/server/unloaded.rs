@@ -16,8 +16,8 @@ impl Store {
         let mut data = self.write();
         data.loads_lazily = is_lazy;
         let class = data.class_mut(collection);
-        if let Some(partition) = class.and_then(|it| it.partitions.get_mut(tenant)) {
-            partition.is_damaged = true;
+        if let Some(class) = class.filter(|it| it.partitions.contains_key(tenant)) {
+            class.damaged.insert(tenant.to_owned());
         }
     }
 }
@@ -27,13 +27,16 @@ impl Class {
     pub(in crate::sandbox) fn is_damaged(&self, shard: &str) -> bool {
         let tenant = if self.has_tenants() { shard } else { "" };
         let partition = self.partitions.get(tenant);
-        partition.is_some_and(|it| it.is_damaged && it.activity == Activity::Hot)
+        self.damaged.contains(tenant) && partition.is_some_and(|it| it.activity == Activity::Hot)
     }
 
     /// Why the first damaged shard of a tenant fails to load; with `""`, of any.
     fn load_failure(&self, tenant: &str) -> Option<(&str, String)> {
-        let mut shards = self.shards.iter().map(|it| it.name.as_str());
-        let shard = shards.find(|it| ["", it].contains(&tenant) && self.is_damaged(it))?;
+        if self.damaged.is_empty() {
+            return None;
+        }
+        let mut shards = self.shards.selected(tenant).map(|it| it.name.as_str());
+        let shard = shards.find(|it| self.is_damaged(it))?;
         let id = format!("{}_{shard}", self.name.to_lowercase());
         let why = format!(
             "get/init local shard \"{shard}\", no shutdown: LazyLoadShard::preventShutdown: Unable to load shard {shard}: init shard \"{id}\": init shard \"{id}\": create objects bucket: init disk segments"
@@ -44,7 +47,7 @@ impl Class {
 
 impl Data {
     pub(in crate::sandbox) fn lacks_index(&self, class: &Class) -> bool {
-        !self.loads_lazily && class.partitions.keys().any(|it| class.is_damaged(it))
+        !self.loads_lazily && class.damaged.iter().any(|it| class.is_damaged(it))
     }
 
     /// The text with which a search or a count of a tenant fails.

@@ -10,6 +10,7 @@ use uuid::Uuid;
 use crate::sandbox::store::object::Object;
 use crate::sandbox::store::replicas::Lags;
 pub(in crate::sandbox) use crate::sandbox::store::replicas::Objects;
+use crate::sandbox::store::shards::Shards;
 
 /// The data type of a property.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -140,8 +141,6 @@ pub(in crate::sandbox) struct Partition {
     /// The newest version of each object.
     pub(in crate::sandbox) objects: Objects,
     pub(in crate::sandbox) lags: Lags,
-    /// True if its shard fails to load.
-    pub(in crate::sandbox) is_damaged: bool,
     /// The number of dimensions of each vector index, set by its first vector. The unnamed index has the name `""`.
     pub(in crate::sandbox) dimensions: BTreeMap<Box<str>, usize>,
 }
@@ -152,7 +151,6 @@ impl Partition {
             activity,
             objects: Objects::new(),
             lags: Lags::default(),
-            is_damaged: false,
             dimensions: BTreeMap::new(),
         }
     }
@@ -172,34 +170,16 @@ impl Partition {
     }
 }
 
-/// A shard. With tenants, each tenant is a shard.
-#[derive(Debug, Clone)]
-pub(in crate::sandbox) struct Shard {
-    pub(in crate::sandbox) name: String,
-    pub(in crate::sandbox) read_only: bool,
-    /// True if PQ or SQ is trained.
-    pub(in crate::sandbox) is_trained: bool,
-}
-
-impl Shard {
-    /// The word in the server's replies.
-    pub(in crate::sandbox) fn status(&self, queue_length: usize) -> &'static str {
-        match queue_length {
-            _ if self.read_only => "READONLY",
-            0 => "READY",
-            _ => "INDEXING",
-        }
-    }
-}
-
 /// A class with its data.
 #[derive(Debug, Clone)]
 pub(in crate::sandbox) struct Class {
     pub(in crate::sandbox) name: String,
     pub(in crate::sandbox) definition: Value,
     pub(in crate::sandbox) properties: Vec<Property>,
-    pub(in crate::sandbox) shards: Vec<Shard>,
+    pub(in crate::sandbox) shards: Shards,
     pub(in crate::sandbox) partitions: BTreeMap<String, Partition>,
+    /// The names of the partitions whose shards fail to load.
+    pub(in crate::sandbox) damaged: BTreeSet<String>,
     /// True if replica movement has copied its shards to the other nodes.
     pub(in crate::sandbox) has_copies: bool,
 }
@@ -211,8 +191,9 @@ impl Class {
             name: name.to_owned(),
             definition: Value::Null,
             properties: Vec::new(),
-            shards: Vec::new(),
+            shards: Shards::default(),
             partitions: BTreeMap::new(),
+            damaged: BTreeSet::new(),
             has_copies: false,
         };
         class.define(definition);
@@ -221,13 +202,7 @@ impl Class {
                 .as_u64()
                 .unwrap_or(1)
                 .clamp(1, 64);
-            class.shards = (0..count)
-                .map(|_| Shard {
-                    name: shard_name(),
-                    read_only: false,
-                    is_trained: false,
-                })
-                .collect();
+            (0..count).for_each(|_| class.shards.add(&shard_name()));
             class
                 .partitions
                 .insert(String::new(), Partition::new(Activity::Hot));
@@ -295,10 +270,10 @@ impl Class {
     /// True if the shard of `id` refuses writes.
     pub(in crate::sandbox) fn is_read_only(&self, tenant: &str, id: Uuid) -> bool {
         let shard = if self.has_tenants() {
-            self.shards.iter().find(|shard| shard.name == tenant)
+            self.shards.get(tenant)
         } else {
             let count = self.shards.len().max(1) as u128;
-            self.shards.get((id.as_u128() % count) as usize)
+            self.shards.iter().nth((id.as_u128() % count) as usize)
         };
         shard.is_some_and(|shard| shard.read_only)
     }
@@ -308,11 +283,7 @@ impl Class {
         if !self.partitions.contains_key(name) {
             self.partitions
                 .insert(name.to_owned(), Partition::new(activity));
-            self.shards.push(Shard {
-                name: name.to_owned(),
-                read_only: false,
-                is_trained: false,
-            });
+            self.shards.add(name);
         }
     }
 
@@ -323,7 +294,7 @@ impl Class {
         };
         let is_changed = partition.activity != activity;
         partition.activity = activity;
-        if let Some(shard) = self.shards.iter_mut().find(|shard| shard.name == name) {
+        if let Some(shard) = self.shards.get_mut(name) {
             shard.read_only &= !is_changed;
         }
     }
@@ -331,7 +302,8 @@ impl Class {
     /// Removes a tenant and its objects.
     pub(in crate::sandbox) fn remove_tenant(&mut self, name: &str) {
         self.partitions.remove(name);
-        self.shards.retain(|shard| shard.name != name);
+        self.shards.remove(name);
+        self.damaged.remove(name);
     }
 
     /// The partition of `tenant`. The error is the server's text.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::sandbox::store::class::{Class, Partition};
+use crate::sandbox::store::class::{Activity, Class};
 use crate::sandbox::store::memory::Store;
 use crate::sandbox::store::object::{Holes, NodeSet, Object};
 
@@ -88,7 +88,10 @@ impl Store {
     /// The names of the shards whose PQ or SQ is trained.
     pub fn compressed_shards(&self, collection: &str) -> Vec<String> {
         let data = self.read();
-        let shards = data.class(collection).into_iter().flat_map(|it| &it.shards);
+        let shards = data
+            .class(collection)
+            .into_iter()
+            .flat_map(|it| it.shards.iter());
         shards
             .filter(|it| it.is_trained)
             .map(|it| it.name.clone())
@@ -181,16 +184,15 @@ impl Class {
                 let config = &it["vectorIndexConfig"];
                 config["pq"]["enabled"] == true || config["sq"]["enabled"] == true
             });
-        for at in 0..self.shards.len() {
-            let tenant = if self.has_tenants() {
-                self.shards[at].name.as_str()
-            } else {
-                ""
-            };
-            let has_vectors = self
-                .partition(tenant)
-                .is_ok_and(|it: &Partition| !it.dimensions.is_empty());
-            self.shards[at].is_trained |= needs_training && has_vectors;
+        if !needs_training {
+            return;
+        }
+        let has_tenants = self.has_tenants();
+        for shard in self.shards.iter_mut() {
+            let tenant = if has_tenants { shard.name.as_str() } else { "" };
+            let partition = self.partitions.get(tenant);
+            shard.is_trained |= partition
+                .is_some_and(|it| it.activity == Activity::Hot && !it.dimensions.is_empty());
         }
     }
 

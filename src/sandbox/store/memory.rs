@@ -254,7 +254,10 @@ impl Store {
     /// The names of the shards that refuse writes.
     pub fn read_only_shards(&self, collection: &str) -> Vec<String> {
         let data = self.read();
-        let shards = data.class(collection).into_iter().flat_map(|it| &it.shards);
+        let shards = data
+            .class(collection)
+            .into_iter()
+            .flat_map(|it| it.shards.iter());
         let read_only = shards.filter(|shard| shard.read_only);
         read_only.map(|shard| shard.name.clone()).collect()
     }

@@ -9,4 +9,5 @@ pub(super) mod nearest;
 pub(super) mod object;
 pub(super) mod replicas;
 pub(super) mod sample;
+pub(super) mod shards;
 pub(super) mod ttl;
