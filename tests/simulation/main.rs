@@ -17,6 +17,7 @@ mod faults;
 mod findings;
 mod judge;
 mod model;
+mod months;
 mod nights;
 mod operator;
 mod plan;

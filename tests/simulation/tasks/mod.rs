@@ -5,12 +5,12 @@
 //! [`operator`] runs the dry run, the job, and every resume or undo that the program prints. After each of them, the server
 //! must equal the [`model`] that is [`expected`]. A refusal is a failure unless [`refusals`] gives its reason.
 
-mod draw;
+pub mod draw;
 mod expected;
 mod model;
 mod operator;
 mod refusals;
-mod relay;
+pub mod relay;
 mod scene;
 mod server;
 
@@ -53,7 +53,7 @@ fn every_verb_meets_references_to_an_inactive_tenant_and_a_signal() {
 }
 
 /// `ELYSIACTL_TEST_SEED` is the first seed, and the only one unless `ELYSIACTL_TEST_COUNT` gives their number.
-fn seeds(usual_count: u64) -> Range<u64> {
+pub fn seeds(usual_count: u64) -> Range<u64> {
     let number = |name| {
         std::env::var(name)
             .ok()

@@ -1,0 +1,279 @@
+//! The rules of a month. They compare the servers and the files of the archives with the ledger.
+//!
+//! Only one rule reads a message: if `status` exits with 0 although the recovery will not, it must have said so.
+
+use std::collections::BTreeSet;
+
+use support::program::Ended;
+
+use super::ledger::{Point, shown};
+use super::month::Month;
+use super::operator::words_of;
+use super::server::{COLLECTIONS, Contents, Objects, Place};
+use super::site::Seat;
+use super::vault::{Stored, copy_folder};
+
+/// A broken rule.
+#[derive(Debug)]
+pub struct Finding {
+    pub rule: &'static str,
+    pub details: String,
+}
+
+pub type Judged<T = ()> = Result<T, Finding>;
+
+impl Finding {
+    pub fn new(rule: &'static str, details: impl Into<String>) -> Finding {
+        Finding {
+            rule,
+            details: details.into(),
+        }
+    }
+}
+
+pub fn require(holds: bool, rule: &'static str, details: impl Into<String>) -> Judged {
+    if holds {
+        Ok(())
+    } else {
+        Err(Finding::new(rule, details))
+    }
+}
+
+/// The saved objects that an accident has taken from the server.
+pub struct Loss {
+    /// All saved objects of each tenant that has lost some.
+    pub objects: Contents,
+    /// True after the loss of the server, until somebody accepts a loss.
+    pub is_awaited: bool,
+    /// True once the program has had reason to bring the objects back: the server is lost, or a restore has run.
+    pub must_return: bool,
+}
+
+pub fn writes_in(contents: &Contents) -> BTreeSet<Stored> {
+    let tenants = contents.iter();
+    tenants
+        .flat_map(|(place, objects)| {
+            objects
+                .iter()
+                .map(|(number, it)| (*place, *number, it.title))
+        })
+        .collect()
+}
+
+impl Month {
+    pub fn record_loss(&mut self, is_of_server: bool) {
+        let (mut objects, left) = (self.ledger.saved_objects(), self.ledger.contents());
+        objects.retain(|place, saved| {
+            !saved.is_empty() && left.get(place).is_none_or(Objects::is_empty)
+        });
+        self.loss = Some(Loss {
+            objects,
+            is_awaited: is_of_server,
+            must_return: is_of_server,
+        });
+        self.is_troubled = true;
+    }
+
+    /// The saved objects of the tenants that a lost server lacks, or of which it has half the number or fewer.
+    fn awaited_objects(&self) -> Contents {
+        let loss = self.loss.as_ref().filter(|it| it.is_awaited);
+        let (mut awaited, present) = (
+            loss.map(|it| it.objects.clone()).unwrap_or_default(),
+            self.ledger.contents(),
+        );
+        awaited
+            .retain(|place, saved| 2 * present.get(place).map_or(0, Objects::len) <= saved.len());
+        awaited
+    }
+
+    /// No command deletes the last copy of an object that the server has or awaits, or an archive that a tag holds.
+    pub fn check_deletions(&self, stored_before: &BTreeSet<Stored>) -> Judged {
+        let deleted = stored_before - &self.site.vault.objects();
+        let needed = &writes_in(&self.ledger.contents()) | &writes_in(&self.awaited_objects());
+        let places = BTreeSet::from_iter(deleted.intersection(&needed).map(|it| it.0));
+        require(
+            places.is_empty(),
+            "the last copy of a tenant is deleted",
+            format!("{places:?}"),
+        )?;
+        let gone = &self.held - &self.site.vault.names();
+        require(
+            gone.is_empty(),
+            "an archive with a kept tag is deleted",
+            format!("{gone:?}"),
+        )
+    }
+
+    /// `status` is not 0 while the server lacks a tenant that a recovery has left in the archives.
+    pub fn check_no_tenant_awaited(&self) -> Judged {
+        let awaited = &writes_in(&self.awaited_objects()) & &self.site.vault.objects();
+        let places = BTreeSet::from_iter(awaited.iter().map(|it| it.0));
+        require(
+            places.is_empty(),
+            "`status` is 0 while tenants are awaited",
+            format!("{places:?}"),
+        )
+    }
+
+    /// After all fixes, the server has every lost object that an archive held, with its reference, and every role.
+    pub fn check_loss_repaired(&mut self, stored: &BTreeSet<Stored>) -> Judged {
+        let Some(loss) = self.loss.take().filter(|it| it.must_return) else {
+            return Ok(());
+        };
+        let present = self.ledger.contents();
+        let object = |place: Place, number: &u32| present.get(&place).and_then(|it| it.get(number));
+        let mut lacking = BTreeSet::new();
+        for (place, objects) in &loss.objects {
+            for (number, saved) in objects
+                .iter()
+                .filter(|it| stored.contains(&(*place, *it.0, it.1.title)))
+            {
+                let needs_reference =
+                    saved.has_reference && object(("User", place.1), number).is_some();
+                if object(*place, number).is_none_or(|it| needs_reference && !it.has_reference) {
+                    lacking.insert(*place);
+                }
+            }
+        }
+        require(
+            lacking.is_empty(),
+            "all fixes have run, but saved objects are missing",
+            format!("{lacking:?}"),
+        )?;
+        let roles = self
+            .site
+            .setup
+            .has_roles
+            .then(|| &self.saved_roles - &self.site.home.roles());
+        let roles = roles.unwrap_or_default();
+        require(
+            roles.is_empty(),
+            "all fixes have run, but saved roles are missing",
+            format!("{roles:?}"),
+        )
+    }
+
+    /// A recovery returns the last finished backup or a later one, except for the `ignored` tenants.
+    pub fn check_recovered(&self, recovered: &Contents, ignored: &BTreeSet<char>) -> Judged {
+        let points = Vec::from_iter(
+            COLLECTIONS
+                .iter()
+                .flat_map(|it| self.ledger.latest_points(it)),
+        );
+        let differences = self.ledger.differences(&points, recovered, ignored);
+        require(
+            differences.is_empty(),
+            "a recovery succeeds with the wrong objects",
+            differences.join("\n"),
+        )
+    }
+
+    /// A restore with `--at` returns one whole backup of each collection that was made by then and is still there.
+    fn check_past(&self, recovered: &Contents, time: i64, ignored: &BTreeSet<char>) -> Judged {
+        let names = self.site.vault.names();
+        let has_archive = |point: &Point| {
+            // A backup that continues a killed one may keep an archive of that attempt.
+            let is_near = |name: &&String| (0..=600).contains(&(point.time - self.made[*name]));
+            names
+                .iter()
+                .filter(is_near)
+                .any(|it| it.starts_with(point.collection))
+        };
+        let points = COLLECTIONS.iter().flat_map(|it| self.ledger.points_of(it));
+        let points = Vec::from_iter(points.filter(|it| it.time <= time && has_archive(it)));
+        let differences = self.ledger.differences(&points, recovered, ignored);
+        require(
+            differences.is_empty(),
+            "a restore with --at succeeds with the wrong objects",
+            differences.join("\n"),
+        )
+    }
+
+    pub fn check_gone_back(&self, tenant: char, time: i64) -> Judged {
+        let others = ('a'..='z').filter(|it| *it != tenant).collect();
+        self.check_past(&self.ledger.contents(), time, &others)
+    }
+
+    /// A tenant that has returned is whole in each collection that has a copy of it.
+    pub fn check_returned(&self, tenant: char) -> Judged {
+        let (present, stored) = (self.ledger.contents(), self.site.vault.objects());
+        for place in COLLECTIONS.map(|it| (it, tenant)) {
+            let is_whole = match present.get(&place) {
+                Some(objects) => {
+                    self.ledger.had_before(place, objects) || self.lacks_targets(&present, tenant)
+                }
+                None => !stored.iter().any(|it| it.0 == place),
+            };
+            let found = present.get(&place).map(shown);
+            require(
+                is_whole,
+                "a tenant returns in part",
+                format!("{place:?} has {found:?}"),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// True if the archives of the two collections have the tenant from different days, so that references lack targets.
+    fn lacks_targets(&self, contents: &Contents, tenant: char) -> bool {
+        let [users, docs] = COLLECTIONS.map(|it| contents.get(&(it, tenant)));
+        users
+            .zip(docs)
+            .is_some_and(|(users, docs)| docs.keys().any(|it| !users.contains_key(it)))
+    }
+
+    /// Runs the runbook on the empty spare server, and judges a success. `flags` may have `--at`.
+    pub fn try_recovery(&mut self, seat: Seat, flags: &str) -> Judged<Ended> {
+        self.site.spare.wipe(self.site.setup.has_roles);
+        let mut line = format!("{} {flags}", self.runbook());
+        if seat == Seat::Elsewhere {
+            // This recovery gets a copy of the destination, so that it leaves no trace in the month.
+            let folder = self.site.world.path().join("elsewhere");
+            let _ = std::fs::remove_dir_all(&folder);
+            copy_folder(&self.site.vault.folder, &folder.join("vault"));
+            line += " --from elsewhere/vault";
+        }
+        let ended = self.run(seat, &words_of(&line))?;
+        if ended.code != Some(0) {
+            return Ok(ended);
+        }
+        let (recovered, none) = (self.site.spare.contents(), BTreeSet::new());
+        if let Some(time) = flags.strip_prefix("--at ") {
+            self.check_past(
+                &recovered,
+                time.parse::<jiff::Timestamp>().unwrap().as_second(),
+                &none,
+            )?;
+            return Ok(ended);
+        }
+        self.check_recovered(&recovered, &none)?;
+        let roles = &self.saved_roles - &self.site.spare.roles();
+        require(
+            roles.is_empty(),
+            "a recovery succeeds without saved roles",
+            format!("{roles:?}"),
+        )?;
+        Ok(ended)
+    }
+
+    /// `status` is 0 only if the recovery does what it says, and is 0 if nothing has happened.
+    pub fn check_status(&mut self) -> Judged {
+        let status = self.run_line("status")?;
+        let recovery = self.try_recovery(Seat::Elsewhere, "")?;
+        if status.code != Some(0) {
+            return require(self.is_troubled, "`status` raises a false alarm", "");
+        }
+        self.check_no_tenant_awaited()?;
+        if recovery.code == Some(0) {
+            return Ok(());
+        }
+        let (recovered, unsaved) = (self.site.spare.contents(), self.ledger.unsaved_tenants());
+        // Only the objects show that references lack their targets, and `status` does not read objects.
+        let torn =
+            BTreeSet::from_iter(('a'..='z').filter(|it| self.lacks_targets(&recovered, *it)));
+        let is_foreseen = !unsaved.is_empty() && status.stdout.contains("exit with 3");
+        let is_explained = recovery.code == Some(3) && (is_foreseen || !torn.is_empty());
+        require(is_explained, "`status` is 0, but the recovery fails", "")?;
+        self.check_recovered(&recovered, &(&unsaved | &torn))
+    }
+}

@@ -1,0 +1,288 @@
+//! What cron and the operator run. Messages only supply the next command; exit codes, the server and the ledger decide.
+
+use std::collections::BTreeSet;
+
+use elysiactl::job::JobKind;
+use elysiactl::sandbox::Activity;
+use support::program::Ended;
+
+use super::judge::{Finding, Judged, require};
+use super::ledger::{Attempt, Treatment};
+use super::month::Month;
+use super::printed;
+use super::server::COLLECTIONS;
+use super::site::Seat;
+
+/// How often the operator follows the hint of a command that a hint has named.
+const HINT_DEPTH: usize = 3;
+
+/// How often the operator runs the fixes of `status` before giving up.
+const FIX_ROUNDS: usize = 4;
+
+pub fn words_of(line: &str) -> Vec<String> {
+    shlex::split(line).unwrap_or_else(|| panic!("a shell cannot read `{line}`"))
+}
+
+fn has(words: &[String], word: &str) -> bool {
+    words.iter().any(|it| it == word)
+}
+
+impl Month {
+    pub fn run_line(&mut self, line: &str) -> Judged<Ended> {
+        self.run(Seat::Home, &words_of(line))
+    }
+
+    /// Runs a command, enters its effects in the ledger, and judges what it has deleted.
+    pub fn run(&mut self, seat: Seat, words: &[String]) -> Judged<Ended> {
+        let is_at_home = seat == Seat::Home && !has(words, "--dry-run");
+        let is_backup = is_at_home && has(words, "backup");
+        let before = is_backup.then(|| self.site.home.activities());
+        let (stored, kill) = (self.site.vault.objects(), self.kill.take());
+        let ended = self.site.run(seat, words, kill);
+        self.last = Some(ended.clone());
+        let time = self.site.now();
+        self.site.vault.refresh();
+        for name in self.site.vault.names() {
+            if !self.made.contains_key(&name) {
+                self.held.extend(has(words, "hold").then(|| name.clone()));
+                self.made.insert(name, time);
+            }
+        }
+        self.is_troubled |= ended.code.is_none();
+        if let Some(before) = &before {
+            let after = &self.site.home.activities();
+            let (treatment, is_finished) = (self.treatment_in(words), ended.code == Some(0));
+            self.record_backup(
+                words,
+                &Attempt {
+                    time,
+                    treatment,
+                    is_finished,
+                    before,
+                    after,
+                },
+            )?;
+        } else if is_at_home && (has(words, "restore") || has(words, "jobs")) {
+            self.ledger.record_restore(time, &self.site.home.contents());
+            self.sleeping.clear();
+            self.is_troubled = true;
+        }
+        if let Some(loss) = self.loss.as_mut().filter(|_| is_at_home) {
+            loss.is_awaited &= !has(words, "--accept-loss");
+            loss.must_return |= has(words, "restore");
+        }
+        self.check_deletions(&stored)?;
+        Ok(ended)
+    }
+
+    fn treatment_in(&self, words: &[String]) -> Treatment {
+        match words.iter().position(|it| it == "--activate-every") {
+            _ if has(words, "--activate-tenants") => Treatment::Activate,
+            Some(at) => {
+                Treatment::Every(humantime::parse_duration(&words[at + 1]).unwrap().as_secs() as i64)
+            }
+            None if has(words, "--skip-inactive") => Treatment::Skip,
+            None => self.site.setup.current_treatment(),
+        }
+    }
+
+    fn record_backup(&mut self, words: &[String], attempt: &Attempt<'_>) -> Judged {
+        let is_of_all = !COLLECTIONS.iter().any(|it| has(words, it));
+        for name in COLLECTIONS
+            .into_iter()
+            .filter(|it| is_of_all || has(words, it))
+        {
+            self.ledger.record_backup(name, attempt);
+        }
+        let inactive = attempt.before.iter().filter(|it| *it.1 != Activity::Hot);
+        self.sleeping.extend(inactive.map(|it| *it.0));
+        if !(attempt.is_finished && is_of_all) {
+            return Ok(());
+        }
+        if self.site.setup.has_roles {
+            self.saved_roles = self.site.home.roles();
+        }
+        let mut awake = std::mem::take(&mut self.sleeping);
+        awake.retain(|it| attempt.after.get(it) == Some(&Activity::Hot));
+        require(
+            awake.is_empty(),
+            "a backup has left tenants active",
+            format!("{awake:?}"),
+        )
+    }
+
+    /// The scheduled backup, which must succeed unless it is killed or a killed restore still fills the server.
+    pub fn back_up(&mut self, flags: &str) -> Judged {
+        let ended = self.run_line(&format!("col backup {flags}"))?;
+        let is_filling = || {
+            self.site
+                .world
+                .jobs()
+                .iter()
+                .any(|it| !it.is_done && it.spec.identity.kind == JobKind::Restore)
+        };
+        require(
+            matches!(ended.code, None | Some(0)) || is_filling(),
+            "a scheduled backup fails",
+            "",
+        )
+    }
+
+    /// Kills a backup later and later, until it leaves an unfinished job.
+    pub fn kill_in_job(&mut self, flags: &str) -> Judged {
+        for messages in (10..).step_by(6) {
+            self.kill = Some([0, messages]);
+            let ended = self.run_line(&format!("col backup {flags}"))?;
+            assert_eq!(ended.code, None, "the backup has ended before its kill");
+            if self.site.world.jobs().iter().any(|it| !it.is_done) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The flags with which the runbook restores everything.
+    pub fn runbook(&self) -> String {
+        let access = if self.site.setup.has_roles {
+            " --with-access --new-keys-to keys.json"
+        } else {
+            ""
+        };
+        format!("col restore --all{access} --verify --resume")
+    }
+
+    /// Runs a command again after a kill, as the manual says.
+    fn run_to_end(&mut self, line: &str) -> Judged<Ended> {
+        let ended = self.run_line(line)?;
+        if ended.code.is_none() {
+            self.run_line(line)
+        } else {
+            Ok(ended)
+        }
+    }
+
+    /// Runs the runbook on the server of the applications, and follows its hints.
+    pub fn recover(&mut self) -> Judged {
+        let was_empty = self.ledger.contents().is_empty();
+        let ended = self.run_to_end(&self.runbook())?;
+        if ended.code == Some(0) && was_empty {
+            return self.check_recovered(&self.ledger.contents(), &BTreeSet::new());
+        }
+        self.follow_hints().map(drop)
+    }
+
+    /// Puts one tenant back to a time, as `go-back.md` says. `rest` has the tenant and the time.
+    pub fn go_back(&mut self, rest: &str) -> Judged {
+        let (tenant, time) = rest.split_once(' ').unwrap();
+        let line =
+            format!("col restore --all --at {time} --tenant {tenant} --replace --force --resume");
+        if self.run_to_end(&line)?.code != Some(0) {
+            return Ok(());
+        }
+        self.check_gone_back(
+            tenant.parse().unwrap(),
+            time.parse::<jiff::Timestamp>().unwrap().as_second(),
+        )
+    }
+
+    /// Asks for a deleted tenant, and follows the hint that names its archives.
+    pub fn bring_back(&mut self, tenant: &str) -> Judged {
+        let was_gone = !self
+            .ledger
+            .contents()
+            .keys()
+            .any(|it| tenant.contains(it.1));
+        self.run_line(&format!(
+            "col restore --all --tenant {tenant} --merge --force --resume"
+        ))?;
+        let is_done = self.follow_hints()?;
+        if is_done && was_gone {
+            self.check_returned(tenant.parse().unwrap())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Runs what the last command has printed, if it has failed. True if it has succeeded, or all of that succeeds.
+    fn follow_hints(&mut self) -> Judged<bool> {
+        let last = self.last.clone().unwrap();
+        Ok(last.code == Some(0) || self.follow(&last, HINT_DEPTH)?)
+    }
+
+    /// Runs the commands that `ended` has printed, and their hints down to this depth.
+    pub fn follow(&mut self, ended: &Ended, depth: usize) -> Judged<bool> {
+        let commands = printed::hinted_commands(ended);
+        let mut is_done = depth > 0 && !commands.is_empty();
+        for words in commands.iter().filter(|_| depth > 0) {
+            is_done &= self.run_printed(words, depth - 1)?;
+        }
+        Ok(is_done)
+    }
+
+    /// Runs a printed command and then its hints. True if the work is done in the end.
+    fn run_printed(&mut self, words: &[String], depth: usize) -> Judged<bool> {
+        let ended = self.run(Seat::Home, words)?;
+        require(
+            ended.code != Some(2),
+            "a printed command is invalid",
+            words.join(" "),
+        )?;
+        if ended.code == Some(0) && !has(words, "--dry-run") {
+            return Ok(true);
+        }
+        self.follow(&ended, depth)
+    }
+
+    /// Runs the fixes of `status` in their order until it reports no problem. If `is_smooth`, no command may fail.
+    pub fn fix_problems(&mut self, is_smooth: bool) -> Judged {
+        let stored = self.site.vault.objects();
+        for round in 0..=FIX_ROUNDS {
+            let status = self.run_line("status --json")?;
+            if status.code == Some(0) {
+                self.check_no_tenant_awaited()?;
+                self.check_loss_repaired(&stored)?;
+                self.is_troubled = false;
+                return Ok(());
+            }
+            // What was only in a lost archive cannot return, so the operator finally takes the other choice.
+            let gives_up = self.has_lost_archive && round + 1 >= FIX_ROUNDS;
+            self.loss.take_if(|_| gives_up);
+            for commands in printed::fixes(&status, gives_up)
+                .iter()
+                .filter(|_| round < FIX_ROUNDS)
+            {
+                for words in commands {
+                    let is_done =
+                        self.run_printed(words, if is_smooth { 0 } else { HINT_DEPTH })?;
+                    require(
+                        is_done || !is_smooth,
+                        "a fix of `status` fails",
+                        words.join(" "),
+                    )?;
+                    if !is_done {
+                        break;
+                    }
+                }
+            }
+        }
+        Err(Finding::new(
+            "the fixes of `status` do not end its problems",
+            "",
+        ))
+    }
+
+    /// Runs a mistyped prune without the profile. It must delete nothing.
+    pub fn slip(&mut self, flags: &str) -> Judged {
+        let mut gone = self.site.vault.names();
+        self.run(
+            Seat::Elsewhere,
+            &words_of(&format!("backups prune --from vault --force {flags}")),
+        )?;
+        gone = &gone - &self.site.vault.names();
+        require(
+            gone.is_empty(),
+            "a slip with retention deletes archives",
+            format!("{gone:?}"),
+        )
+    }
+}
