@@ -254,10 +254,10 @@ fn metrics_that_cannot_be_written_or_served_never_prevent_a_backup() {
         ("--metrics-file missing/m.prom", "missing"),
         ("--metrics-file notes", "is not a file with metrics"),
     ] {
-        let words = format!("col backup Article -o out {flags}");
+        let words = format!("col backup Article -o out -q {flags}");
         let said = world.run(&words).with(0).stderr;
         assert!(said.contains("warning: the job runs without"), "{said}");
-        assert!(said.contains(cause), "{said}");
+        assert!(said.contains(cause) && said.lines().count() == 1, "{said}");
     }
     assert_eq!(world.archives("out").len(), 3);
     let read = |name| std::fs::read_to_string(world.at(name)).unwrap();

@@ -143,9 +143,7 @@ fn serve_metrics(args: &MonitoringArgs, screen: &mut Screen) {
     let file = args.metrics_file.as_deref();
     let (metrics, failures) = Metrics::open_available(args.metrics_listen, file, Clock::system());
     for failure in failures {
-        screen.event(&Event::Warning(&format!(
-            "the job runs without these metrics: {failure}"
-        )));
+        screen.warn_despite_quiet(&format!("the job runs without these metrics: {failure}"));
     }
     if let Some(address) = metrics.address() {
         screen.event(&Event::Note(&format!("metrics: http://{address}/metrics")));
