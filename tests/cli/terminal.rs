@@ -60,3 +60,22 @@ fn only_terminals_get_colours_and_no_color_switches_them_off() {
         "what was typed wins"
     );
 }
+
+#[test]
+fn a_drilled_archive_fits_into_80_columns() {
+    let world = World::with(3);
+    world.run("col backup Article --verify").with(0);
+    world.run("backups drill --same-cluster").with(0);
+    let pty = Pty::open();
+    let mut shell = world.command_of("/bin/sh");
+    shell
+        .args(["-c", "/bin/stty cols 80 && \"$0\" backups ls"])
+        .arg(env!("CARGO_BIN_EXE_elysiactl"))
+        .stdin(pty.end())
+        .stdout(pty.end());
+    let running = start(shell);
+    let shown = pty.shows();
+    running.wait().with(0);
+    let rows: Vec<&str> = shown.lines().collect();
+    assert!(rows.len() == 2 && rows[1].ends_with("drilled"), "{shown}");
+}

@@ -36,3 +36,22 @@ fn the_output_of_a_profile_holds_in_the_image() {
     assert_eq!(world.archives("data/backups").len(), 1);
     in_image(&world, "status").with(0);
 }
+
+#[test]
+fn a_variable_that_overrules_the_output_of_the_profile_is_reported_despite_quiet() {
+    let world = World::with(3);
+    let (own, other) = (world.at("vault"), world.at("elsewhere"));
+    world.run(&format!("config init --output {own}")).with(0);
+    let said = |words: &str, output: &str| {
+        let mut command = world.command(&format!("col backup -q {words}"));
+        command.env("ELYSIACTL_OUTPUT", output);
+        start(command).wait().with(0).stderr
+    };
+    for words in ["", "Article", "--keep-last 3", "Article --schema-only"] {
+        let said = said(words, &other);
+        let names = ["`ELYSIACTL_OUTPUT`", &other, &own];
+        assert!(names.iter().all(|it| said.contains(it)), "{words}: {said}");
+    }
+    assert_eq!(said("", &format!("{own}/")), "");
+    assert_eq!(said("-o typed", &other), "");
+}
