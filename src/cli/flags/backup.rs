@@ -86,7 +86,7 @@ pub(crate) struct BackupArgs {
     pub differential: DifferentialFlags,
     #[command(flatten)]
     pub keys: EncryptFlags,
-    /// Activate inactive tenants, eight at a time, and deactivate them afterwards
+    /// Activate inactive tenants, a few at a time, and deactivate them afterwards
     #[arg(long, help_heading = "Inactive tenants")]
     pub activate_tenants: bool,
     /// Activate only the inactive tenants that may have changed, and each one at least this often; leave out offloaded ones

@@ -68,7 +68,7 @@ pub(crate) struct CopyArgs {
     pub coerce_dates: bool,
     #[command(flatten)]
     pub definition: DefinitionFlags,
-    /// Activate inactive tenants of the source to read them, eight at a time
+    /// Activate inactive tenants of the source to read them, a few at a time
     #[arg(
         long,
         conflicts_with = "skip_inactive",
