@@ -104,13 +104,6 @@ fn section(path: &str, command: &Command, rows: &[Row], shared: &[Row]) -> Strin
     let about = about.to_string().replacen("\n\n", ". ", 1);
     let mut text = format!("\n## {path}\n\n{}.\n", about.trim_end_matches('.'));
 
-    // Examples are shown only if they tell the forms of a command apart.
-    let examples = command.get_after_help().unwrap().to_string();
-    let examples: Vec<&str> = examples.lines().skip(1).map(str::trim).collect();
-    if examples.len() > 1 {
-        text.push_str(&format!("\n```text\n{}\n```\n", examples.join("\n")));
-    }
-
     let (common, own): (Vec<Row>, Vec<Row>) =
         rows.iter().cloned().partition(|row| shared.contains(row));
     text.push_str(&table(&own));
