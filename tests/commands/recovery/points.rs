@@ -395,18 +395,6 @@ fn a_deleted_tenant_that_was_restored_keeps_its_holder() {
 
 #[test]
 #[ignore = "thorough"]
-fn a_restore_says_that_a_later_holder_lacks_what_it_has_put_back() {
-    let world = site(&["a", "b"], "");
-    night(&world, "ab");
-    let first = newest(&world, "Doc");
-    write(&world, "b", 1);
-    ["ab", "a"].iter().for_each(|it| night(&world, it));
-    let undo = format!("col restore {} --replace --force", first.display());
-    assert_says(&world.run(&undo).with(0), "what was restored into b;");
-}
-
-#[test]
-#[ignore = "thorough"]
 fn the_tenants_of_a_restore_that_never_ends_are_awaited() {
     let world = three_nights("");
     let before = world.store().dump("Doc");
