@@ -6,24 +6,26 @@ use tokio::time::Instant;
 
 /// The longest time for which a batch is gathered.
 const BATCH_TIME: Duration = Duration::from_secs(2);
-/// The same where each batch is a file, because many small files are slow to store and to read.
+/// The longest time for which a batch is gathered if each batch becomes a file. It is longer than [`BATCH_TIME`],
+/// because many small files are slow to store and to read.
 const FILE_TIME: Duration = Duration::from_secs(10);
-/// A lane that commits early ends a batch at this fraction of the pages before it.
+/// A lane that commits early ends a batch when its pages exceed those of the earlier batches divided by this number.
 const EARLY_FRACTION: u64 = 8;
 
-/// The limit of the current batch of one lane.
+/// Decides when the current batch of one lane ends, by its age and its number of pages.
 pub(super) struct BatchLimit {
     longest: Duration,
     deadline: Instant,
     commits_early: bool,
     pages: u64,
-    /// The pages of the lane's earlier batches in this attempt.
+    /// The number of pages in the lane's earlier batches of this attempt.
     earlier_pages: u64,
 }
 
 impl BatchLimit {
-    /// With `commits_early`, the first batches have a single page and later ones grow. An attempt of any length then
-    /// keeps most of its work.
+    /// Creates the limit for the first batch of a lane. `is_file` is true if each batch becomes a file. With
+    /// `commits_early`, the first batches have a single page and later ones grow, so that even a short attempt keeps
+    /// most of its work.
     pub fn new(is_file: bool, commits_early: bool) -> Self {
         let longest = if is_file { FILE_TIME } else { BATCH_TIME };
         BatchLimit {
@@ -39,7 +41,7 @@ impl BatchLimit {
         self.pages += 1;
     }
 
-    /// Call it when a batch was written.
+    /// Resets the page count and the deadline for the next batch. Call it after a batch was written.
     pub fn start_batch(&mut self) {
         self.earlier_pages += std::mem::take(&mut self.pages);
         self.deadline = Instant::now() + self.longest;
@@ -50,7 +52,7 @@ impl BatchLimit {
             || self.deadline <= Instant::now()
     }
 
-    /// Returns once the batch should end, unless it gets another page before.
+    /// Waits until the current batch should end. The wait does not notice pages that are counted after it has begun.
     pub async fn reached(&self) {
         if !self.is_reached() {
             tokio::time::sleep_until(self.deadline).await;

@@ -1,11 +1,11 @@
-//! The committer: the only owner of the journal. It makes steps durable in groups, in an order that leaves a
-//! consistent state after a crash at any point.
+//! The committer: the only owner of the journal. It makes steps durable in groups, in an order that leaves a consistent
+//! state after a crash at any point.
 //!
 //! Lanes submit steps and wait. The steps that arrive while one group is written form the next group. For each group,
 //! the committer first makes the sink durable, then writes the rejects, then commits to the journal, and only then
-//! answers the lanes. Batches of a document are committed in file order, whichever lane finishes first. The committed
-//! receipts then cover the file without gaps, so a resume can truncate the file after the last one without losing a
-//! committed batch.
+//! answers the lanes. Batches of a single-file archive are committed in file order, whichever lane finishes first. The
+//! committed receipts then cover the file without gaps, so a resume can truncate the file after the last one without
+//! losing a committed batch.
 
 mod work;
 
@@ -29,7 +29,8 @@ type Barrier = Arc<dyn Fn() -> Result<()> + Send + Sync>;
 #[derive(Clone)]
 pub struct Committer {
     inbox: Sender<Message>,
-    /// False if other processes number lanes of the same job.
+    /// Whether lanes may be split. It is false in a partitioned job, where other processes could give a new lane the
+    /// same number.
     pub(super) may_split: bool,
 }
 
@@ -55,7 +56,7 @@ struct Request {
 
 enum Ask {
     Entry(Entry),
-    /// The number of the new lane is assigned when the request is processed.
+    /// Splits the lane `parent` at `end`. The committer gives the new lane its number when it processes the request.
     Split {
         parent: LaneId,
         end: Cursor,
@@ -75,7 +76,7 @@ impl Submitted {
 }
 
 impl Committer {
-    /// Takes ownership of the journal and runs on its own thread.
+    /// Starts the committer on a thread of its own, which takes ownership of the journal. Returns the handle to it.
     pub fn start(
         store: Box<dyn Store>,
         job: Job,
@@ -96,7 +97,7 @@ impl Committer {
         })
     }
 
-    /// The state of the job after the last commit.
+    /// Returns the state of the job after the last commit.
     pub async fn job(&self) -> Result<Job> {
         let (reply, job) = oneshot::channel();
         self.inbox
@@ -105,12 +106,13 @@ impl Committer {
         job.await.map_err(|_| closed())
     }
 
-    /// Makes a step durable. After an error, it may or may not be.
+    /// Commits a step to the journal and waits until it is durable. After an error, the step may or may not be durable.
     pub async fn commit(&self, entry: Entry) -> Result<()> {
         self.submit(entry, Vec::new())?.durable().await
     }
 
-    /// Submits a batch and its rejected objects. They become durable after everything that was applied before.
+    /// Submits a journal entry and the rejected objects of its batch, and returns a handle to wait for the commit. The
+    /// entry becomes durable only after all that the sink has written before.
     pub fn submit(&self, entry: Entry, rejects: Vec<Reject>) -> Result<Submitted> {
         self.send(Ask::Entry(entry), rejects)
     }
@@ -145,12 +147,14 @@ impl Committer {
         });
     }
 
-    /// A lane failed: batches that wait for an earlier position in the document cannot be committed in this run.
+    /// Tells the committer that a lane has failed. It then refuses the batches that wait for an earlier position in a
+    /// single-file archive, because this attempt will never fill the gap.
     pub(super) fn abandon(&self) {
         let _ = self.inbox.send(Message::Abandon);
     }
 
-    /// Records why the run ended and closes the journal; returns when its files are closed.
+    /// Records in `state.json` the error that has ended the attempt, if any, and closes the journal. Returns when the
+    /// journal's files are closed.
     pub(super) async fn close(self, error: Option<&Error>) {
         let (done, is_closed) = oneshot::channel();
         let stopped = error.map(|error| (error.kind(), error.message().to_owned()));

@@ -1,4 +1,4 @@
-//! The settings and services of a run that do not depend on the job.
+//! The settings and services that the engine needs for an attempt, whatever the job is.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -8,18 +8,18 @@ use crate::event::{Event, Notice, Reporter};
 use crate::job::Tuning;
 use crate::retry::{Policy, Turn, Waiting};
 
-/// What a run needs besides the job.
+/// What the engine needs besides the job itself: the reporter, the retry policy, the stop signal and the limits.
 #[derive(Clone)]
 pub struct Context {
-    /// Receives the events.
+    /// The receiver of the job's events and notices.
     pub reporter: Arc<dyn Reporter>,
-    /// How long and how often to retry.
+    /// How long and how often a failed request is retried.
     pub policy: Policy,
-    /// Requests an early end of the run.
+    /// The signal that ends the attempt early.
     pub stop: Stop,
     /// Batch size, workers, rate limits and memory.
     pub tuning: Tuning,
-    /// Batches of an earlier run that were repeated because the journal had only their intent.
+    /// The number of batches that this attempt has repeated, because an earlier attempt had recorded only their intent.
     pub repeats: Arc<AtomicU64>,
 }
 

@@ -11,8 +11,8 @@ use crate::engine::{stop, worker};
 use crate::error::{Error, Kind, Result};
 use crate::pipe::{Sink, Source};
 
-/// Walks every open lane to its end. After the first error, the other lanes may finish the batches that they have
-/// started, at most for the grace period; then the error is returned.
+/// Runs every unfinished lane of a pass to its end. After the first error, the other lanes get the grace period to
+/// finish the batches that they have started, and then that error is returned.
 pub(super) async fn walk_all<S: Source, K: Sink>(shared: Arc<Shared<S, K>>) -> Result<()> {
     let mut tasks = JoinSet::new();
     let mut failed: Option<Error> = None;
@@ -48,7 +48,7 @@ pub(super) async fn walk_all<S: Source, K: Sink>(shared: Arc<Shared<S, K>>) -> R
         }
     }
     tasks.shutdown().await;
-    // The caller may delete the job after a refusal, so nothing may use it any more.
+    // The caller may delete the job after an error, so wait until no reader uses it any more.
     shared.readers.close();
     shared.readers.wait().await;
     match failed {
@@ -65,7 +65,8 @@ async fn at(deadline: Option<tokio::time::Instant>) {
     .await;
 }
 
-/// An interruption is only a consequence of another error, which replaces it.
+/// Stores `error` in `failed`, unless that holds an error already. An interruption is replaced, because it may be only
+/// the consequence of another error.
 fn keep_first(failed: &mut Option<Error>, error: Error) {
     if failed
         .as_ref()

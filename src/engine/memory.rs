@@ -3,14 +3,14 @@
 /// The memory of this process, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Memory {
-    /// What it uses now.
+    /// The resident memory that the process uses now.
     pub resident: u64,
-    /// The most that it has used so far.
+    /// The most resident memory that the process has used so far.
     pub peak: u64,
 }
 
 impl Memory {
-    /// `None` if the system does not provide it.
+    /// Measures the memory of this process; `None` on a system without `/proc/self/status`.
     pub fn now() -> Option<Memory> {
         Memory::parse(&std::fs::read_to_string("/proc/self/status").ok()?)
     }

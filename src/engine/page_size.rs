@@ -1,4 +1,4 @@
-//! The size of pages, adapted to the size of the objects seen so far.
+//! Chooses how many objects a lane requests in one page, from the size of the objects that it has seen so far.
 
 use std::time::Duration;
 
@@ -7,69 +7,77 @@ use crate::pipe::{Budget, Page, Portion};
 
 /// Maximum bytes of all pages in memory together, with the default of --max-memory.
 const BYTES_IN_FLIGHT: usize = 48 << 20;
-/// Larger pages are not read faster and use more memory and CPU cache on both sides.
+/// The usual upper limit of a page, in bytes. Larger pages are not read faster, and use more memory and CPU cache on
+/// both sides.
 pub(super) const PAGE_BYTES: usize = 4 << 20;
-/// The most workers of a far sink. Their requests are five times what 100 Mbit/s carry in 250 ms, because each also
-/// waits for the server's flow control and for its work.
+/// The most workers that write to a distant server. Together their requests are five times what 100 Mbit/s carry in 250
+/// ms, because each also waits for the server's flow control and for its work.
 const FAR_WORKERS: u64 = 8;
-/// The memory of all these workers: half of the lowest --max-memory at which they are added.
+/// The memory that all workers may use together when they write to a distant server. It is half of the lowest
+/// `--max-memory` at which such workers are added.
 const FAR_MEMORY: u64 = 2 * BYTES_IN_FLIGHT as u64;
-/// The request for a far sink.
+/// The intended size of one write request to a distant server, in bytes.
 const FAR_REQUEST_BYTES: usize = 2 << 20;
-/// The largest page for such a request. Vectors as decimal text need it.
+/// The largest page, in bytes, that is read to fill one request to a distant server. A page with vectors as decimal
+/// text is this much larger than its request.
 const FAR_PAGE_BYTES: usize = 5 << 20;
-/// A page is a mere rest if it has less than this fraction of the wanted objects.
+/// A page counts as the remainder of an archive's frame if it has fewer objects than the requested number divided by
+/// this.
 const REST: usize = 8;
 /// The number of pages in memory per lane that a plan assumes.
 const USUAL_PAGES_PER_LANE: usize = 4;
 /// The most memory that a lane needs, as a multiple of its page. Binary vectors that become decimal text need this much.
 const MOST_PAGES_PER_LANE: usize = 11;
-/// The ids of a page of this size fit into one journal record.
+/// The most objects in the first page of a lane. The ids of so many objects fit into one journal record.
 const FIRST_PAGE: u32 = 1_000;
-/// The first page of a source that cannot limit bytes. It shows how large objects are; a thousand of them might take
-/// a gigabyte.
+/// The number of objects in the first page of a source that cannot limit its pages in bytes. That page shows how large
+/// the objects are; a thousand of them might take a gigabyte.
 const FIRST_LOOK: u32 = 32;
-/// The maximum growth from one page to the next. After a page that was too large, the factor is 2.
+/// The largest factor by which a page may grow from one request to the next. After a page that was too large, the
+/// factor is 2.
 const GROWTH: u32 = 8;
 /// A page should arrive within this time, because a lost connection loses all of it.
 const PAGE_TIME: Duration = Duration::from_secs(4);
-/// If a page of this size takes longer, a smaller one would hardly be quicker.
+/// A slow connection never shrinks pages below this number of bytes, because a smaller page would hardly be quicker.
 const SMALL_PAGE_BYTES: usize = 128 << 10;
 
-/// Maximum bytes of all pages in memory together, for this run.
+/// Returns the most bytes that all pages in memory may have together, under the `--max-memory` in `tuning`.
 pub(super) fn in_flight(tuning: &Tuning) -> usize {
     BYTES_IN_FLIGHT.min((tuning.max_memory / 4) as usize) + granted(tuning) / 4
 }
 
-/// The memory that --max-memory allows beyond its default.
+/// Returns the number of bytes by which `--max-memory` exceeds its default, or 0.
 fn granted(tuning: &Tuning) -> usize {
     tuning
         .max_memory
         .saturating_sub(Tuning::default().max_memory) as usize
 }
 
-/// True if --max-memory makes pages smaller than they would be.
+/// True if `--max-memory` is so low that pages are smaller than usual.
 pub(super) fn is_limited_by_memory(tuning: &Tuning) -> bool {
     in_flight(tuning) < BYTES_IN_FLIGHT
 }
 
-/// What a pass to a far sink knows about its source.
+/// The memory needs of a source, from which a pass that writes to a distant server chooses its workers and its page
+/// size.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FarSource {
-    /// The memory that it needs for each lane.
+    /// The bytes of memory that the source needs for each lane.
     pub bytes_per_lane: u64,
-    /// True if its pages hold vectors as decimal text, and so are much larger than their requests.
+    /// True if the source's pages hold vectors as decimal text, and so are much larger than the write requests made
+    /// from them.
     pub is_decimal: bool,
 }
 
 impl FarSource {
-    /// A source that needs only its pages.
+    /// A source that needs memory for one page in each lane and for nothing else, such as a live collection.
     pub const PAGES: FarSource = FarSource {
         bytes_per_lane: PAGE_BYTES as u64,
         is_decimal: false,
     };
 
-    /// Each worker holds a request, and at least a page in the source.
+    /// Returns the number of workers that fit into [`FAR_MEMORY`]. Each holds one write request, and at least one page
+    /// in the source.
     pub(super) fn workers(self) -> usize {
         let each = self
             .bytes_per_lane
@@ -93,21 +101,21 @@ pub(super) struct PageSize {
     bytes_per_object: Option<usize>,
     /// True if the page after the next will have about the same size.
     pub is_settled: bool,
-    /// The maximum learned from time-outs.
+    /// The upper limit on the objects in a page that the lane has learned from time-outs.
     portion: Portion,
     /// The bytes that arrive within [`PAGE_TIME`]; `None` if the speed does not limit pages.
     timely_bytes: Option<usize>,
-    /// True after a page with only a few objects: the rest of a frame, for which the page before had no room.
+    /// True once a page had far fewer objects than requested, because it held only the remainder of an archive's frame.
     has_rests: bool,
-    /// The most objects of a page whose selected ones the sink writes in time.
+    /// The most objects that a page may have, so that the sink can write the selected ones among them in time.
     writable: u32,
-    /// The selected objects of the last page, and all of its objects.
+    /// The number of selected objects in the last page, and the number of all its objects.
     selected: (usize, usize),
 }
 
 impl PageSize {
-    /// For `workers` parallel lanes that hold `footprint` pages each, and about `total` objects. A page has at most
-    /// `max_objects` objects, unless the user chose a batch size.
+    /// Chooses the first page size for `workers` parallel lanes that hold `footprint` pages each, in a pass over about
+    /// `total` objects. A page has at most `max_objects` objects, unless the user chose a batch size.
     pub fn new(
         tuning: &Tuning,
         (workers, footprint): (usize, usize),
@@ -148,7 +156,8 @@ impl PageSize {
         }
     }
 
-    /// Starts with a small page to learn the size of objects and the speed, unless the user chose a batch size.
+    /// Makes the first page small, to learn the size of the objects and the speed of the source. It changes nothing if
+    /// the user chose a batch size.
     pub fn with_first_look(mut self, tuning: &Tuning) -> Self {
         if tuning.batch_size.is_none() {
             self.objects = self.objects.min(FIRST_LOOK);
@@ -157,7 +166,8 @@ impl PageSize {
         self
     }
 
-    /// For a far sink, only pages in flight help. So they get the memory of those that would be read ahead.
+    /// Adapts the page size to a distant server as the sink. No page is read ahead, because the memory is better spent
+    /// on more requests in flight.
     pub fn for_far_sink(self, source: FarSource) -> Self {
         PageSize {
             ahead: 0,
@@ -171,12 +181,13 @@ impl PageSize {
         }
     }
 
-    /// For a far sink, records that pages have this multiple of the bytes of their requests.
+    /// Sizes the next page so that it fills one write request to a distant server. `multiple` is the size of a page
+    /// divided by the size of the request made from it.
     pub fn fit_requests(&mut self, multiple: f64) {
         self.bytes = ((FAR_REQUEST_BYTES as f64 * multiple) as usize)
             .clamp(FAR_REQUEST_BYTES, FAR_PAGE_BYTES);
         if self.has_rests {
-            // Each would cost a round trip of its own.
+            // Leave room for the remainder of a frame, which would otherwise cost a round trip of its own.
             self.bytes += self.bytes / (REST - 2);
         }
         if let Some(average) = self.bytes_per_object {
@@ -187,7 +198,7 @@ impl PageSize {
     /// Makes the next page so small that about `most` of its objects are selected.
     pub fn limit_writes(&mut self, most: usize) {
         let (selected, all) = self.selected;
-        // No selected object counts as half of one, so that pages grow until they find some.
+        // A page without a selected object counts as if it had half of one, so that pages grow until they find some.
         self.writable =
             u32::try_from(most.saturating_mul(2 * all) / (2 * selected).max(1)).unwrap_or(u32::MAX);
         self.is_settled &= self.objects <= self.writable;
@@ -211,7 +222,7 @@ impl PageSize {
         self.is_settled = false;
     }
 
-    /// Records how long a page took.
+    /// Records how long the read of a page took, so that later pages shrink on a slow connection.
     pub fn went_well(&mut self, page: &Page, took: Duration) {
         self.portion.went_well(page.objects_read(), took);
         if let Some(timely) = &mut self.timely_bytes {
@@ -226,7 +237,7 @@ impl PageSize {
         }
     }
 
-    /// Adapts to the size of the objects in a page.
+    /// Adapts the size of the next page to the size of the objects in the page that was just read.
     pub fn saw(&mut self, page: &Page) {
         self.has_rests |=
             (1..self.objects.min(self.writable) as usize / REST).contains(&page.objects_read());
@@ -240,8 +251,8 @@ impl PageSize {
     }
 
     fn saw_size(&mut self, seen: usize) {
-        // Averaged, except that larger objects count at once: a page that is too large costs memory, one that is too
-        // small costs little.
+        // The size of objects is averaged, but larger objects count at once: a page that is too large costs memory, and
+        // one that is too small costs little.
         let average = self
             .bytes_per_object
             .map_or(seen, |old| seen.max((old * 3 + seen) / 4));
@@ -258,8 +269,8 @@ impl PageSize {
         self.objects = wanted.min(self.objects.saturating_mul(self.growth));
         let timely = self.timely_bytes.unwrap_or(usize::MAX) / average.max(1);
         self.objects = timely.min(self.objects as usize).max(1) as u32;
-        // Pages that are requested ahead do not show how long they take, so none are while the size is limited by
-        // time-outs.
+        // A page that is requested ahead does not show how long it takes. So no page is requested ahead while time-outs
+        // limit the size.
         self.is_settled = self.objects == wanted && !self.is_bounded();
     }
 
@@ -269,7 +280,7 @@ impl PageSize {
         objects * self.bytes_per_object.unwrap_or(0)
     }
 
-    /// Halves the next page; false if it is a single object already.
+    /// Halves the number of objects in the next page. Returns false if the page had only one object already.
     pub fn halve(&mut self) -> bool {
         let was = self.objects;
         self.growth = 2;
@@ -279,7 +290,7 @@ impl PageSize {
     }
 }
 
-/// The batch size for small objects, by the total number of objects.
+/// Returns the default batch size for small objects, which grows with the `total` number of objects in the pass.
 fn batch_size_for(total: Option<u64>) -> u32 {
     match total {
         Some(total) if total < 1_000 => 100,

@@ -1,9 +1,10 @@
 //! Keeps reads and writes below `--rate`, in every window of ten seconds and not only on average.
 //!
-//! Each request has a cost: the time that its objects and bytes are worth at the rate. Three rules work together.
-//! A request asks for at most half a second's worth. Requests follow each other at the distance of their costs.
-//! And a request starts only if it fits into the window, together with those that are still running and those that have
-//! ended within it. The last rule holds when the pace cannot: after an outage, a stall, or the start of many workers.
+//! Each request has a cost: the time that its objects and bytes may take at the allowed rate. Three rules work
+//! together. A request costs at most half a second. A request starts only when the cost of the previous one has passed.
+//! And a request starts only if its cost fits into the window, together with the requests that are still running or
+//! have ended within it. The last rule prevents a burst after an outage, after a stall, or when many workers start at
+//! once.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,14 +19,14 @@ use crate::pipe::{Budget, Page};
 use crate::retry::Policy;
 use crate::sync::Mutex;
 
-/// The rate holds in every period of this length.
+/// The length of the sliding window in which the requests must stay below the rate.
 const WINDOW: Duration = Duration::from_secs(10);
-/// The highest cost of one request. Up to this much of each window stays unused.
+/// The longest time that one request may cost at the allowed rate. Up to this much of each window stays unused.
 const MOST_COST: Duration = Duration::from_millis(500);
-/// The time between two looks of a request that waits for room in the window.
+/// How long a request that does not fit into the rate window waits before it checks again.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// What a request moves.
+/// The objects and bytes that one request reads or writes, as they count against `--rate`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Amount {
     pub objects: usize,
@@ -41,7 +42,7 @@ impl From<&Page> for Amount {
     }
 }
 
-/// Keeps the requests of all lanes to one end below the rate limits.
+/// Keeps the requests of all lanes to one source or one sink below `--rate`.
 pub(crate) struct RateLimiter {
     objects_per_second: Option<f64>,
     bytes_per_second: Option<f64>,
@@ -49,22 +50,23 @@ pub(crate) struct RateLimiter {
     ledger: Mutex<Ledger>,
 }
 
-/// The costs of the requests so far.
+/// The account of a [`RateLimiter`]. The cost of a request is the time that it may take at the allowed rate.
 #[derive(Default)]
 struct Ledger {
-    /// When the requests so far are paid for.
+    /// The time at which the costs of all requests so far have passed, so that the next request may start.
     paid_at: Option<Instant>,
     /// The requests that have ended within the window, oldest first, each with its end and its cost.
     ended: VecDeque<(Instant, Duration)>,
-    /// The sum of their costs and of those of the running requests.
+    /// The sum of the costs of the running requests and of those that have ended within the window.
     used: Duration,
-    /// The size of the objects in the last page.
+    /// The average size of an object in the last page, in bytes.
     bytes_per_object: Option<usize>,
     waited: Duration,
 }
 
 impl Ledger {
-    /// Counts a request as running if the window has room. One that is larger than the window gets it alone.
+    /// Counts a request as running and returns true, if its cost fits into the rate window. A request that costs more
+    /// than the whole window is admitted when the window is empty.
     fn admit(&mut self, now: Instant, cost: Duration) -> bool {
         let is_old = |it: &(Instant, Duration)| now.saturating_duration_since(it.0) > WINDOW;
         while self.ended.front().is_some_and(is_old)
@@ -79,13 +81,15 @@ impl Ledger {
         fits
     }
 
-    /// Ends a running request. It counts from its end, because the server may have done all its work then.
+    /// Ends a running request, and replaces its expected cost by the actual one. The request stays in the window from
+    /// its end on, because the server may have done all its work at the last moment.
     fn end(&mut self, now: Instant, expected: Duration, actual: Duration) {
         self.used = self.used.saturating_sub(expected).saturating_add(actual);
         self.ended.push_back((now, actual));
     }
 
-    /// Queues a cost behind the earlier ones, and returns when its turn begins. Idle time before `since` is not saved up.
+    /// Queues a request's cost behind the earlier ones, and returns the time at which that request may start. Idle time
+    /// before `since` gives no credit.
     fn queue(&mut self, since: Instant, cost: Duration) -> Instant {
         let turn = self.paid_at.map_or(since, |it| it.max(since));
         self.paid_at = turn.checked_add(cost);
@@ -109,17 +113,18 @@ impl RateLimiter {
             || self.is_lifted.load(Ordering::Relaxed)
     }
 
-    /// Ends the limits.
+    /// Turns the rate limits off for all later requests.
     pub fn lift(&self) {
         self.is_lifted.store(true, Ordering::Relaxed);
     }
 
-    /// The time of all waits since the last call.
+    /// Returns how long requests have waited for the rate since the last call, and resets that sum.
     pub fn take_waited(&self) -> Duration {
         std::mem::take(&mut self.ledger.lock().waited)
     }
 
-    /// The most objects that one request may ask for. With a limit in bytes, a single object shows their size first.
+    /// Returns the most objects that one request may ask for under the rate. With a limit in bytes, that is one object
+    /// until the size of the objects is known.
     pub fn most_objects(&self) -> usize {
         if self.is_off() {
             return usize::MAX;
@@ -134,7 +139,8 @@ impl RateLimiter {
         limits.into_iter().flatten().min().unwrap_or(1).max(1)
     }
 
-    /// The part of a page that one request may ask for. Nothing is requested ahead, because that would not be counted.
+    /// Reduces the budget of a page to what one request may ask for under the rate. It also forbids requesting the next
+    /// page ahead, because that request would not be counted.
     pub fn portion(&self, budget: Budget) -> Budget {
         if self.is_off() {
             return budget;
@@ -147,7 +153,8 @@ impl RateLimiter {
         }
     }
 
-    /// Waits until a read of at most this many objects may start. [`Permit::pay`] waits after it, when its size is known.
+    /// Waits until the rate allows a read of at most this many objects. After the read, call [`Permit::pay`], which
+    /// waits for the actual size of the page.
     pub async fn before_read(
         &self,
         objects: usize,
@@ -156,14 +163,15 @@ impl RateLimiter {
         self.admit(self.cost(self.estimate(objects)), stop).await
     }
 
-    /// The amount of this many objects, if they are as large as those that were read last.
+    /// Estimates the size of this many objects from the size of those that were read last.
     pub fn estimate(&self, objects: usize) -> Amount {
         let size = self.ledger.lock().bytes_per_object.unwrap_or(0);
         let bytes = objects.saturating_mul(size);
         Amount { objects, bytes }
     }
 
-    /// Waits until a write may start. Each try needs its own permit, because one that has failed may have been carried out.
+    /// Waits until the rate allows a write of this `amount`. Each retry needs a new permit, because the server may have
+    /// carried out a write that seemed to fail.
     pub async fn before_write(
         &self,
         amount: Amount,
@@ -177,7 +185,7 @@ impl RateLimiter {
         self.admit(cost, stop).await
     }
 
-    /// Counts a page that was read without a permit, and waits until it fits into the window and is paid for.
+    /// Counts a page that was read without a permit against the rate, and waits for the time that the page costs.
     pub async fn wait(&self, page: &Page, policy: &Policy) -> Result<()> {
         let permit = self.admit(self.cost(page.into()), &policy.stop).await?;
         permit.pay(page, &policy.stop).await
@@ -222,7 +230,7 @@ impl RateLimiter {
     }
 }
 
-/// The place of a running request in the window. The request has ended when this is dropped.
+/// The permission for one running request under `--rate`. Dropping it records the end of the request.
 pub(crate) struct Permit<'a> {
     limiter: &'a RateLimiter,
     began: Instant,
@@ -231,7 +239,8 @@ pub(crate) struct Permit<'a> {
 }
 
 impl Permit<'_> {
-    /// Ends a read that has returned this page, and waits until the page is paid for.
+    /// Ends a read that has returned `page`, and waits for the rest of the time that the page costs at the allowed
+    /// rate.
     pub async fn pay(mut self, page: &Page, stop: &CancellationToken) -> Result<()> {
         let limiter = self.limiter;
         if limiter.is_off() {

@@ -20,10 +20,10 @@ use crate::event::Event;
 use crate::job::{Cursor, Lane};
 use crate::pipe::{Budget, Page, Sink, Source, Suspicion, TimeOuts};
 
-/// Reads a lane from its cursor to its end, or to the first permanent error.
+/// A background task that reads the pages of a lane, from its cursor to its end or to the first permanent error.
 pub(super) struct Reader {
     pages: Receiver<Result<Page>>,
-    /// Tells a task that does not read ahead that a page is needed.
+    /// Tells the reading task that the worker needs a page. Only a task that does not read ahead waits for it.
     wanted: Arc<Notify>,
     halt: CancellationToken,
     /// Stops the reading task when the reader is dropped.
@@ -46,7 +46,7 @@ impl Reader {
         }
     }
 
-    /// The next page. After the last page or an error, there are no more.
+    /// Waits for the next page of the lane. Do not call it again after the last page or an error.
     pub async fn next(&mut self) -> Result<Page> {
         self.wanted.notify_one();
         tokio::select! {
@@ -63,7 +63,7 @@ async fn read_all<S: Source, K: Sink>(
     wanted: &Notify,
 ) {
     let (mut cursor, mut size) = (lane.cursor.clone(), shared.learned_page_size());
-    // Reserve the place before reading, so that no more pages are in memory than there are places.
+    // Reserve a slot in the channel before reading, so that the channel's capacity limits the pages in memory.
     while let Ok(place) = sender.reserve().await {
         if size.ahead == 0 {
             wanted.notified().await;
@@ -72,7 +72,7 @@ async fn read_all<S: Source, K: Sink>(
             }
         }
         size.limit_writes(shared.most_written());
-        // The following page may be requested ahead if there is a place for it.
+        // The following page may be requested ahead if the channel has a free slot for it.
         let prefetch_next = sender.capacity() > 0 && size.is_settled;
         let read = read_and_split(shared, &mut lane, &cursor, (&mut size, prefetch_next)).await;
         let is_end = read.as_ref().map_or(true, |page| page.is_last);
@@ -99,8 +99,8 @@ async fn read_and_split<S: Source, K: Sink>(
     Ok(page)
 }
 
-/// Reads a page. If that fails, it retries, asks for fewer objects, and finally skips the one object that cannot be
-/// read.
+/// Reads the page that follows `cursor`. After a failure it retries, then asks for fewer objects, and finally skips the
+/// one object that cannot be read.
 async fn read<S: Source, K: Sink>(
     shared: &Shared<S, K>,
     lane: &Lane,
@@ -141,7 +141,7 @@ async fn read<S: Source, K: Sink>(
             {
                 Ok(Some(page)) => break (page, permit),
                 Ok(None) => {}
-                // The search takes many requests, so a failed one is retried.
+                // The search for the unreadable object takes many requests, so a failed search is retried.
                 Err(searching) => {
                     tries.pause(searching).await?;
                     continue;
@@ -179,7 +179,8 @@ async fn split_for_idle_worker<S: Source, K: Sink>(
     if !shared.committer.may_split || !shared.has_idle_worker() || page.objects_read() == 0 {
         return Ok(());
     }
-    // Not retried: the lane can be read without a split, and the next page is another opportunity.
+    // A failed search for a split point is not retried: the lane can be read without a split, and the next page is
+    // another opportunity.
     let end = match shared.source.split_point(lane, page).await {
         Ok(Some(end)) => end,
         Ok(None) => return Ok(()),

@@ -1,4 +1,4 @@
-//! One run of a job: its stages and passes in order, starting at the state in the journal.
+//! Runs one attempt of a job: its stages and passes in order, starting at the state in the journal.
 
 use std::sync::Arc;
 
@@ -25,11 +25,11 @@ pub async fn run<V: Verb>(
     summary.ok_or_else(|| Error::new(Kind::Failed, "the job has not reached its end"))
 }
 
-/// Chooses lanes by their numbers.
+/// A function that says, for the number of a lane, whether this process works on that lane.
 type Own<'a> = &'a (dyn Fn(LaneId) -> bool + Sync);
 
-/// Like [`run`]. With `own`, other processes walk the other lanes of the objects pass: the run splits no lane, and ends
-/// without a summary when its own ones are finished.
+/// Runs a job like [`run`], or one share of a partitioned job. With `own`, this process works only on the chosen lanes
+/// of the objects pass and splits none of them. It returns `None` instead of a summary when those lanes are finished.
 pub(crate) async fn run_part<V: Verb>(
     verb: &V,
     (folder, opened): (Arc<JobFolder>, Opened),
@@ -78,9 +78,10 @@ struct Run<'a, V: Verb> {
     folder: &'a JobFolder,
     committer: &'a Committer,
     ids: Arc<KeptIds>,
-    /// The ends of the current pass, once they are open.
+    /// The source and sink of the current pass, once they are open.
     ends: Option<(Pass, Ends)>,
-    /// The first error that made the run set a collection aside. The run returns it at the end.
+    /// The first error that made the attempt continue without one of its collections. The attempt returns it at the
+    /// end.
     set_aside: Option<Error>,
 }
 
@@ -129,8 +130,8 @@ impl<V: Verb> Run<'_, V> {
         self.context.policy.run("make room", make_room).await
     }
 
-    /// Continues without a collection that failed, and without those that refer to it. Any other error, or the
-    /// failure of the last collection, ends the run.
+    /// Records that the job continues without the collection that has failed with `error`, and without those that refer
+    /// to it. Returns the error instead if it concerns the whole job, or if no collection would be left.
     async fn set_aside(&mut self, job: &Job, error: Error) -> Result<()> {
         let is_separable = self.own.is_none() && is_of_one_collection(&error);
         let Some(member) = error.member().filter(|_| is_separable) else {
@@ -154,8 +155,8 @@ impl<V: Verb> Run<'_, V> {
         Ok(())
     }
 
-    /// Does the next piece of work and returns the step to commit; `None` if the lanes have committed their own
-    /// steps.
+    /// Runs the next stage or pass of the job, and returns the step to commit; `None` if the lanes have committed their
+    /// own steps.
     async fn next_step(&mut self, job: &Job, facts: V::Facts) -> Result<Option<Step>> {
         match &job.phase {
             Phase::Planned => Ok(Some(Step::Planned)),
@@ -181,7 +182,7 @@ impl<V: Verb> Run<'_, V> {
         }
     }
 
-    /// The next pass of the verb after `pass`; the first one for `None`.
+    /// Returns the verb's pass that follows `pass`, or its first pass for `None`.
     fn next_pass(&self, pass: Option<Pass>) -> Option<Pass> {
         let mut passes = self.verb.passes().into_iter();
         match pass {
@@ -194,7 +195,7 @@ impl<V: Verb> Run<'_, V> {
         let pass = pass.unwrap_or(Pass::Objects);
         let ends = self.ends(pass, job, facts).await?;
         let (mut lanes, expected) = (ends.lanes(), ends.expected());
-        // An earlier run may have opened lanes already; they are not opened twice.
+        // An earlier attempt may have opened lanes already; they are not opened twice.
         lanes.retain(|(member, _)| {
             let is_it = |lane: &Lane| lane.pass == pass && lane.member == *member;
             !job.set_aside.contains_key(member) && !job.lanes.iter().any(is_it)
@@ -265,7 +266,7 @@ fn is_of_one_collection(error: &Error) -> bool {
     ) || error.unloaded().is_some()
 }
 
-/// The first unfinished stage.
+/// Returns the first of these stages that the job has not finished.
 fn next_stage<S: Stage>(job: &Job, stages: Vec<S>) -> Option<S> {
     let is_done = |stage: &S| job.stages.iter().any(|done| done == stage.name());
     stages.into_iter().find(|stage| !is_done(stage))

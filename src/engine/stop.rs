@@ -1,4 +1,4 @@
-//! Stops a run early: no new work starts, batches in progress finish, then the run ends.
+//! Stops an attempt early: no new work starts, the batches in progress finish, and then the attempt ends.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::error::{Error, Kind, Result};
 
-/// Requested by a signal. Cheap to clone; all clones share one state.
+/// The request to stop an attempt early, as after Ctrl-C. It is cheap to clone, and all clones share one state.
 #[derive(Clone)]
 pub struct Stop {
     token: CancellationToken,
@@ -22,7 +22,7 @@ impl Stop {
         }
     }
 
-    /// Asks the run to stop. Repeating it changes nothing.
+    /// Asks the attempt to stop. Asking again changes nothing.
     pub fn ask(&self) {
         self.token.cancel();
     }
@@ -37,7 +37,8 @@ impl Stop {
         self.token.cancelled().await;
     }
 
-    /// The result of `work`, or [`Kind::Interrupted`] as soon as a stop is requested; `work` is then dropped.
+    /// Runs `work` and returns its result. If a stop is requested first, drops `work` and fails with
+    /// [`Kind::Interrupted`].
     pub async fn cuts_short<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
         tokio::select! {
             outcome = work => outcome,
@@ -50,7 +51,7 @@ impl Stop {
         self.grace
     }
 
-    /// [`Kind::Interrupted`] once a stop was requested.
+    /// Fails with [`Kind::Interrupted`] if a stop was requested.
     pub fn check(&self) -> Result<()> {
         match self.is_asked() {
             true => Err(interrupted()),

@@ -28,7 +28,7 @@ use crate::sync::Mutex;
 const OBJECTS: u128 = 20;
 const PAGE: usize = 3;
 
-/// The target of the job.
+/// The simulated target that the test job writes to.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct World {
     objects: BTreeSet<Key>,
@@ -240,7 +240,7 @@ impl Verb for Two {
 
     async fn ends(&self, pass: Pass, _: &Job, facts: &Facts) -> Result<Ends> {
         assert!(facts.begun && !facts.ended);
-        // Between the passes as well.
+        // The job must also survive a crash between the passes.
         self.camera.take_picture();
         let world = self.world.clone();
         Ok(match pass {
@@ -266,8 +266,8 @@ struct Picture {
     world: World,
 }
 
-/// Takes a picture after every intent, effect and commit. Only one lane is active, so nothing changes during the
-/// copy.
+/// Copies the state directory and the target after every intent, write and commit. Only one lane is active, so nothing
+/// changes during the copy.
 struct Camera {
     state: std::path::PathBuf,
     world: Arc<Mutex<World>>,
@@ -315,7 +315,7 @@ fn copy_all(from: &Path, to: &Path) {
     }
 }
 
-/// Runs the job to its end. Returns the number of repeated batches, and the pictures.
+/// Runs the job to its end. Returns the number of repeated batches, and the copies of its state at each event.
 async fn run(
     state: &Path,
     id: &JobId,

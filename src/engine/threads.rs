@@ -5,13 +5,13 @@ use tokio::runtime::{Builder, Runtime};
 use crate::error::{IoContext, Result};
 use crate::retry::watch_for_suspends;
 
-/// The niceness of these threads. If the server runs on the same machine, its next page matters more than encoding
-/// the last one.
+/// The niceness of the runtime's threads. It lowers their priority, because a server on the same machine should produce
+/// the next page before this process encodes the last one.
 #[cfg(target_os = "linux")]
 const NICE: i32 = 5;
 
-/// Threads that a run starts in addition to those of the runtime: committer, journal, lease, connections, DNS
-/// lookups, metrics, progress, lines, clock.
+/// The number of threads that a job starts in addition to those of the runtime: committer, journal, lease, connections,
+/// DNS lookups, metrics, progress, lines, clock.
 const OTHER_THREADS: usize = 15;
 
 type Work = Box<dyn FnOnce() + Send>;
@@ -52,8 +52,8 @@ fn check_room(
         })
 }
 
-/// A runtime with one thread per core, and one more that keeps requests moving while the others encode. More threads
-/// would cost memory: each keeps some of the pages that it freed.
+/// Builds the async runtime for jobs, with one thread per core and one more that keeps requests moving while the others
+/// encode. More threads would cost memory, because each keeps some of the pages that it freed.
 pub fn threads() -> Result<Runtime> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     check_room(cores + 1 + OTHER_THREADS, |work| {
@@ -69,7 +69,8 @@ pub fn threads() -> Result<Runtime> {
         .doing(starting)
 }
 
-/// Only Linux has a priority for each thread; elsewhere it belongs to the whole process.
+/// Lowers the priority of the calling thread to [`NICE`]. Only Linux has a priority for each thread; elsewhere it
+/// belongs to the whole process.
 #[cfg(target_os = "linux")]
 fn lower_priority() {
     let this = Some(rustix::thread::gettid());

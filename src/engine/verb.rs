@@ -12,10 +12,11 @@ use crate::journal::JobFolder;
 
 /// A stage of a verb. The journal stores its name, so a name must never change its meaning.
 pub trait Stage: Copy + Send + Sync {
-    /// Its name, unique within the verb.
+    /// The name under which the journal records the stage. It is unique within the verb.
     fn name(self) -> &'static str;
 
-    /// What people see during the stage, in the imperative, until it names something more exact.
+    /// The text that the progress display shows during the stage, in the imperative, until the stage reports something
+    /// more exact.
     fn activity(self) -> &'static str {
         self.name()
     }
@@ -23,22 +24,23 @@ pub trait Stage: Copy + Send + Sync {
 
 /// The results of a verb's stages that a resume needs: one struct for each verb.
 pub trait Learned: Clone + Default + Serialize + DeserializeOwned + Send + Sync {
-    /// The version of the format. Results of another version are refused.
+    /// The version of the stored form of these results. A job with another version cannot be resumed.
     const VERSION: u32;
 }
 
-/// One kind of job. After a crash, every call may be repeated.
+/// One kind of job, such as a backup, as the engine runs it: its stages, and the source and sink of each pass. Every
+/// method must be safe to repeat, because the engine calls it again after a crash.
 pub trait Verb: Send + Sync {
-    /// Its stages.
+    /// The type that lists the verb's stages.
     type Stage: Stage;
-    /// The results of its stages.
+    /// The results of the verb's finished stages, which the journal keeps.
     type Facts: Learned;
 
-    /// The stages before the data, in order, as far as the results so far determine them. Finished stages are
-    /// skipped.
+    /// Returns the stages that run before the first pass, in order, as far as the results so far determine them. The
+    /// engine skips those that are finished.
     fn before(&self, facts: &Self::Facts) -> Result<Vec<Self::Stage>>;
 
-    /// The stages after the data, at least one. Both ends are closed by then.
+    /// Returns the stages that run after the last pass, in order. There must be at least one.
     fn after(&self, facts: &Self::Facts) -> Result<Vec<Self::Stage>>;
 
     /// The passes over the data, in order. A pass begins when the last lane of the previous one is finished.
@@ -46,7 +48,7 @@ pub trait Verb: Send + Sync {
         vec![Pass::Objects]
     }
 
-    /// The collections that cannot continue if this one fails, in a job of several.
+    /// Returns the collections of the job that cannot continue if the given one fails.
     fn dependents(&self, _: Member) -> Vec<Member> {
         Vec::new()
     }
@@ -64,7 +66,7 @@ pub trait Verb: Send + Sync {
         facts: Self::Facts,
     ) -> impl Future<Output = Result<Self::Facts>> + Send;
 
-    /// Opens the two ends of a pass. Called once in every run that opens or walks lanes of the pass.
+    /// Opens the source and the sink of a pass. The engine calls it once in every attempt that works on the pass.
     fn ends(
         &self,
         pass: Pass,
@@ -72,8 +74,8 @@ pub trait Verb: Send + Sync {
         facts: &Self::Facts,
     ) -> impl Future<Output = Result<Ends>> + Send;
 
-    /// Called when a pass has met the server's limit on the number of objects. True if the job has deleted objects, so
-    /// that the pass may succeed once the server has counted again.
+    /// Tries to delete objects after a pass has met the server's limit on their number. Returns true if it has deleted
+    /// some, so that the pass may succeed once the server has counted again.
     fn make_room(&self, _: &Job, _: &Self::Facts) -> impl Future<Output = Result<bool>> + Send {
         async { Ok(false) }
     }
@@ -98,7 +100,8 @@ pub(super) fn keep<F: Learned>(folder: &JobFolder, facts: &F) -> Result<Facts> {
     folder.keep_facts(bytes)
 }
 
-/// The results of the finished stages. Unreadable results are an error, never an empty default.
+/// Decodes the results of the job's finished stages from the journal. Unreadable results are an error, never an empty
+/// default.
 pub(super) fn learned<F: Learned>(folder: &JobFolder, job: &Job) -> Result<F> {
     let Some(bytes) = folder.read_facts(&job.facts)? else {
         return match job.stages.is_empty() {

@@ -1,4 +1,4 @@
-//! The request: the part that must be the same on resume, and the part that may change between runs.
+//! What a job was asked to do: the part that must be the same on resume, and the part that may change between attempts.
 
 use std::fmt;
 
@@ -16,7 +16,8 @@ impl JobId {
         JobId(uuid::Uuid::new_v4().simple().to_string()[..8].to_owned())
     }
 
-    /// Checks an id that a user typed or that is the name of a folder.
+    /// Parses a job id that a user typed or that is the name of a folder. Anything but eight lower-case hexadecimal
+    /// digits is a usage error.
     pub fn parse(text: &str) -> Result<Self> {
         let well_formed = text.len() == 8
             && text
@@ -29,7 +30,7 @@ impl JobId {
         }
     }
 
-    /// The id.
+    /// The id as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -41,17 +42,17 @@ impl fmt::Display for JobId {
     }
 }
 
-/// The verb of a job.
+/// The kind of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum JobKind {
-    /// Collection to archive.
+    /// Writes a collection into an archive.
     Backup,
-    /// Archive to collection.
+    /// Writes an archive into a collection.
     Restore,
-    /// Collection to nothing.
+    /// Deletes the objects of a collection, or the collection itself.
     Clear,
-    /// Collection to collection.
+    /// Writes a collection into another collection.
     Copy,
 }
 
@@ -70,14 +71,14 @@ impl fmt::Display for JobKind {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ConflictPolicy {
-    /// Replace it.
+    /// Replace the existing object.
     #[default]
     Overwrite,
-    /// Leave it.
+    /// Keep the existing object.
     Skip,
-    /// Replace it if the archived one is newer.
+    /// Replace the existing object if the one in the source is newer.
     Newer,
-    /// Stop before the first write.
+    /// Stop the job before its first write.
     Fail,
 }
 
@@ -97,21 +98,22 @@ impl fmt::Display for ConflictPolicy {
 /// It holds no server addresses. Whether a collection is still the same one is checked separately.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// The verb.
+    /// The kind of the job.
     pub kind: JobKind,
-    /// Collection name, or absolute path of the archive.
+    /// What the job reads: the name of a collection, or the absolute path of an archive.
     pub source: String,
-    /// Collection name, or absolute path of the destination folder; empty for a clear.
+    /// What the job writes to: the name of a collection, or the absolute path of the destination folder. It is empty
+    /// for a clear.
     pub target: String,
     /// The collections of a job that restores or copies several together.
     pub collections: Vec<String>,
     /// The selected tenants; empty means all.
     pub tenants: Vec<String>,
-    /// The filter, as typed.
+    /// The filter of `--where`, as the user typed it.
     pub filter: Option<String>,
     /// The selected properties; empty means all.
     pub properties: Vec<String>,
-    /// False to move only the definitions.
+    /// False if the job moves only the schemas and no objects.
     pub with_data: bool,
     /// False to leave vectors out.
     pub with_vectors: bool,
@@ -154,25 +156,26 @@ impl Identity {
     /// The name of the setting of a job that selects objects by their ids.
     pub const IDS: &str = "ids";
 
-    /// The name of the setting of a restore that is a drill. Its source is a destination, and its target is the first
-    /// of its archived collections, to which it does not write.
+    /// The name of the setting that marks a restore as a drill. The source of a drill is a backup destination. Its
+    /// target names the first archived collection, to which it does not write.
     pub(crate) const DRILL: &str = "drill";
 
     pub(crate) fn is_drill(&self) -> bool {
         self.setting(Identity::DRILL).is_some()
     }
 
-    /// The name of the setting of a restore that is a repair of indexes. It has no source, and adds nothing to its target.
+    /// The name of the setting that marks a restore as a repair of indexes. Such a job has no source, and adds nothing
+    /// to its target.
     pub(crate) const REPAIR: &str = "repair";
 
     pub(crate) fn is_repair(&self) -> bool {
         self.setting(Identity::REPAIR).is_some()
     }
 
-    /// The name of the setting of a clear that deletes the schema, too, and of a restore or a copy that changes it.
+    /// The name of the setting that says that a clear also deletes the schema, or that a restore or a copy changes it.
     pub(crate) const SCHEMA: &str = "definition";
 
-    /// What people call the job.
+    /// Returns the word for the job in messages, such as "backup", "drill" or "deletion".
     pub(crate) fn noun(&self) -> String {
         if self.kind == JobKind::Clear && self.setting(Identity::SCHEMA).is_some() {
             return "deletion".to_owned();
@@ -182,7 +185,7 @@ impl Identity {
         own.map_or_else(|| self.kind.to_string(), str::to_owned)
     }
 
-    /// The value of one of the other settings.
+    /// Returns the value of the entry with this name in [`Identity::settings`], if there is one.
     pub(crate) fn setting(&self, name: &str) -> Option<&str> {
         let found = self.settings.iter().find(|setting| setting.0 == name);
         found.map(|setting| setting.1.as_str())
@@ -207,10 +210,11 @@ impl Identity {
         self.target.split(", ").filter(move |_| !is_drill)
     }
 
-    /// The setting of a backup that names its cluster.
+    /// The name of the setting that holds the label of the cluster that a backup reads.
     pub(crate) const CLUSTER_LABEL: &str = "cluster label";
 
-    /// The setting of a restore of everything that names its destination. It stands for the source and the target.
+    /// The name of the setting that holds the backup destination of a restore of all collections. When jobs are
+    /// compared, that destination takes the place of their source and target.
     pub(crate) const EVERYTHING: &str = "everything of";
 
     fn ends(&self) -> [&str; 2] {
@@ -218,7 +222,7 @@ impl Identity {
         everything.map_or([&self.source, &self.target], |it| [it, ""])
     }
 
-    /// The setting of a backup that only creates objects.
+    /// The name of the setting that marks a backup to an append-only destination.
     pub(crate) const APPEND_ONLY: &str = "destination";
 
     /// True if both jobs have the same verb, source and target, whatever their settings. Only one such job may be
@@ -291,7 +295,7 @@ fn yes_or_no(yes: bool) -> String {
     if yes { "yes" } else { "no" }.to_owned()
 }
 
-/// The part of a request that may change between the runs of a job.
+/// The part of a request that may change between the attempts of a job: batch size, workers, rate and memory.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Tuning {
     /// Maximum objects in a batch; `None` adapts to the size of objects.
@@ -304,14 +308,14 @@ pub struct Tuning {
     pub bytes_per_second: Option<f64>,
     /// Maximum memory, in bytes.
     pub max_memory: u64,
-    /// The size in bytes at which a part of a folder archive is complete; `None` is the default size. Not stored:
-    /// every run sets it.
+    /// The size in bytes at which a part of a folder archive is complete; `None` is the default size. It is not stored,
+    /// so every attempt sets it.
     #[serde(skip)]
     pub part_bytes: Option<u64>,
 }
 
 impl Tuning {
-    /// The settings for each of this number of parallel jobs, which share the limits of rate and memory.
+    /// Returns the limits for each of this many parallel `jobs`, which divide the rate and the memory among them.
     pub fn shared_by(&self, jobs: usize) -> Tuning {
         let share = |rate: f64| rate / jobs.max(1) as f64;
         Tuning {
@@ -336,7 +340,7 @@ impl Default for Tuning {
     }
 }
 
-/// A whole request.
+/// Everything that a job was asked to do, as `state.json` records it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Spec {
     /// The part that a resume must match.

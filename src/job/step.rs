@@ -9,15 +9,15 @@ use super::lane::{Bounds, Cursor, Intent, LaneId, Member, Pass, Receipt};
 /// The phase of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
-    /// Recorded; nothing was changed yet.
+    /// The job is recorded, and has changed nothing yet.
     Planned,
-    /// Before the data: the first stages of the verb run.
+    /// The stages before the first pass are running.
     Preparing,
-    /// Moving batches.
+    /// The lanes of this pass are moving batches.
     Moving(Pass),
-    /// After the data: the last stages of the verb run.
+    /// The stages after the last pass are running.
     Finishing,
-    /// Finished.
+    /// The job is finished, with this outcome.
     Done(Summary),
 }
 
@@ -27,7 +27,7 @@ pub enum Facts {
     /// No stage has finished.
     #[default]
     Nothing,
-    /// The encoded results.
+    /// The encoded results, which are short enough for the journal itself.
     Inline(Vec<u8>),
     /// The results are in a file in the job folder. Its name is the blake3 hash of its content.
     File([u8; 32]),
@@ -54,31 +54,31 @@ pub enum Step {
         /// The number of objects to move in this pass, if known.
         expected: Option<u64>,
     },
-    /// A lane gives the rest of its range to a new lane. One record covers both, and it is durable before either
-    /// continues. The cut lies beyond the intended batch.
+    /// A lane gives the rest of its range to a new lane. One record covers both lanes, and it is durable before either
+    /// continues. A batch whose intent is recorded stays with the old lane.
     Split {
         /// The lane that is split.
         parent: LaneId,
-        /// Its new end.
+        /// The new end of the lane that is split.
         end: Cursor,
         /// The number of the new lane.
         child: LaneId,
     },
-    /// A batch is about to be applied.
+    /// A lane is about to write a batch to the sink.
     Intended(LaneId, Intent),
-    /// A batch is durable at the sink.
+    /// A lane's batch is durable at the sink, and the lane continues at this cursor.
     Committed(LaneId, Box<Receipt>, Cursor),
     /// A lane is finished.
     Drained(LaneId),
-    /// One collection of the group cannot continue in this run; the others continue without it.
+    /// One collection of the job has failed, and this attempt continues with the others.
     SetAside {
-        /// The collection.
+        /// The index of the failed collection among those of the job.
         member: Member,
-        /// Why.
+        /// The message of the error with which the collection has failed.
         message: String,
     },
-    /// A later run tries the collections again that were set aside. The stages run again, but objects that were moved
-    /// are not moved again.
+    /// A later attempt retries the collections that had failed. The stages run again, but objects that were moved are
+    /// not moved again.
     Reopened,
     /// The job is finished.
     Done(Summary),
@@ -87,13 +87,13 @@ pub enum Step {
 /// Counts of the committed batches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
-    /// Objects that are at the sink.
+    /// The number of objects that are at the sink.
     pub accepted: u64,
-    /// Objects that were refused or could not be read.
+    /// The number of objects that were refused or could not be read.
     pub rejected: u64,
-    /// Bytes moved.
+    /// The number of bytes that the committed batches have moved.
     pub bytes: u64,
-    /// Batches committed.
+    /// The number of committed batches.
     pub batches: u64,
 }
 
@@ -134,7 +134,7 @@ impl Verdict {
 /// How a job ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
-    /// The outcome.
+    /// Whether the job is complete, incomplete, or has found differences.
     pub verdict: Verdict,
     /// Counts of what was committed.
     pub tally: Tally,
@@ -145,7 +145,7 @@ pub struct Summary {
 /// A step that is not allowed in the current state.
 #[derive(Debug, PartialEq, Eq)]
 pub struct IllegalStep {
-    /// Why it is not allowed.
+    /// Why the step is not allowed.
     pub why: String,
 }
 

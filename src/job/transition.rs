@@ -18,11 +18,12 @@ pub struct Job {
     pub expected: Option<u64>,
     /// All lanes, including finished ones; the index is the lane's number.
     pub lanes: Vec<Lane>,
-    /// Every committed batch of the objects pass, and those of the references pass that have met conflicts, in commit order.
+    /// The receipts of all batches of the objects pass, and of those batches of the references pass that have met
+    /// existing objects, in commit order.
     pub receipts: Vec<Receipt>,
-    /// The collections that cannot continue in this run, and why.
+    /// The collections that have failed in this attempt, each with its error message.
     pub set_aside: BTreeMap<Member, String>,
-    /// Counts of the objects pass.
+    /// The numbers of objects, bytes and batches that the objects pass has committed.
     pub tally: Tally,
     /// Counts of the references pass for each collection. An object counts once, however many references it has.
     pub references: BTreeMap<Member, Tally>,
@@ -48,7 +49,8 @@ impl Default for Job {
 }
 
 impl Job {
-    /// The state after `step`, or why the step is not allowed now. Only this function changes the state of a job.
+    /// Applies `step` and returns the new state of the job, or why the step is not allowed now. Only this function
+    /// changes the state of a job.
     pub fn next(mut self, step: Step) -> Result<Job, IllegalStep> {
         match step {
             Step::Planned => self.plan(),
@@ -96,7 +98,7 @@ impl Job {
         self.lanes.get(id as usize)
     }
 
-    /// Counts of the objects pass for one collection of the group.
+    /// Returns what the objects pass has committed for one collection of the job.
     pub fn tally_of(&self, member: Member) -> Tally {
         let mut tally = Tally::default();
         let is_its = |receipt: &&Receipt| {
@@ -194,7 +196,7 @@ impl Job {
             ));
         }
         let lane = self.open_lane(parent)?;
-        // An intended batch stays with the lane.
+        // A batch whose intent is recorded stays with the lane, so the cut must lie after it.
         let taken = lane
             .intent
             .as_ref()
@@ -249,7 +251,7 @@ impl Job {
                 receipt.seq
             ));
         }
-        // A batch that was given up for smaller ones only uses up its number.
+        // A batch that was replaced by smaller ones is committed empty, only to use up its sequence number.
         let is_given_up = receipt.count == 0 && receipt.rejected == 0 && lane.cursor == cursor;
         if !is_given_up && !is_forward(&lane.cursor, &cursor) {
             return illegal(format!(

@@ -52,7 +52,7 @@ fn after_steps(more: Vec<Step>) -> Result<Job, IllegalStep> {
     Job::fold(opened().into_iter().chain(more))
 }
 
-/// Two objects, up to key 9.
+/// The intent of a batch of two objects that ends at key 9.
 fn intent(seq: u64, hash: u8) -> Intent {
     Intent {
         seq,

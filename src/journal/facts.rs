@@ -11,12 +11,12 @@ use super::{JobFolder, durable};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Facts;
 
-/// Longer results go to a file.
+/// The most bytes of stage results that the journal holds itself. Longer results go to a file.
 const MAX_INLINE_BYTES: usize = 32 << 10;
 
 impl JobFolder {
-    /// Stores the bytes until the job is done. If they go to a file, it is durable on return; inline bytes become
-    /// durable with the next commit.
+    /// Stores the encoded results of the stages until the job is done, and returns the value for the journal. A file is
+    /// durable on return; inline bytes become durable with the next commit.
     pub fn keep_facts(&self, bytes: Vec<u8>) -> Result<Facts> {
         if bytes.len() <= MAX_INLINE_BYTES {
             return Ok(Facts::Inline(bytes));
@@ -29,8 +29,8 @@ impl JobFolder {
         Ok(Facts::File(hash))
     }
 
-    /// The stored bytes; `None` if no stage has finished. A file that is missing or has changed is reported as a
-    /// damaged journal.
+    /// Reads the encoded results of the stages; `None` if no stage has finished. A file that is missing or has changed
+    /// is reported as a damaged journal.
     pub fn read_facts(&self, facts: &Facts) -> Result<Option<Vec<u8>>> {
         let hash = match facts {
             Facts::Nothing => return Ok(None),

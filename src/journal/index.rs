@@ -1,8 +1,9 @@
-//! `jobs.index` and `runs.index`: the folders that are settled, so that a command need not open those of earlier nights.
+//! `jobs.index` and `runs.index` list the settled folders: those of jobs and runs that are finished and have nothing to
+//! undo. So a command need not open the folders of all earlier backups.
 //!
-//! The file is only a cache, and is never synced. The names in the directory say what exists, so earlier releases, which
-//! do not know the file, may add and remove folders at any time. A folder without a sound line is opened. A line also has
-//! the inode of its folder, so it does not count for a copy.
+//! The file is only a cache, and is never synced. The names in the directory say what exists, so earlier releases,
+//! which do not know the file, may add and remove folders at any time. A folder without a valid line is opened. A line
+//! also has the inode of its folder, so it does not count for a copy of the folder.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -17,13 +18,14 @@ use crate::error::{IoContext as _, Result};
 use crate::job::JobId;
 use crate::sync::Mutex;
 
-/// Fewer settled folders are not worth a file.
+/// The number of settled folders from which the index file is written.
 const FEWEST: usize = 16;
 
-/// What a settled folder is found by. A year may have 400,000 of them, so texts are kept as hashes.
+/// The start time and the two search terms by which the index finds a finished job or run. A year may have 400,000 of
+/// them, so the terms are kept as hashes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settled {
-    /// In Unix microseconds.
+    /// When the job or the run started, in Unix microseconds.
     started: u64,
     terms: [u32; 2],
 }
@@ -42,7 +44,7 @@ fn hash(text: &str) -> u32 {
     u32::from_le_bytes([a, b, c, d])
 }
 
-/// The id that is the name of a folder, as a number.
+/// Parses the name of a job's or a run's folder as a hexadecimal number; `None` if the name is not an id.
 fn number(name: &str) -> Option<u32> {
     u32::from_str_radix(JobId::parse(name).ok()?.as_str(), 16).ok()
 }
@@ -55,7 +57,7 @@ fn id(number: u32) -> Result<JobId> {
 struct Line {
     inode: u64,
     settled: Settled,
-    /// Set during a listing.
+    /// True if the current listing of the directory has found this line's folder.
     is_listed: bool,
 }
 
@@ -87,7 +89,7 @@ impl Line {
     }
 }
 
-/// The folders of `jobs/` or `runs/`.
+/// An index of the folders in `jobs/` or `runs/`, which knows those that are finished and have nothing to undo.
 #[derive(Debug)]
 pub(crate) struct Index {
     folder: PathBuf,
@@ -117,7 +119,8 @@ impl Index {
         self.folder.with_extension("index")
     }
 
-    /// Calls `look` for each folder that is not known to be settled. It returns a value for one that is by now.
+    /// Calls `look` for each folder that the index does not know as finished. If `look` returns a value, the folder is
+    /// indexed with it and not visited again.
     pub fn visit(&self, mut look: impl FnMut(&JobId) -> Option<Settled>) -> Result<()> {
         let mut known = self.known.lock();
         let known = known.get_or_insert_with(|| self.read());
@@ -151,13 +154,14 @@ impl Index {
             known.unsettled.remove(&number);
         }
         if self.may_write && known.settled.len() >= FEWEST && !known.unwritten.is_empty() {
-            // Without its line, a folder is opened once more.
+            // A failure is ignored, because a folder without its line is only opened once more.
             let _ = self.write(known);
         }
         Ok(())
     }
 
-    /// The folders that were settled at the last visit and have this term, newest first. Rarely one has another term.
+    /// Returns the ids of the indexed folders that have this search term, newest first. Terms are compared by their
+    /// hashes, so the result may rarely include another folder.
     pub fn settled_with(&self, term: &str) -> Result<Vec<JobId>> {
         let (known, term) = (self.known.lock(), hash(term));
         let lines = known.iter().flat_map(|it| &it.settled);
@@ -176,7 +180,7 @@ impl Index {
             let Some(number) = entry.file_name().to_str().and_then(number) else {
                 continue;
             };
-            // Some file systems list other numbers than their files have.
+            // Some file systems list another inode number than the file really has.
             let has = |inode: u64| {
                 entry.ino() == inode || entry.metadata().is_ok_and(|it| it.ino() == inode)
             };
@@ -205,7 +209,8 @@ impl Index {
         known
     }
 
-    /// Processes that write at the same time may spoil each other's lines.
+    /// Appends the new lines to the index file, or rewrites the file if most of it is outdated. Processes that write at
+    /// the same time may damage each other's lines, which their checksums reveal.
     fn write(&self, known: &mut Known) -> io::Result<()> {
         let mut text = std::mem::take(&mut known.unwritten);
         let mut file = disk::open_private(&self.file())?;

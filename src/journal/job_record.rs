@@ -153,7 +153,8 @@ impl FilePerCollection {
 }
 
 impl OnDamage {
-    /// The decoded content of the file that `described` names, or what the failure to decode it means.
+    /// Returns the decoded content of a record. If decoding has failed, returns `None` or an error with the matching
+    /// hint, as this rule says. `described` names the file in that error.
     fn judge<T>(self, decoded: Result<T, Cause>, described: &str) -> Result<Option<T>> {
         const DELETE: &str = "delete it from the folder of the job";
         let error = match decoded {

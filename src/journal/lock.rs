@@ -13,7 +13,7 @@ use crate::disk;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::journal::stamp;
 
-/// Listing jobs takes each lock for a moment, so a failed attempt is repeated.
+/// How often a process tries to take a lock. One try is not enough, because listing jobs takes each lock for a moment.
 const TRIES: u32 = 5;
 const PAUSE: Duration = Duration::from_millis(10);
 
@@ -22,14 +22,14 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub struct Holder {
     /// The process id.
     pub pid: u32,
-    /// The name of its host, if known.
+    /// The name of the process's host, if known.
     pub host: Option<String>,
-    /// When it took the lock, RFC 3339.
+    /// When the process took the lock, in RFC 3339.
     pub since: String,
 }
 
 impl Holder {
-    /// This process, at the current time.
+    /// Describes this process as the holder of a lock that it takes now.
     pub fn this() -> Self {
         Holder {
             pid: std::process::id(),
@@ -70,7 +70,7 @@ impl Lock {
         if !acquire(&file).map_err(|cause| cannot_lock(cause, path))? {
             return Err(held(&mut file, what));
         }
-        // It may have been deleted or replaced while we waited for the lock.
+        // The lock file may have been deleted or replaced while this process waited for the lock.
         if !disk::is_at(&file, path) {
             return Err(Error::new(
                 Kind::NotFound,
@@ -82,7 +82,7 @@ impl Lock {
     }
 }
 
-/// True if the lock is held, with the holder if it has written its name already.
+/// Returns whether any process holds the lock at `path`, and that process if it has written its name already.
 pub(super) fn holder(path: &Path) -> Result<(bool, Option<Holder>)> {
     let mut file = match File::open(path) {
         Ok(file) => file,
@@ -99,7 +99,7 @@ pub(super) fn holder(path: &Path) -> Result<(bool, Option<Holder>)> {
     }
 }
 
-/// Checks that this file system supports locks. Without them, two runs could work on the same job.
+/// Checks that this file system supports locks. Without them, two processes could work on the same job.
 pub(super) fn check(file: &File, path: &Path) -> Result<()> {
     match acquire(file) {
         Ok(_) => Ok(()),
@@ -158,8 +158,8 @@ fn read_holder(file: &mut File) -> Option<Holder> {
     serde_json::from_str(&text).ok()
 }
 
-/// An exclusive claim on a piece of work, held by one run of this state directory at a time. Dropping it deletes its
-/// file.
+/// An exclusive claim on a piece of work, which one process of this state directory holds at a time. Dropping it
+/// deletes its file.
 #[derive(Debug)]
 pub struct Claim {
     path: PathBuf,
@@ -167,9 +167,10 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// Fails with [`Kind::Locked`] if another run holds the claim.
+    /// Takes the claim whose file is at `path`. Fails with [`Kind::Locked`] if another process holds it.
     pub(super) fn take(path: &Path, what: &str) -> Result<Claim> {
-        // A killed process of another user must not hold up this work for ever. Its job is ignored, too.
+        // Remove an unreadable claim, so that a killed process of another user does not block this work for ever. That
+        // user's job is ignored, too.
         if File::open(path).is_err_and(|it| it.kind() == std::io::ErrorKind::PermissionDenied) {
             let _ = fs::remove_file(path);
         }

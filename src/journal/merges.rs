@@ -1,5 +1,5 @@
-//! What merges have written, with a folder `merges/<collection>/<run>/` for each run. It outlasts their jobs. `commands`
-//! knows what the files mean.
+//! The folders `merges/<collection>/<run>/`, in which each merge records what it has written. They outlast the merge's
+//! job. `commands/receiver/conflicts/original_times.rs` defines their files.
 
 use std::path::PathBuf;
 use std::{fs, io};
@@ -8,10 +8,10 @@ use super::{StateDir, durable};
 use crate::error::{IoContext, Result};
 use crate::model::CollectionName;
 
-/// The number of runs that are kept for each collection.
+/// The number of merges whose folders are kept for each collection.
 const KEPT: usize = 16;
 
-/// The folder of one collection. It may not exist yet.
+/// The folder with the records of all merges into one collection. It may not exist yet.
 pub(crate) struct MergeFolder(PathBuf);
 
 impl StateDir {
@@ -21,7 +21,7 @@ impl StateDir {
 }
 
 impl MergeFolder {
-    /// The folders of the runs, oldest first.
+    /// Returns the folders of the recorded merges, oldest first.
     pub fn runs(&self) -> Result<Vec<PathBuf>> {
         let listed = fs::read_dir(&self.0).and_then(|all| all.map(|it| Ok(it?.path())).collect());
         let mut runs: Vec<PathBuf> = match listed {
@@ -32,10 +32,10 @@ impl MergeFolder {
         Ok(runs)
     }
 
-    /// Creates the folder of a new run, and deletes the oldest ones.
+    /// Creates the folder for a new merge and returns its path. It deletes the oldest folders, so that [`KEPT`] remain.
     pub fn add_run(&self) -> Result<PathBuf> {
         for old in self.runs()?.iter().rev().skip(KEPT - 1) {
-            // Another process may have been faster.
+            // A failure is ignored, because another process may have deleted the folder first.
             let _ = durable::delete_folder(old);
         }
         let path = self.0.join(uuid::Uuid::now_v7().to_string());

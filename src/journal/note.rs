@@ -1,4 +1,5 @@
-//! Values that verbs store in the summary of a job, where they can be read without opening the journal.
+//! Notes and flags: named values that verbs store in a job's `state.json`, where they can be read without opening the
+//! journal.
 
 use std::fmt::Display;
 use std::marker::PhantomData;
@@ -8,13 +9,13 @@ use super::State;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Member;
 
-/// Set if the job compares both ends before it ends.
+/// The flag that is set once `--verify` was passed to any attempt of the job.
 pub(crate) const VERIFY: Flag = Flag::named("verify");
 
 /// The id of the run that the job belongs to.
 pub(crate) const RUN: Note<String> = Note::named("run");
 
-/// A named value of type `T`.
+/// The declaration of a named value of type `T` in a job's `state.json`.
 #[derive(Debug)]
 pub struct Note<T> {
     name: &'static str,
@@ -23,7 +24,7 @@ pub struct Note<T> {
 }
 
 impl<T> Note<T> {
-    /// The value with this name.
+    /// Declares the note with this name.
     pub const fn named(name: &'static str) -> Self {
         Note {
             name,
@@ -32,7 +33,7 @@ impl<T> Note<T> {
         }
     }
 
-    /// The same value for one collection of a group.
+    /// Returns the note of the same name for one collection of a job with several.
     pub const fn of_member(self, member: Member) -> Self {
         Note { member, ..self }
     }
@@ -44,7 +45,7 @@ impl<T> Note<T> {
         }
     }
 
-    /// True if the value was stored.
+    /// True if the job's state has a value for this note.
     pub fn is_in(&self, state: &State) -> bool {
         state.extra.contains_key(&self.key())
     }
@@ -55,7 +56,8 @@ impl<T> Note<T> {
 }
 
 impl<T: FromStr + Display> Note<T> {
-    /// The stored value, if any. An unreadable value is reported as damage.
+    /// Reads the value of this note from the job's state, if it has one. An unreadable value is reported as a damaged
+    /// journal.
     pub fn of(&self, state: &State) -> Result<Option<T>> {
         let parsed = |noted: &String| {
             noted.parse().map_err(|_| {
@@ -70,14 +72,15 @@ impl<T: FromStr + Display> Note<T> {
         state.extra.get(&self.key()).map(parsed).transpose()
     }
 
-    /// Stores the value and replaces the previous one.
+    /// Stores the value of this note in the job's state, in the place of the previous one.
     pub fn set(&self, state: &mut State, value: &T) {
         state.extra.insert(self.key(), value.to_string());
     }
 }
 
 impl State {
-    /// Takes the notes that a copy of this job has changed since it was `original`.
+    /// Adds to this state the notes that a share has set or changed. `copy` is the share's state now, and `original`
+    /// the state from which it started.
     pub(crate) fn take_notes(&mut self, copy: &State, original: &State) {
         let notes = copy.extra.clone().into_iter();
         let is_changed = |(name, value): &(String, String)| original.extra.get(name) != Some(value);
@@ -85,12 +88,12 @@ impl State {
     }
 }
 
-/// A fact about the job that is never withdrawn, for example that something has happened.
+/// A note in a job's `state.json` that is only set or not, for example to record that something has happened.
 #[derive(Debug)]
 pub struct Flag(Note<String>);
 
 impl Flag {
-    /// The flag with this name.
+    /// Declares the flag with this name.
     pub const fn named(name: &'static str) -> Self {
         Flag(Note::named(name))
     }
@@ -100,7 +103,7 @@ impl Flag {
         self.0.is_in(state)
     }
 
-    /// For a flag that was about another job.
+    /// Removes the flag from the job's state, for the rare case that it no longer describes this job.
     pub(crate) fn remove(&self, state: &mut State) {
         self.0.remove(state);
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-/// A process on any machine.
+/// Identifies a process, which may run on another machine, well enough to tell whether it has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Process {
     pub pid: u32,
@@ -23,12 +23,13 @@ impl Process {
         }
     }
 
-    /// True if it is in our namespace, and a process has its id.
+    /// True if the process ran on this machine in this process namespace, and a process with its id exists there now.
     pub fn is_seen(&self) -> bool {
         self.is_among_ours() && Path::new("/proc").join(self.pid.to_string()).exists()
     }
 
-    /// For another process than this one, so our own id belonged to an earlier process.
+    /// True if the process is known to have ended, which only its own machine can tell. Call it only for another
+    /// process: if the id is that of this process, an earlier one had it.
     pub fn has_ended(&self) -> bool {
         self.is_among_ours() && (self.pid == std::process::id() || !self.is_seen())
     }

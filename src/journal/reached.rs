@@ -1,4 +1,4 @@
-//! The connection settings of a job. A later run uses them to reach the same server, even if its environment has
+//! The connection settings of a job. A later attempt uses them to reach the same server, even if its environment has
 //! changed. They hold only the names of files and variables, never a key, a token or the value of a header.
 
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ pub struct Reached {
     pub url: String,
     /// The gRPC address.
     pub grpc_url: Option<String>,
-    /// The setting that the address came from, for display.
+    /// The flag, variable or profile that the address came from, for display.
     pub origin: String,
     /// The profile that was used.
     pub profile: Option<String>,
@@ -26,11 +26,11 @@ pub struct Reached {
     pub key: KeyFrom,
     /// Headers in addition to those of the profile.
     pub headers: Vec<HeaderFrom>,
-    /// `--ca-cert`
+    /// The file of `--ca-cert`, with the certificates that the client trusts.
     pub ca_cert: Option<PathBuf>,
-    /// `--client-cert`
+    /// The file of `--client-cert`, with the client's own certificate.
     pub client_cert: Option<PathBuf>,
-    /// `--client-key`
+    /// The file of `--client-key`, with the private key of the client's certificate.
     pub client_key: Option<PathBuf>,
 }
 
@@ -38,14 +38,14 @@ pub struct Reached {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum KeyFrom {
-    /// No key was used.
+    /// No API key was used.
     #[default]
     Nowhere,
     /// A file with an API key.
     KeyFile(PathBuf),
     /// A file with a token.
     TokenFile(PathBuf),
-    /// An environment variable.
+    /// The environment variable with this name.
     Variable(String),
     /// The profile, which names a command or a file.
     Profile,
@@ -64,7 +64,7 @@ pub struct HeaderFrom {
 }
 
 impl Reached {
-    /// Settings with this address only.
+    /// Creates connection settings that have only the REST address `url`, which came from the setting `origin`.
     pub fn at(url: &str, origin: &str) -> Self {
         Reached {
             version: VERSION,

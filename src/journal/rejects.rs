@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 
-/// The file, open for appending.
+/// The `rejects.jsonl` of a job, open for appending.
 #[derive(Debug)]
 pub struct Rejects {
     file: File,

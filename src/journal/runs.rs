@@ -20,7 +20,7 @@ pub(crate) struct RunFolder {
 }
 
 impl RunFolder {
-    /// Replaces a file. Durable on return.
+    /// Replaces the named file in the run's folder. It is durable on return.
     pub fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
         durable::write(&self.path.join(name), bytes)?;
         self.hooks.tell(|it| it.changed(&self.path))
@@ -71,7 +71,8 @@ impl StateDir {
         Ok(is_held || self.holder_elsewhere(&folder).is_some())
     }
 
-    /// Creates and locks an empty folder. No job has its id. Runs of the same command have the same `key`.
+    /// Creates and locks the empty folder of a new run, with an id that no job has. `key` is equal for runs of the same
+    /// command, and chooses their log at a checkpoint.
     pub(crate) fn create_run(&self, key: &str) -> Result<RunFolder> {
         let id = self.free_id();
         durable::create_folder(&self.run_folder(&id))?;

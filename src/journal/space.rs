@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::error::{Error, IoContext, Kind, Result};
 
-/// sled needs disk space to open a database. With less than this no job is started.
+/// The free disk space without which no job is started, because sled needs space to open its database.
 const MIN_FREE_BYTES: u64 = 64 << 20;
 
 /// The free bytes on the file system of `path`.

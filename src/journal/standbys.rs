@@ -1,6 +1,7 @@
-//! The lasting records of `col copy --sync`, with a folder `standbys/<collection>.<job>/` for each standby.
+//! The folders `standbys/<collection>.<job>/`, in which `col copy --sync` keeps the record of each standby beyond the
+//! end of its jobs.
 //!
-//! A folder counts once it has its `record.json`. `commands` knows what the files mean.
+//! A folder counts only once it has its `record.json`. `commands/copy/sync/record.rs` defines the files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,7 +26,7 @@ impl StateDir {
         self.standby(format!("{collection}.{job}"))
     }
 
-    /// The folder for a standby that no job creates.
+    /// Returns a new folder for an existing collection that `--adopt` turns into a standby.
     pub(crate) fn adopted_standby(&self, collection: &CollectionName) -> StandbyFolder {
         self.new_standby(collection, &self.free_id())
     }
@@ -60,7 +61,7 @@ impl StateDir {
 }
 
 impl JobFolder {
-    /// Makes the names of new files beside this one durable. A first sync has files in its job until the record exists.
+    /// Syncs the folder that contains `file`, so that the names of new files in it survive a crash.
     pub(crate) fn sync_names(file: &Path) -> Result<()> {
         durable::sync_parent(file)
     }
@@ -72,32 +73,32 @@ impl StandbyFolder {
         self.name.rsplit_once('.').map_or("", |(name, _)| name)
     }
 
-    /// Keeps other runs away until the claim is dropped.
+    /// Keeps other processes from using this standby's record until the returned claim is dropped.
     pub fn claim(&self, state: &StateDir) -> Result<Claim> {
         state.claim(&self.name, &format!("the standby `{}`", self.name))
     }
 
-    /// The path of one of its files.
+    /// The path of the named file in the standby's folder.
     pub fn file(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
-    /// The text of the record, if there is one.
+    /// Reads the standby's `record.json`; `None` if there is none.
     pub fn read(&self) -> Result<Option<Vec<u8>>> {
         durable::read(&self.file(RECORD))
     }
 
-    /// Replaces the record; durable on return.
+    /// Replaces the standby's `record.json`. It is durable on return.
     pub fn save(&self, text: &[u8]) -> Result<()> {
         durable::write(&self.file(RECORD), text)
     }
 
-    /// Replaces a file by another one; durable on return.
+    /// Renames a file in the standby's folder, and replaces any file with the new name. It is durable on return.
     pub fn rename(&self, from: &str, to: &str) -> Result<()> {
         durable::rename(&self.file(from), &self.file(to))
     }
 
-    /// Creates the folder without any files.
+    /// Creates the standby's folder, and deletes any files that it had before.
     pub fn create(&self) -> Result<()> {
         self.remove()?;
         durable::create_folder(&self.path)

@@ -20,9 +20,9 @@ pub struct State {
     version: u8,
     /// The id of the job.
     pub job: JobId,
-    /// The request.
+    /// What the job was asked to do.
     pub spec: Spec,
-    /// The implementation of its journal.
+    /// The storage format of the job's journal.
     pub store: StoreKind,
     /// The current phase, as text.
     pub stage: String,
@@ -38,21 +38,21 @@ pub struct State {
     pub started: String,
     /// When this file was written, RFC 3339; set by `JobFolder::write_state`.
     pub updated: String,
-    /// What distinguishes the live collection from another one with the same name.
+    /// The shard names of the job's collection, which distinguish it from another collection with the same name.
     pub incarnation: Option<Vec<String>>,
     /// The total number of objects, if known.
     pub total: Option<u64>,
-    /// When and why the last run stopped early.
+    /// When and why the last attempt stopped early.
     pub stopped: Option<Stopped>,
     /// The archives that the job reads or writes.
     pub archives: Vec<String>,
-    /// The number of retries in all runs.
+    /// The number of retries in all attempts.
     pub retries: u64,
-    /// The number of batches that were repeated.
+    /// The number of batches that were written again after an interruption.
     pub repeats: u64,
-    /// The host of the last run, if known.
+    /// The host of the last attempt, if known.
     pub host: Option<String>,
-    /// The process id of the last run.
+    /// The process id of the last attempt.
     pub pid: u32,
     /// The address of the server for display, without secrets.
     pub address: Option<String>,
@@ -62,23 +62,23 @@ pub struct State {
     /// The connection settings of a copy's source.
     #[serde(default)]
     pub source_reached: Option<Reached>,
-    /// Further values of the verbs: see [`Note`](super::Note).
+    /// The notes and flags that the verbs have stored, by name; see [`Note`](super::Note).
     pub(super) extra: BTreeMap<String, String>,
 }
 
-/// Why a run stopped before the end of its job.
+/// Why an attempt stopped before the end of its job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stopped {
-    /// When, RFC 3339.
+    /// When the attempt stopped, in RFC 3339.
     pub at: String,
-    /// The exit code of that run.
+    /// The exit code of the attempt.
     pub exit_code: u8,
-    /// Its error message.
+    /// The error message of the attempt.
     pub message: String,
 }
 
 impl Stopped {
-    /// For a run that stops now with this error.
+    /// Describes an attempt that stops now with this error.
     pub fn now(error: &Error) -> Self {
         Stopped {
             at: stamp::now(),
@@ -89,7 +89,7 @@ impl Stopped {
 }
 
 impl State {
-    /// The values of `stage` during the two passes.
+    /// The value of [`State::stage`] during the objects pass.
     pub(crate) const MOVING_OBJECTS: &str = "moving objects";
     pub(crate) const MOVING_REFERENCES: &str = "moving references";
 
@@ -131,7 +131,7 @@ impl State {
         }
     }
 
-    /// The exit code of the finished job, or of the last run that stopped early.
+    /// The exit code of the finished job, or of the last attempt that stopped early.
     pub fn last_exit_code(&self) -> Option<u8> {
         let stopped = self.stopped.as_ref().map(|stopped| stopped.exit_code);
         self.exit_code.or(stopped)

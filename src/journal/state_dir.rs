@@ -19,10 +19,11 @@ use crate::disk;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{Identity, JobId, Spec};
 
-/// A hidden folder of this age was left by a crash.
+/// The age from which the hidden folder of a job that was being created counts as left by a crash.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 
-/// More jobs about one thing than start within a second, which is as exact as their order is known.
+/// How many of the newest finished jobs with one source and target are read. It exceeds the number that can start
+/// within a second, because start times are only that exact.
 const NEWEST: usize = 32;
 
 /// The directory with all jobs of a user.
@@ -40,16 +41,17 @@ pub struct StateDir {
 pub struct Listed {
     /// The id of the job.
     pub id: JobId,
-    /// Its state, or why it cannot be read.
+    /// The job's state, or why it cannot be read.
     pub state: Result<State>,
-    /// True if a process is working on it.
+    /// True if a process is working on the job.
     pub is_running: bool,
-    /// That process, if it could be read.
+    /// The process that works on the job, if it is known.
     pub holder: Option<Holder>,
 }
 
 impl StateDir {
-    /// Creates the directory if it is missing. Checks that it is writable, supports locks, and has enough free space.
+    /// Opens the state directory at `path`, and creates it if it is missing. Checks that it is writable, supports
+    /// locks, and has enough free space.
     pub fn open(path: &Path) -> Result<Self> {
         StateDir::respect_owner(path);
         let jobs = path.join("jobs");
@@ -95,7 +97,8 @@ impl StateDir {
         }
     }
 
-    /// If this directory is that of another user, what root creates in it from now on belongs to that user.
+    /// Makes the files that root creates in this state directory from now on belong to the directory's owner, if that
+    /// is another user.
     pub(crate) fn respect_owner(path: &Path) {
         disk::owner::respect(path, |name| ["jobs", "scratch"].contains(&name));
     }
@@ -133,7 +136,8 @@ impl StateDir {
         }
     }
 
-    /// For the scratch state directory of a checkpoint: every change of a job goes to the checkpoint, too.
+    /// Makes every change of a job go to the `checkpoint`, too. Use it only for the scratch state directory of that
+    /// checkpoint.
     pub(crate) fn with_checkpoint(mut self, checkpoint: Option<Arc<Checkpoint>>) -> Self {
         self.hooks.checkpoint = checkpoint;
         self
@@ -143,7 +147,8 @@ impl StateDir {
         self.hooks.checkpoint.as_ref()
     }
 
-    /// The directory for files that outlast the process. That of a checkpoint does not.
+    /// Returns the directory for files that must outlast the process. With a checkpoint, that is the user's own state
+    /// directory and not the scratch one.
     pub(crate) fn lasting_path(&self) -> &Path {
         self.checkpoint().map_or(self.path(), |it| it.home())
     }
@@ -182,7 +187,7 @@ impl StateDir {
         Ok(file)
     }
 
-    /// A job with its state. `None` if it does not exist.
+    /// Reads the state of a job and whether it is running; `None` if the job does not exist.
     pub fn job(&self, id: &JobId) -> Option<Listed> {
         let folder = self.folder(id);
         let mut state = read_state(&folder, id);
@@ -228,7 +233,8 @@ impl StateDir {
         ))
     }
 
-    /// Like [`StateDir::jobs`], without those that are finished and have nothing to undo. Their number costs nothing.
+    /// Lists jobs like [`StateDir::jobs`], but without those that are finished and have nothing to undo. The index
+    /// skips those, so their number does not slow it down.
     pub(crate) fn unsettled_jobs(&self) -> Result<Vec<Listed>> {
         let mut jobs = Vec::new();
         self.job_index.visit(|id| {
@@ -242,7 +248,8 @@ impl StateDir {
 
     fn settled(&self, job: &Listed) -> Option<Settled> {
         let state = job.state.as_ref().ok()?;
-        // A checkpoint replaces its folders. Until the journal is gone, a power cut may bring back an earlier state.
+        // A job at a checkpoint is never indexed, because its folder is replaced. And until the journal is gone, a
+        // power cut may bring back an earlier state.
         let is_final = state.is_done
             && !job.is_running
             && self.checkpoint().is_none()
@@ -255,11 +262,12 @@ impl StateDir {
         is_final.then(|| Settled::new(started, [&run, &state.spec.identity.key()]))
     }
 
-    /// All jobs of a run and some others, oldest first.
+    /// Lists the jobs that may belong to a run, oldest first. The list has all of them, but also others, so the caller
+    /// must filter it.
     pub(crate) fn jobs_for_run(&self, run: &JobId) -> Result<Vec<Listed>> {
         let mut jobs = self.unsettled_jobs()?;
         let mut ids = self.job_index.settled_with(run.as_str())?;
-        // Another thread may have seen one settle just now.
+        // Another thread may have indexed a job just now, which would then be listed twice.
         ids.retain(|id| jobs.iter().all(|job| job.id != *id));
         jobs.extend(ids.iter().filter_map(|id| self.job(id)));
         Ok(oldest_first(jobs))
@@ -280,7 +288,8 @@ impl StateDir {
             .max_by_key(|it| (it.started.clone(), it.job.clone())))
     }
 
-    /// The newest finished jobs with this source and target, and some others.
+    /// Lists the newest finished jobs with this source and target, oldest first. The list also has all unfinished jobs
+    /// and may have others, so the caller must filter it.
     pub(crate) fn last_jobs_about(&self, identity: &Identity) -> Result<Vec<Listed>> {
         let mut jobs = self.unsettled_jobs()?;
         let ids = self.job_index.settled_with(&identity.key())?;
@@ -325,7 +334,7 @@ impl StateDir {
         self.create_noting(spec, store, |_| (), fill)
     }
 
-    /// Like [`StateDir::create_with`], with the state as `note` changes it.
+    /// Creates a job like [`StateDir::create_with`], and lets `note` change its first state before that is written.
     pub(crate) fn create_noting(
         &self,
         spec: &Spec,
@@ -385,7 +394,7 @@ impl StateDir {
         })
     }
 
-    /// Writes a file into the folder of a job that no verb reads, such as a report for people, and returns its path. A
+    /// Writes a file that no verb reads, such as a report for people, into the folder of a job, and returns its path. A
     /// crash of the machine may lose it. Only the process that works on the job, or did so last, may write it.
     pub fn write_about(&self, id: &JobId, name: &str, bytes: &[u8]) -> Result<PathBuf> {
         let path = self.folder(id).join(name);
@@ -402,7 +411,7 @@ impl StateDir {
         durable::read(&self.folder(id).join(name))
     }
 
-    /// As [`JobFolder::obligations`], whoever works on the job.
+    /// Reads a job's obligations like [`JobFolder::obligations`], without taking the lock of the job.
     pub fn obligations_of(&self, id: &JobId) -> Result<Vec<Obligation>> {
         read_obligations(&self.folder(id))
     }
@@ -417,8 +426,8 @@ impl StateDir {
         self.jobs.with_file_name("pipes")
     }
 
-    /// Claims the work that `key` names until the claim is dropped. If two runs start at the same time, one gets the
-    /// claim; the other fails with [`Kind::Locked`] and leaves nothing behind.
+    /// Claims the work that `key` names until the claim is dropped. If two processes start at the same time, one gets
+    /// the claim; the other fails with [`Kind::Locked`] and leaves nothing behind.
     pub fn claim(&self, key: &str, what: &str) -> Result<Claim> {
         Claim::take(&self.jobs.join(format!(".claim-{key}")), what)
     }

@@ -18,16 +18,17 @@ use crate::journal::{JobFolder, Note, State};
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{TenantState, TenantStatus};
 
-/// The path of the archive.
+/// The note with the path of the archive that was made before the clear.
 const SAVED: Note<String> = Note::named("saved");
 /// The latest update time of the archived objects.
 const LAST_UPDATE: Note<i64> = Note::named("last update archived");
 
-/// An archive that holds what is to be deleted.
+/// The archive of `--backup-to`, which must hold every object that the clear deletes.
 #[derive(Clone)]
 pub(in crate::commands) struct ArchivedCopy {
     pub path: String,
-    /// Objects updated later are not in it; Unix milliseconds by the server's clock.
+    /// The latest update time that the archive covers, in Unix milliseconds by the server's clock. Objects that were
+    /// updated later are not in it.
     pub last_update: i64,
     /// True to activate inactive tenants to compare them with the archive.
     pub activates: bool,
@@ -35,7 +36,7 @@ pub(in crate::commands) struct ArchivedCopy {
 }
 
 impl ArchivedCopy {
-    /// The archive that an earlier run recorded, if any.
+    /// The archive that an earlier attempt recorded, if any.
     pub fn noted(state: &State, activates: bool, live: &CollectionHandle) -> Result<Option<Self>> {
         let Some(path) = SAVED.of(state)? else {
             return Ok(None);
@@ -102,9 +103,9 @@ impl ArchivedCopy {
             })
     }
 
-    /// Records the archive for a run that resumes the job.
+    /// Records the archive in the job's state, for an attempt that resumes the job.
     pub fn remember(&self, state: &mut State) {
-        // That run may have another working directory.
+        // Record the absolute path, because a later attempt may have another working directory.
         let path = absolute_path(Path::new(&self.path));
         SAVED.set(state, path.as_ref().unwrap_or(&self.path));
         LAST_UPDATE.set(state, &self.last_update);

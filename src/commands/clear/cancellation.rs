@@ -16,8 +16,8 @@ use crate::journal::{JobFolder, State};
 use crate::model::CollectionName;
 use crate::weaviate::{Client, Role};
 
-/// Deletes scratch collections. Re-creates a collection that the job has deleted, because only the job has its
-/// definition.
+/// Undoes what an unfinished clear has left on the server: deletes its scratch collection, and re-creates a collection
+/// that it has deleted, because only the job has that schema.
 pub(super) async fn undo_deletion(
     session: &Session,
     (folder, state): (&Arc<JobFolder>, &State),
@@ -42,8 +42,8 @@ pub(super) async fn undo_deletion(
     Ok(undone)
 }
 
-/// Ends a job that alone has the definition of a deleted collection. It counts as finished, so that its folder stays
-/// until `jobs prune`.
+/// Marks a job as finished instead of deleting it, because its folder has the only copy of a deleted collection's
+/// schema. The folder then stays until `jobs prune`.
 pub(super) fn close(session: &Session, folder: &JobFolder) -> Result<()> {
     folder.update_state(|state| {
         state.is_done = true;

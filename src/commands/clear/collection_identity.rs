@@ -11,8 +11,8 @@ use crate::error::Result;
 use crate::journal::{JobFolder, State};
 use crate::weaviate::Client;
 
-/// Compares the collection with the job's. Activates tenants for that if the job may, and if nothing else identifies
-/// it.
+/// Decides whether the collection on the server is the one of the unfinished clear. If nothing else identifies it and
+/// the job may, it activates tenants to find out.
 pub(super) async fn ask_for(
     session: &Session,
     request: &ClearOptions,

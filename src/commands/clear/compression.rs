@@ -1,4 +1,5 @@
-//! A re-created collection loses its trained compression, and must not be trained on the first new objects.
+//! Handles vector compression in a clear. A re-created collection loses its trained compression, and must not be
+//! trained on the first few new objects.
 
 use std::collections::BTreeSet;
 
@@ -8,8 +9,8 @@ use crate::error::Result;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{self, Creatable, Quantizers, creatable_as_it_is};
 
-/// How a collection is re-created. With a quantizer, it gets its settings for tenants at once: applications may have written
-/// by the time of a later update.
+/// Returns the requests that re-create a collection with this schema. A collection with vector compression gets its
+/// settings for tenants in the first request, because applications may have written by the time of a later update.
 pub(super) fn creatable(definition: &Definition) -> Result<Creatable> {
     match Quantizers::of(definition)? {
         Some(_) => creatable_as_it_is(definition),
@@ -17,7 +18,8 @@ pub(super) fn creatable(definition: &Definition) -> Result<Creatable> {
     }
 }
 
-/// A warning, unless the collection is known to have nothing trained.
+/// Returns a warning that re-creating the collection loses its trained vector compression; `None` if it is known to
+/// have none.
 pub(super) async fn lost_compression(live: &CollectionHandle) -> Result<Option<String>> {
     let Some(quantizers) = Quantizers::of(&live.definition)? else {
         return Ok(None);

@@ -6,12 +6,13 @@ use crate::commands::session::facts::require_stage_result;
 use crate::engine;
 use crate::error::Result;
 
-/// The stages before and after objects are deleted by id, or instead of that.
+/// The stages of a clear. They run before and after the pass that deletes objects by id, which has nothing to do if the
+/// collection is re-created.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stage {
     /// Delete the collection for good.
     Delete,
-    /// Check with a scratch collection that the server re-creates the definition exactly.
+    /// Check with a scratch collection that the server re-creates the schema exactly.
     CheckDefinition,
     /// Count the objects of inactive tenants.
     CountInactive,
@@ -19,7 +20,8 @@ pub(super) enum Stage {
     Recreate,
     /// Count the remaining objects.
     CountLeft,
-    /// Deactivate tenants again. No later run would do that for a job that is done.
+    /// Deactivate the tenants that the job has activated. It is a stage because no later attempt would do that for a
+    /// finished job.
     Deactivate,
 }
 
@@ -36,7 +38,7 @@ impl engine::Stage for Stage {
     }
 }
 
-/// The results of the stages.
+/// The results of a clear's finished stages, which the journal keeps.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct ClearFacts {
     pub check: Option<Check>,
@@ -50,21 +52,21 @@ impl engine::Learned for ClearFacts {
     const VERSION: u32 = 1;
 }
 
-/// The result of [`Stage::CheckDefinition`].
+/// The result of [`Stage::CheckDefinition`]: whether the server re-creates the schema exactly.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Check {
-    /// A server of this version re-creates the definition exactly.
+    /// A server of this version re-creates the schema exactly.
     Passed(String),
-    /// It does not, for this reason.
+    /// The server does not re-create the schema exactly, for this reason.
     Failed(String),
 }
 
-/// The result of [`Stage::CountLeft`].
+/// The result of [`Stage::CountLeft`]: how many objects remain after a clear, and why.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Left {
-    /// Objects in the collection.
+    /// The number of selected objects that are still in the collection.
     pub all: u64,
-    /// The number of these that cannot be deleted.
+    /// The number of remaining objects that the server does not delete.
     pub stuck: u64,
     /// Objects that could not be read, so that nobody can tell whether they match the filter. They are kept.
     #[serde(default)]

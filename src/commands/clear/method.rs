@@ -3,7 +3,8 @@
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::error::{Error, Kind, Result};
 
-/// The method, and the reason for it.
+/// Chooses between re-creating the collection and deleting by id, and returns the method with the reason for the plan.
+/// Fails if the flags do not fit that method.
 pub(super) fn choose_method(
     request: &ClearOptions,
     inactive: &[String],

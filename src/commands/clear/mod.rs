@@ -1,9 +1,9 @@
 //! `col clear`: deletes the objects of a collection, or the collection itself.
 //!
 //! Deleting and re-creating a collection is exact, and about a hundred times faster than deleting its objects. Between
-//! the two calls the collection exists only in the job folder. So the definition, the tenants and the shard names are
+//! the two calls the collection exists only in the job folder. So the schema, the tenants and the shard names are
 //! written to plain files with fsync before the first call, and a scratch collection shows that this server re-creates
-//! the definition exactly. Objects are deleted by id if only some tenants are selected, or if that check fails.
+//! the schema exactly. Objects are deleted by id if only some tenants are selected, or if that check fails.
 
 mod archived_copy;
 mod backup_first;
@@ -46,11 +46,11 @@ pub(super) use plan::plan_clear;
 use recreate::{Planned, Recreation};
 use verb::Clear;
 
-/// The latest update time of what a clear by id deletes, by the server's clock in Unix milliseconds: what was written after
-/// the plan is kept.
+/// The note with the latest update time of the objects that a clear by id may delete, in Unix milliseconds by the
+/// server's clock. So objects that were written after the plan are kept.
 const LAST_UPDATE: Note<i64> = Note::named("last update to delete");
 
-/// What to do if the collection changed since the user confirmed its plan.
+/// Returns the hint for a collection that has changed since the user confirmed its plan.
 fn see_new_plan(delete_schema: bool) -> &'static str {
     match delete_schema {
         true => {
@@ -62,13 +62,13 @@ fn see_new_plan(delete_schema: bool) -> &'static str {
     }
 }
 
-/// The names of settings in a job's identity.
+/// The name of the identity's setting that says what a clear does with inactive tenants.
 const INACTIVE: &str = "inactive tenants";
 const NEW: &str = "new objects";
 const WRITES: &str = "writes";
 
 impl ClearInactive {
-    /// The setting in a job's identity.
+    /// Returns the name and value that record this choice in a job's identity; `None` for the default.
     fn setting(self) -> Option<(String, String)> {
         let word = match self {
             ClearInactive::Refuse => return None,
@@ -80,7 +80,7 @@ impl ClearInactive {
     }
 }
 
-/// What a later run must match to continue the job.
+/// Builds the identity of a clear: the options that a later attempt must match to resume the job.
 pub(super) fn identity(request: &ClearOptions, method: ClearMethod) -> Identity {
     // Every option is named, so that a new one does not compile until it is decided here.
     let ClearOptions {
@@ -91,7 +91,7 @@ pub(super) fn identity(request: &ClearOptions, method: ClearMethod) -> Identity 
         inactive,
         with_new,
         block_writes,
-        // The caller passes the method that counts.
+        // The caller passes the method that was chosen, which may differ from the requested one.
         method: _,
         // The backup before a clear is a job of its own.
         backup_to: _,
@@ -169,7 +169,8 @@ impl Operation for ClearOperation<'_> {
         check_server_address_unchanged(self.session, job, &self.client)
     }
 
-    /// A late process could delete the collection that this one has re-created, with all that was written to it since.
+    /// Refuses to take over a clear that deletes the collection while its process may be alive. That process could
+    /// still delete the re-created collection, with all that was written to it since.
     fn check_takeover_allowed(&self, job: &State) -> Result<()> {
         if job.spec.identity.setting("method") == Some(ClearMethod::ById.name()) {
             return Ok(());
@@ -228,7 +229,7 @@ impl Operation for ClearOperation<'_> {
                 plan
             }
         };
-        // The archive that the job made before it started to delete, whatever this run asks for.
+        // A resumed job uses the archive that it made before it started to delete, whatever this attempt asks for.
         if let Some(earlier) = earlier.filter(|it| it.continues()) {
             let activates = self.request.inactive == ClearInactive::Activate;
             plan.archived = ArchivedCopy::noted(&earlier.state, activates, &plan.live)?;
@@ -295,7 +296,8 @@ impl Operation for ClearOperation<'_> {
         Ok(Vec::new())
     }
 
-    /// A job that was closed keeps the definition of its deleted collection.
+    /// Deletes a replaced job, unless it was marked as finished because it has the only copy of a deleted collection's
+    /// schema.
     fn delete_earlier_job(&self, folder: JobFolder, state: &State) -> Result<()> {
         if folder.state()?.is_done {
             return Ok(());
@@ -347,7 +349,8 @@ impl ClearOperation<'_> {
         let (session, request) = (self.session, self.request);
         unfinished_job::check_may_begin(request, plan)?;
         if let (None, Some(destination)) = (&plan.archived, &request.backup_to) {
-            // The backup is a job of its own. Its resume continues with the clear.
+            // The backup is a job of its own. It records the clear's options, so that resuming the backup also runs the
+            // clear.
             let driver = Driver {
                 enclosing_work: Some(self.options_to_record()),
                 ..new.driver.clone()
@@ -384,8 +387,8 @@ impl ClearOperation<'_> {
     }
 }
 
-/// Removes a job that cannot continue: the collection changed since it was planned, the server refused before anything
-/// was deleted, or the collection is deleted for good.
+/// Deletes a failed job if it cannot be resumed, and returns the error to report. That is so if the collection has
+/// changed since the plan, if the server refused before anything was deleted, or if the collection is deleted for good.
 fn without_job(
     session: &Session,
     folder: Arc<JobFolder>,

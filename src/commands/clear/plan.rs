@@ -36,9 +36,9 @@ use crate::weaviate::{
 pub struct ClearPlan {
     /// The plan as the user sees it.
     pub plan: Plan,
-    /// True if this run continues an unfinished job that the user has already confirmed.
+    /// True if this attempt continues an unfinished job that the user has already confirmed.
     pub is_resumed: bool,
-    /// Set if an unfinished job was undone since the plan was made.
+    /// What undoing an unfinished job has done to the collection since this plan was made; `None` if no job was undone.
     pub(super) undone: Option<Undone>,
     /// The archive of `--backup-to`, once it is made.
     pub(super) archived: Option<ArchivedCopy>,
@@ -47,12 +47,13 @@ pub struct ClearPlan {
     pub(super) tenants: Vec<TenantState>,
     /// Inactive tenants that are activated to delete their objects by id.
     pub(super) to_activate: BTreeSet<Tenant>,
-    /// True if inactive tenants lose objects and stay, which a backup that skips them does not see.
+    /// True if the clear empties inactive tenants and keeps them. A backup that skips inactive tenants does not notice
+    /// that.
     pub(super) clears_inactive_tenants: bool,
     pub(super) counts: Vec<(Tenant, u64)>,
     pub(super) client: Arc<Client>,
     pub(super) incarnation: Incarnation,
-    /// What identifies the collection.
+    /// The shard names and witnesses that identify the collection.
     pub(super) marks: IdentityMarks,
     pub(super) live: CollectionHandle,
     /// The server's time before anything was counted, in Unix milliseconds, if it tells it.
@@ -68,7 +69,7 @@ impl ClearPlan {
         request.with_new || request.block_writes || is_by_id && self.server_time.is_some()
     }
 
-    /// The ids of what is to be deleted.
+    /// Returns a source that lists the ids of the objects to delete in the active tenants.
     pub(super) fn source(&self, request: &ClearOptions) -> Result<CollectionSource> {
         let chosen = chosen(request, &self.found, &self.tenants)?;
         let source = self.live.new_object_source(Fields::Keys, chosen);
@@ -80,7 +81,8 @@ impl ClearPlan {
         self.selected.count.unwrap_or_else(|| total(&self.counts))
     }
 
-    /// True if there is nothing here that `shown` did not show: the same tenants, and no more objects.
+    /// True if this plan deletes nothing beyond the plan that the user was `shown`: it has the same tenants, and no
+    /// more objects unless new ones are allowed.
     pub(super) fn is_within(&self, shown: &ClearPlan, request: &ClearOptions) -> bool {
         let is_more = self.objects() > shown.objects();
         // A tenant that an unfinished job has activated is inactive again after the job was undone.
@@ -93,7 +95,8 @@ impl ClearPlan {
     }
 }
 
-/// Inspects the collection and chooses the method. Changes nothing.
+/// Inspects the collection, chooses the method and checks the permissions, and returns the plan of the clear. It
+/// changes nothing.
 pub(in crate::commands) async fn plan_clear(
     session: &Session,
     client: &Arc<Client>,
@@ -207,10 +210,11 @@ pub(in crate::commands) async fn plan_clear(
     Ok(plan)
 }
 
-/// To delete and create a tenant again. A 1.40 server needs 5.6 s of CPU time for 1,000 of them.
+/// The estimated milliseconds that each tenant adds to the re-creation of a collection. A 1.40 server needs 5.6 s of
+/// CPU time for 1,000 tenants.
 const DOWNTIME_OF_TENANT_MS: u64 = 5;
 
-/// The plan as the user sees it.
+/// Builds the plan of a clear as the user sees it.
 fn describe(
     request: &ClearOptions,
     (client, found, read_plan): (&Client, &LiveCollection, ReadPlan),
@@ -349,7 +353,8 @@ fn missing_is_empty(error: Error) -> Result<Vec<TenantState>> {
     }
 }
 
-/// The definition of a collection that an interrupted clear has deleted and not yet re-created.
+/// Returns the recorded schema of a collection that an interrupted clear has deleted and not yet re-created; `None` in
+/// every other case.
 async fn find_or_interrupted(
     session: &Session,
     request: &ClearOptions,
@@ -465,7 +470,7 @@ fn check_offloaded(request: &ClearOptions, tenants: &[TenantState]) -> Result<()
     }
 }
 
-/// How many objects each tenant holds that is emptied.
+/// Counts the objects in each active tenant that the clear empties.
 async fn count(
     session: &Session,
     client: &Client,
@@ -497,7 +502,7 @@ pub(super) fn chosen(
     Ok(definition::active_tenants_among(&chosen))
 }
 
-/// True if an unfinished job was confirmed and continues with the same collection.
+/// True if the user's confirmation of the unfinished job still covers this plan, so that they need not be asked again.
 async fn is_agreed_to(
     session: &Session,
     request: &ClearOptions,

@@ -1,4 +1,4 @@
-//! Checks that a server re-creates a definition exactly, with a scratch collection.
+//! Checks that a server re-creates a schema exactly, with a scratch collection.
 
 use crate::commands::clear::recreate::{Recreation, create, still_there};
 use crate::commands::live::obligations::definition::SavedSchema;
@@ -13,7 +13,7 @@ use crate::weaviate::{
 const SCRATCH: &str = "ELYSIACTL_scratch_";
 
 impl Recreation {
-    /// Creates a scratch collection with the same definition, compares the two, and deletes it.
+    /// Creates a scratch collection with the same schema, compares the two, and deletes it.
     pub async fn check_with_scratch(&self) -> Result<()> {
         let kept = self.kept()?;
         let name = CollectionName::parse(&format!("{SCRATCH}{}", self.folder.id()))?;
@@ -28,8 +28,8 @@ impl Recreation {
         let wanted = with_name(&kept.definition, &name)?;
         let compared = self.try_scratch(&kept, &wanted).await;
         if compared.as_ref().is_err_and(Error::is_transient) {
-            // The server may still carry out the request that it did not answer; the next try deletes the collection
-            // first.
+            // Keep the obligation, because the server may still carry out the request that it did not answer. The next
+            // try deletes the scratch collection first.
             return compared;
         }
         self.delete_what_was_made(&name).await?;
@@ -37,7 +37,8 @@ impl Recreation {
         compared.map_err(|error| self.not_exact(error))
     }
 
-    /// A key that may not create the collection may not be allowed to delete it either.
+    /// Deletes the scratch collection. A refusal is ignored if it does not exist, because an API key that may not
+    /// create it may not delete it either.
     async fn delete_what_was_made(&self, name: &CollectionName) -> Result<()> {
         match self.delete_scratch(name).await {
             Err(error) if error.reaction() == Reaction::Forbidden => {
@@ -66,7 +67,8 @@ impl Recreation {
         Ok(self.folder.obligations()?.iter().any(is_it))
     }
 
-    /// The definition must read back equal, and the server must accept the tenants: it may limit their number.
+    /// Creates the scratch collection with its tenants, and fails if its schema reads back differently. The tenants are
+    /// created because the server may limit their number.
     async fn try_scratch(&self, kept: &SavedSchema, wanted: &Definition) -> Result<()> {
         let made = create(&self.client, wanted).await?;
         compare(&self.client, kept, wanted, &made)?;
@@ -82,8 +84,8 @@ impl Recreation {
         Ok(())
     }
 
-    /// The server answers with an empty 200 both when it deletes and when its handler panics, so the deletion is
-    /// checked.
+    /// Deletes a scratch collection and checks that it is gone. The server answers with an empty 200 both when it
+    /// deletes and when its handler panics.
     pub(in crate::commands) async fn delete_scratch(&self, name: &CollectionName) -> Result<()> {
         self.client.delete(name).await?;
         match self.client.collection(name).await? {
@@ -97,7 +99,8 @@ impl Recreation {
         Ok(self.folder.obligations()?.into_iter().find(is_it))
     }
 
-    /// Checks that the name is free before recording that the collection with this name is ours.
+    /// Records and returns the obligation to delete the scratch collection. Fails if a collection or an alias with its
+    /// name exists already.
     async fn claim_scratch(&self, name: &CollectionName) -> Result<Obligation> {
         match self.client.collection(name).await? {
             Collection::Missing => {}

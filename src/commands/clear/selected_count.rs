@@ -10,17 +10,17 @@ use crate::error::{Error, Kind, Result};
 use crate::model::Tenant;
 use crate::pipe::Selection;
 
-/// The selected objects of a collection.
+/// The selection of a clear, with the number of objects that match it.
 pub(super) struct Selected {
     pub selection: Selection,
-    /// Their number; `None` if everything is selected.
+    /// The number of matching objects; `None` if everything is selected.
     pub count: Option<u64>,
-    /// The first of them.
+    /// The first matching objects, which serve as witnesses of the collection's identity.
     pub first: Vec<Witness>,
 }
 
 impl Selected {
-    /// The selection, of which no object was read.
+    /// Builds the selection of a clear without reading or counting any object.
     pub fn unread(request: &ClearOptions, found: &LiveCollection) -> Result<Self> {
         Ok(Selected {
             selection: request
@@ -31,7 +31,8 @@ impl Selected {
         })
     }
 
-    /// Reads the objects in these tenants, whose objects were counted. Nothing is read if everything is selected.
+    /// Builds the selection of a clear, and counts the objects that match it in the tenants of `counts`. Nothing is
+    /// read if everything is selected.
     pub async fn look(
         session: &Session,
         request: &ClearOptions,

@@ -47,8 +47,8 @@ pub(super) async fn undo(
     Ok(undone)
 }
 
-/// Deactivates the tenants that an interrupted run has activated to count them, so that the plan sees them as the user has
-/// confirmed them. A clear by id goes on with its activated tenants.
+/// Deactivates the tenants that an interrupted attempt has activated to count them, so that the plan sees them as the
+/// user has confirmed them. A clear by id continues with its activated tenants.
 pub(super) async fn deactivate_counted(
     session: &Session,
     (client, name): (&Client, &CollectionName),
@@ -72,8 +72,8 @@ pub(super) async fn deactivate_counted(
     Ok(())
 }
 
-/// The plan after an unfinished job was undone. A collection that was just re-created needs no comparison; any other
-/// must be as the user has seen and confirmed it.
+/// Plans the clear again after an unfinished job was undone, and returns the new plan. Fails if the collection is no
+/// longer as the user has confirmed it, unless it was just re-created.
 pub(super) async fn plan_again(
     session: &Session,
     request: &ClearOptions,
@@ -100,7 +100,8 @@ pub(super) async fn plan_again(
         .with_hint("run the command again to see and confirm the new plan"))
 }
 
-/// True if the plan has seen tenants as active that an interrupted backup had activated, and has deactivated since.
+/// True if a tenant that the plan saw as active is inactive now. That happens if an interrupted backup had activated
+/// it, and the resumed backup has deactivated it.
 pub(super) async fn has_deactivated_tenants(
     session: &Session,
     request: &ClearOptions,
@@ -117,7 +118,8 @@ pub(super) async fn has_deactivated_tenants(
     Ok(pairs.any(|(then, now)| then != now && now.status == TenantStatus::Cold))
 }
 
-/// Refuses a new job with a plan that was made for an unfinished one.
+/// Fails if a new job would start with a plan that was made for an unfinished one, or for a collection that does not
+/// exist.
 pub(super) fn check_may_begin(request: &ClearOptions, plan: &ClearPlan) -> Result<()> {
     let name = &request.collection;
     if plan.is_resumed {
@@ -135,7 +137,8 @@ pub(super) fn check_may_begin(request: &ClearOptions, plan: &ClearPlan) -> Resul
     Ok(())
 }
 
-/// Decides whether the collection is the one of the job.
+/// Checks that the collection is still the one of the unfinished clear, and returns whether that job continues,
+/// restarts or is replaced.
 pub(super) async fn recognise(
     session: &Session,
     request: &ClearOptions,
@@ -169,13 +172,13 @@ pub(super) async fn recognise(
             record_server_address_if_moved(session, folder, state, client, name, &same).await?;
             Ok(Fate::Continues)
         }
-        // It has deleted nothing, and nothing identifies its collection. The user has confirmed a new plan.
+        // The job has deleted nothing, and nothing identifies its collection. The user has confirmed a new plan.
         Resumption::PlanAgain if folder.obligations()?.is_empty() => Ok(Fate::Replaced(None)),
         Resumption::PlanAgain => Ok(Fate::Restarts),
     }
 }
 
-/// The collection may have been replaced or filled after the plan was made.
+/// Fails if the collection was replaced since the plan was made, or has gained objects that the user has not confirmed.
 pub(super) async fn check_as_planned(
     session: &Session,
     request: &ClearOptions,
@@ -197,7 +200,7 @@ pub(super) async fn check_as_planned(
         IsSameCollection::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => {}
         IsSameCollection::Unknown(doubt) => return Err(changed(&doubt.to_string())),
     }
-    // The comparison with the archive then takes the place of the counts.
+    // The counts of single replicas are unreliable, so the comparison with the archive takes their place.
     let is_count_useless = request.backup_to.is_some() && client.counts_one_replica(name);
     if plan.allows_new(request) || is_count_useless {
         return Ok(());

@@ -1,4 +1,5 @@
-//! Repeats the result of a finished copy if neither end has changed since then.
+//! Decides whether a repeated copy can skip its work, because a finished job has done it and neither collection has
+//! changed since.
 
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
@@ -17,7 +18,8 @@ use crate::journal::State;
 use crate::model::Tenant;
 use crate::weaviate::Collection;
 
-/// The result of the finished job. A merge is never repeated: it copies again what has changed.
+/// Returns the outcome of the finished job if source and target still agree, and fails if they differ. Returns `None`
+/// if the copy must run, as a merge always does, because it copies what has changed.
 pub(super) async fn answer_again(
     session: &Session,
     group: &[CollectionPlan],
@@ -61,7 +63,8 @@ pub(super) async fn answer_again(
     )))
 }
 
-/// With `--leave-blocked`, success means that the source refuses writes. A restart of its server ends that.
+/// Fails if the source accepts writes again, as it does after a restart of its server. With `--leave-blocked`, success
+/// means that it refuses them.
 async fn check_still_blocked(
     session: &Session,
     planned: &CollectionPlan,
@@ -77,7 +80,7 @@ false => Ok(()),
 }
 }
 
-/// The number of objects that differ.
+/// Compares the source with the target of a finished copy, and returns the number of objects that differ.
 async fn count_differences(
     session: &Session,
     planned: &CollectionPlan,
@@ -107,7 +110,8 @@ async fn count_differences(
         &ends.found.definition,
         began,
     )?;
-    // Objects of the target may have changed, too. That is expected once applications use it, and of computed vectors.
+    // Comparing all contents would also report changes in the target. Those are expected once applications use it, and
+    // in vectors that the server computes.
     let compares_all = request.verify && request.switch_alias.is_none() && !request.revectorize;
     let comparison = Comparison {
         began: if compares_all { 0 } else { began },

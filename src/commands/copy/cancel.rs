@@ -21,7 +21,7 @@ pub(in crate::commands) async fn cancel(
     remove_target: bool,
 ) -> Result<()> {
     let state = folder.state()?;
-    // The source comes first, so that its applications need not wait for the repair of the target.
+    // Undo the changes in the source first, so that its applications need not wait for the repair of the target.
     if !folder.obligations()?.is_empty() {
         let source = source.new_client(Role::Source)?;
         check_server_address_unchanged(session, &state_with_source_as_target(&state)?, &source)?;

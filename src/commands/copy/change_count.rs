@@ -11,24 +11,26 @@ use crate::error::Result;
 use crate::journal::{KeyWalk, StageProgress};
 use crate::model::{Key, ObjectId, Tenant};
 
-/// Makes the comparison of some tenants of the source.
+/// A function that builds the comparison of source and target for the given tenants of the source.
 pub(super) type ComparisonOf<'a> = &'a (dyn Fn(&[Tenant]) -> Result<Comparison> + Sync);
 
-/// What a count has found in the keys of one step.
+/// The differences that a count has found in the keys of one recorded step, and what the source has listed there.
 #[derive(Serialize, Deserialize)]
 struct CountedStep {
     changes: Changes,
     listed: Listed,
 }
 
-/// A running count of the differences. Its keys are those of the target.
+/// A running count of the differences between source and target. Its position is a key with the tenant's name in the
+/// target.
 pub(super) struct ChangeCount {
     pub changes: Changes,
     walk: KeyWalk,
 }
 
 impl ChangeCount {
-    /// Compares the rest of a window, and records its steps. `last` is the last tenant of the window in the target.
+    /// Counts the differences in what is left of a window of tenants, and records the progress. `last` is the window's
+    /// last tenant, by its name in the target.
     async fn count_window(&mut self, comparison: &Comparison, last: &Tenant) -> Result<()> {
         let mut differences = comparison.differences_after(self.walk.cursor().cloned());
         let (source, mut changes) = (&comparison.source.live, Changes::default());
@@ -57,7 +59,8 @@ impl ChangeCount {
 }
 
 impl CollectionCopy<'_> {
-    /// Starts a count in these tenants of the source with what earlier attempts have recorded in `progress`.
+    /// Starts to count the differences in these tenants of the source, from the position and the sums that earlier
+    /// attempts have recorded in `progress`.
     pub(super) fn resume_count(
         &self,
         progress: &StageProgress,
@@ -79,7 +82,8 @@ impl CollectionCopy<'_> {
         tenants.iter().any(is_left)
     }
 
-    /// Divides tenants of the source so that few of each window are borrowed in the target, and adds their names there.
+    /// Divides tenants of the source into windows, each with only a few tenants that must be activated in the target.
+    /// Returns each window with its tenants' names in the source and in the target.
     pub(super) fn windows(&self, tenants: &[Tenant]) -> Vec<(Vec<Tenant>, Vec<Tenant>)> {
         let is_borrowed = |it: &Tenant| self.target.inactive.is_borrowed(it);
         let windows = group_tenants_to_activate_together(tenants.iter(), is_borrowed).into_iter();
@@ -88,7 +92,8 @@ impl CollectionCopy<'_> {
             .collect()
     }
 
-    /// Continues a count in these tenants of the source, which follow those that it was given before.
+    /// Adds the differences in these tenants of the source to `count`, one window at a time. The tenants must sort
+    /// after those of earlier calls.
     pub(super) async fn count_in_windows(
         &self,
         count: &mut ChangeCount,

@@ -37,14 +37,14 @@ use crate::weaviate::{
     with_properties,
 };
 
-/// The current definitions of both ends. Applications may add properties to the source during a copy.
+/// The current schemas of both ends. Applications may add properties to the source during a copy.
 pub(super) struct Definitions {
     pub source: Definition,
     pub target: Definition,
 }
 
 impl Definitions {
-    /// The selected properties of the source that the target lacks, except those that the user has `removed`.
+    /// Returns the selected properties of the source that the target lacks, except those that the user has `removed`.
     pub fn new_properties(
         &self,
         request: &CopyOptions,
@@ -64,7 +64,7 @@ impl Definitions {
         if new.is_empty() || request.reshape.is_empty() {
             return Ok(new);
         }
-        // The target may have another vectorizer.
+        // The new properties take the target's vectorizer settings, because the target may have another vectorizer.
         let whole = inherit_vectorizer_settings(
             &request.reshape.schema_with_new_property_names(&source)?,
             &new.schema_with_these_properties_added(&self.target)?,
@@ -72,7 +72,8 @@ impl Definitions {
         MissingProperties::between_schemas(&whole, &self.target)
     }
 
-    /// True if the source has other vectors than before. Dropping one changes objects without a new update time.
+    /// True if the source has gained or dropped a named vector since it had the schema `before`. Dropping a vector
+    /// changes objects without giving them a new update time.
     pub fn has_other_vectors_than(&self, before: &Definition) -> Result<bool> {
         let names = |it: &Definition| Ok::<_, Error>((it.vectors()?.named, dropped_vectors(it)?));
         Ok(names(&self.source)? != names(before)?)
@@ -81,20 +82,21 @@ impl Definitions {
 
 /// One collection of a running copy.
 pub(super) struct CollectionCopy<'a> {
-    /// Its number in the group.
+    /// The index of this collection among those of the job.
     pub number: job::Member,
     pub session: &'a Session,
     pub request: CopyOptions,
     pub source: Arc<Client>,
     /// The version of the source's server.
     pub source_version: String,
-    /// At the start of this run.
+    /// The schema that the source had at the start of this attempt.
     pub source_definition: Definition,
     pub source_guard: Arc<IdentityGuard>,
-    /// The source before the copy.
+    /// The tenants and object counts that the source had when this attempt was planned.
     pub seen: InspectedSource,
     pub selection: Selection,
-    /// What becomes of the selected objects, by the definitions at the start of this run.
+    /// The conversion of the selected objects to the target's schema, as both schemas were at the start of this
+    /// attempt; `None` if none is needed.
     pub conversion: Option<Arc<Conversion>>,
 
     /// True if an earlier sync has created and filled the target.
@@ -105,7 +107,8 @@ pub(super) struct CollectionCopy<'a> {
 }
 
 impl CollectionCopy<'_> {
-    /// What the job records once it has `made` the target.
+    /// Builds the result of the stage that creates the target: the collection that was `made`, the tenants to copy, and
+    /// the properties that the user has removed.
     pub fn created(&self, made: PreparedCollection) -> Result<Created> {
         let mut removed = BTreeSet::new();
         if is_reshaped(&self.target.folder.state()?) {
@@ -121,7 +124,7 @@ impl CollectionCopy<'_> {
         })
     }
 
-    /// Reads the definitions of both ends.
+    /// Reads the schemas of both ends.
     pub async fn definitions(&self) -> Result<Definitions> {
         let (name, version) = (&self.request.collection, self.source_version.clone());
         let source =
@@ -148,7 +151,7 @@ impl CollectionCopy<'_> {
         )
     }
 
-    /// Adds properties to the target, and returns its new definition.
+    /// Adds properties to the target, and returns its new schema.
     pub async fn add_properties(&self, new: &MissingProperties) -> Result<Definition> {
         self.source_guard.require_same_collection().await?;
         let policy = self.session.context().policy;
@@ -163,7 +166,7 @@ impl CollectionCopy<'_> {
         Ok(made)
     }
 
-    /// The objects that could not be copied.
+    /// Returns the keys of the objects that could not be copied. After a catch-up, only those count that failed again.
     pub fn rejected(&self, facts: &MemberFacts) -> Result<BTreeSet<Key>> {
         match facts.caught_up() {
             Some(done) => Ok(done.rejects.iter().map(|it| it.key.clone()).collect()),
@@ -177,14 +180,15 @@ impl CollectionCopy<'_> {
         reconcile::reasons_in(&lines, self.number)
     }
 
-    /// The alias that is to lead to the target, if any run of the job has named one.
+    /// Returns the alias that `--switch-alias` should point at the target, if any attempt of the job has named one.
     pub fn alias(&self) -> Result<Option<String>> {
         COPY_SWITCH_ALIAS
             .of_member(self.number)
             .of(&self.target.folder.state()?)
     }
 
-    /// What was asked for and no copy can move, one sentence each.
+    /// Describes what the user asked for and no copy can move, one sentence each: offloaded tenants, blob hashes, and
+    /// selected ids that do not exist.
     pub fn lost_anyway(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
         let mut left_out = Vec::new();
         let offloaded = &self.seen.offloaded;
@@ -216,7 +220,7 @@ impl CollectionCopy<'_> {
         Ok(noted.unwrap_or(0))
     }
 
-    /// The tenants to create, with their final states.
+    /// Returns the tenants to create in the target, each with the state that it should have at the end.
     fn chosen_tenants(&self) -> Vec<TenantState> {
         let is_chosen = |state: &&TenantState| {
             let tenant = Tenant::named(&state.name);
@@ -238,7 +242,8 @@ impl CollectionCopy<'_> {
         Ok(!self.request.merge || tenant.is_some_and(|tenant| !existing.contains(&tenant)))
     }
 
-    /// The tenants that are copied and still exist.
+    /// Returns the source's tenants that the job copies, sorted. That includes those that a catch-up has created, and
+    /// excludes those that it has deleted.
     pub fn copied(&self, facts: &MemberFacts) -> Result<Vec<Tenant>> {
         if let Some(moved) = &self.request.moved {
             return Ok(vec![moved.from.clone()]);
@@ -279,7 +284,7 @@ impl CollectionCopy<'_> {
         .with_identity_guard(Some(self.source_guard.clone()))
     }
 
-    /// The sinks for objects with the definition `source`, in a target that has the definition `made`.
+    /// Returns the factory of the sinks that write objects of the schema `source` into a target with the schema `made`.
     pub fn sinks<'s>(
         &'s self,
         source: &Definition,
@@ -310,7 +315,7 @@ impl CollectionCopy<'_> {
         Some(self.seen.count).filter(|_| self.seen.to_activate.is_empty())
     }
 
-    /// The ends of the first pass.
+    /// Opens the source and the sink of the objects pass for this collection.
     pub async fn object_ends(
         &self,
         job: &Job,
@@ -338,7 +343,8 @@ impl CollectionCopy<'_> {
         Ok((source, sink))
     }
 
-    /// True if the target must equal the source at the end, because applications move to it.
+    /// True if the copy is a live migration, with `--catch-up`, `--block-writes` or `--switch-alias`. The target must
+    /// then equal the source at the end.
     pub fn is_move(&self) -> Result<bool> {
         let state = self.target.folder.state()?;
         Ok(CATCH_UP.is_in(&state) || switches_aliases(&state))
@@ -368,7 +374,7 @@ impl CollectionCopy<'_> {
         target.forget_obligations_for_collection()
     }
 
-    /// The versions of the source's objects that the target has.
+    /// Opens the file that records, for each copied object, its update time in the source.
     pub fn versions(&self) -> Result<Versions> {
         Versions::open(&self.target.folder.versions_path(self.number)?)
     }
@@ -380,7 +386,7 @@ impl CollectionCopy<'_> {
         })
     }
 
-    /// A comparison of both ends in these tenants, which must be active.
+    /// Builds the comparison of source and target in these tenants, which must be active.
     pub fn comparison(&self, now: &Definitions, tenants: &[Tenant]) -> Result<Comparison> {
         let comparison = Comparison::new(
             self.session,
@@ -397,7 +403,8 @@ impl CollectionCopy<'_> {
         })
     }
 
-    /// Creates the aliases, and counts what has expired.
+    /// Creates the source's aliases for the target if both have the same name, and counts the objects that were left
+    /// out because they had expired.
     pub async fn settle(&self, facts: &MemberFacts) -> Result<Settled> {
         let (aliases, unlisted) = match self.request.name == self.request.collection {
             true => {
@@ -405,7 +412,7 @@ impl CollectionCopy<'_> {
                     .visible_aliases(&self.request.collection)
                     .await?
             }
-            // The aliases belong to the collection with the old name.
+            // A copy under another name gets no aliases, because they belong to the collection with the old name.
             false => (Vec::new(), None),
         };
         Ok(Settled {
@@ -440,8 +447,8 @@ impl CollectionCopy<'_> {
         Ok(count)
     }
 
-    /// Deactivates tenants of the source and allows writes again, whether the job succeeded or not. What fails now stays
-    /// recorded for the next run or for `jobs cancel`.
+    /// Deactivates the source's tenants that the job has activated and allows writes again, whether the attempt
+    /// succeeded or not. What fails now stays recorded for the next attempt or for `jobs cancel`.
     pub async fn put_tenants_back(&self, outcome: &Result<Summary>) -> Result<()> {
         let ends = (&*self.target.folder, &*self.source);
         obligations::undo_changes_after_attempt(outcome, self.session, ends, &self.source_guard)

@@ -1,4 +1,4 @@
-//! What is known about both ends before anything is written.
+//! Inspects and checks the source and the target of one collection of a copy, before anything is written.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::model::{Definition, Renames, Tenant};
 use crate::pipe::Selection;
 use crate::weaviate::{Client, Collection, Role, with_names, with_tenants, without_references};
 
-/// Both servers and the definition of the source.
+/// The clients of the source's and the target's server, and the source collection that was found.
 #[derive(Clone)]
 pub(super) struct Ends {
     pub source: Arc<Client>,
@@ -35,7 +35,8 @@ pub(super) struct Ends {
 }
 
 impl Ends {
-    /// Connects to both servers and finds each source.
+    /// Connects to both servers, and returns one value for each request, with the schema of its source. Fails if a
+    /// source is missing or is also a target.
     pub async fn connect(
         session: &Session,
         source: &Server,
@@ -88,18 +89,18 @@ impl Ends {
     }
 }
 
-/// What an unfinished job knows about its ends.
+/// What an unfinished copy has recorded about the source and the target of one collection.
 #[derive(Default)]
 pub(super) struct RecordedEnds {
     /// Tenants of the source that the job has activated and that are treated as inactive.
     pub activated: BTreeSet<String>,
     /// True if the job has created the target, or was about to, and has not finished it.
     pub is_claimed: bool,
-    /// The definition that the job creates, if it continues.
+    /// The schema that the job has recorded for the target. It is set only if the job is resumed.
     pub definition: Option<Definition>,
 }
 
-/// What is known about both ends before anything is written.
+/// The plan for copying one collection: what is known about its source and its target before anything is written.
 pub(in crate::commands) struct CollectionPlan {
     pub request: CopyOptions,
     pub(super) ends: Ends,
@@ -107,15 +108,17 @@ pub(in crate::commands) struct CollectionPlan {
     /// The selected part of the source.
     pub selection: Selection,
     pub target: TargetPlan,
-    /// True if an earlier sync has created and filled it.
+    /// True if the target is a standby that an earlier sync has created and filled.
     pub is_standby: bool,
 
-    /// How long writes to all sources of the group will be refused, if they are blocked.
+    /// The estimated time for which `--block-writes` makes all sources of the job refuse writes; `None` without that
+    /// flag.
     pub blocked_for: Option<Duration>,
 }
 
 impl CollectionPlan {
-    /// Inspects both ends of each collection. `known` is empty without an unfinished job.
+    /// Inspects the source and the target of each request, and returns their plans. `known` has what an unfinished job
+    /// has recorded about each, and is empty without such a job.
     pub(super) async fn all(
         session: &Session,
         requests: &[CopyOptions],
@@ -163,7 +166,8 @@ impl CollectionPlan {
                 .with_hint("activate it, or pass --activate-tenants"));
         }
         let wanted = match earlier.definition {
-            // The source may have changed since the target was created.
+            // A resumed job keeps its recorded schema, because the source may have changed since the target was
+            // created.
             Some(definition) => WantedSchema {
                 definition,
                 changes: Vec::new(),
@@ -219,7 +223,8 @@ impl CollectionPlan {
         })
     }
 
-    /// Refuses a new copy into a target that applications already use.
+    /// Fails if the alias of `--switch-alias` already leads to the target, because applications then use that
+    /// collection.
     pub fn check_not_in_use(&self) -> Result<()> {
         let alias = self
             .request
@@ -271,8 +276,8 @@ impl CollectionPlan {
         }
     }
 
-    /// Refuses a target that is a source under another address: the copy would overwrite new writes with what it has
-    /// read before.
+    /// Fails if the target is one of the job's sources, reached under another address. The copy would overwrite new
+    /// writes with what it has read before.
     async fn check_is_no_source(&self, session: &Session, group: &[CollectionPlan]) -> Result<()> {
         let (name, Ends { source, target, .. }) = (&self.request.name, &self.ends);
         let Some(namesake) = group.iter().find(|it| it.request.collection == *name) else {
@@ -293,7 +298,8 @@ impl CollectionPlan {
         .with_hint("check both addresses; if one server is a physical copy of the other, use `col backup` and `col restore --merge`"))
     }
 
-    /// References stay within their tenant, so the server refuses them if the other collection lacks it.
+    /// Fails if a copied tenant refers to a new collection of the job in which the same tenant is skipped as inactive.
+    /// References stay within their tenant, so the server would refuse them.
     fn check_skipped_tenants(&self, group: &[CollectionPlan]) -> Result<()> {
         let references = self.target.fitted.definition.references()?;
         let is_referenced = |other: &&CollectionPlan| {
@@ -320,7 +326,7 @@ impl CollectionPlan {
         Ok(())
     }
 
-    /// Refuses a definition with tenants for objects without one, and the reverse.
+    /// Fails if the target would have tenants and the copied objects have none, or the reverse.
     fn check_tenancy(&self) -> Result<()> {
         let (source, name) = (&self.request.collection, &self.request.name);
         let objects_have_tenants = match &self.request.moved {
@@ -344,7 +350,8 @@ impl CollectionPlan {
         Err(incompatible_error(message, hint))
     }
 
-    /// Refuses if the servers or the keys do not allow this copy, or if the user has not confirmed its cost.
+    /// Fails if the servers or the API keys do not allow this copy, or if the user has not confirmed the cost of
+    /// computing vectors.
     pub async fn check(
         &self,
         session: &Session,
@@ -408,10 +415,11 @@ impl CollectionPlan {
     }
 }
 
-/// The definition of the source with the new name and the user's changes.
+/// Derives the schema of the target from that of the source, with the new name and the user's changes.
 fn wanted(request: &CopyOptions, source: &Definition, renames: &Renames) -> Result<WantedSchema> {
     let (reshape, mut definition) = (&request.reshape, with_names(source, renames)?);
-    // A list of properties replaces the selected ones. Changes by name may concern any property.
+    // A patch with a list of properties replaces the selected ones, so the selection comes first. A patch by name may
+    // concern any property, so the selection comes after it.
     let is_by_name = !reshape.property_patches().is_empty();
     if !is_by_name {
         definition = request

@@ -1,4 +1,5 @@
-//! The conversion of a copy, and the look at the source that refuses a patch with which no object would arrive whole.
+//! Converts the objects of a copy to a changed schema, and checks before the copy that the source's objects fit that
+//! schema.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +24,8 @@ use crate::pipe::{Budget, HINT_FOR_TYPES, Vector, Visit};
 const PAGE: Budget = Budget::of(200, 4 << 20);
 
 impl CopyOptions {
-    /// What becomes of the objects of `source` in `target`; `None` if they stay as they are.
+    /// Returns the conversion of objects from the schema `source` to the schema `target`; `None` if they stay as they
+    /// are.
     pub(super) fn conversion(
         &self,
         source: &Definition,
@@ -35,8 +37,9 @@ impl CopyOptions {
 }
 
 impl CollectionPlan {
-    /// Refuses a new definition that lacks what objects have, or whose types fit no object. Reads the source only as far
-    /// as that needs. A dry run reads all of it, to count the objects that would be rejected.
+    /// Fails if the changed schema lacks a property or vector that objects have, or if its types fit no object. It
+    /// reads the source only until that is decided. A dry run reads all of it, to count the objects that would be
+    /// rejected.
     pub(super) async fn check_conversion(&mut self, session: &Session) -> Result<()> {
         let (request, source) = (&self.request, &self.ends.found.definition);
         let (reshape, target) = (&request.reshape, &self.target.wanted.definition);
@@ -163,19 +166,19 @@ impl CollectionPlan {
     }
 }
 
-/// The objects in which one property cannot get its new type.
+/// The objects in which one property cannot be converted to its new type: their number, the first one, and the reason.
 struct Misfits {
     count: u64,
     first: Key,
     reason: String,
 }
 
-/// What the converted objects have shown so far.
+/// What a scan of the source has found so far about how its objects fit the changed schema.
 struct Look {
     /// The paths of the properties that the target lacks.
     omitted: Vec<String>,
     key: Key,
-    /// The first object with a value at one of these paths.
+    /// The first object that has a value in a property that the target lacks, with the path of that property.
     with_omitted: Option<(Key, String)>,
     misfits: BTreeMap<String, Misfits>,
     has_misfit: bool,

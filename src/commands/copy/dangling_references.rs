@@ -1,4 +1,5 @@
-//! Finds the copied objects that lack only references whose targets the source lacks, too.
+//! Finds the rejected objects of a copy that lack only dangling references, which point to objects that the source does
+//! not have either.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,8 @@ use crate::error::Result;
 use crate::model::{Key, Renames};
 
 impl CollectionCopy<'_> {
-    /// Those among its rejected objects. `group` has all collections of the job.
+    /// Returns the keys of this collection's rejected objects that lack only dangling references. `group` has all
+    /// collections of the job.
     pub(super) async fn find_dangling(
         &self,
         facts: &MemberFacts,
@@ -59,7 +61,8 @@ impl CollectionCopy<'_> {
                     inactive.push(&other.request.collection);
                 }
             }
-            // On one server, the source refers to the same collections outside of the job as the target.
+            // If both ends are on one server, the source refers to the same collections outside of the job as the
+            // target. So this activates the tenant for both.
             let _in_use = target
                 .activate_tenants_in_collections(&target.referred, &tenant)
                 .await?;
@@ -75,7 +78,8 @@ impl CollectionCopy<'_> {
         Ok(found)
     }
 
-    /// The tenant of these objects must be active at both ends.
+    /// Returns those of `keys` whose objects in the target lack only dangling references. Their tenant must be active
+    /// in source and target.
     async fn dangling_among(&self, comparison: &Comparison, keys: &[Key]) -> Result<Vec<Key>> {
         let hasher = |end: &End| ContentHasher {
             references: comparison.references.clone(),

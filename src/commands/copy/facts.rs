@@ -15,10 +15,10 @@ use crate::model::Key;
 use crate::pipe::Reject;
 use crate::weaviate::TenantState;
 
-/// The results of the stages.
+/// The results of a copy's finished stages, which the journal keeps.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct CopyFacts {
-    /// For each collection of the group, in order.
+    /// The results for each collection of the job, in order.
     pub members: Vec<MemberFacts>,
 }
 
@@ -34,44 +34,45 @@ pub(super) struct MemberFacts {
 
     pub settled: Option<Settled>,
     caught_up: Option<CaughtUp>,
-    /// False if the alias was not changed, because the copy is incomplete.
+    /// Whether the alias was switched. It is false if the copy was incomplete, and `None` before that stage or without
+    /// `--switch-alias`.
     is_switched: Option<bool>,
     cut_over: Option<CutOver>,
     #[serde(flatten)]
     pub shared: CommonTargetFacts,
-    /// True if a pattern had matched the source, and it was deleted during the job.
+    /// True if the source was deleted during the job. The job survives that only if a pattern had selected the source.
     #[serde(default)]
     pub is_source_deleted: bool,
-    /// The result of [`Stage::FindIds`].
+    /// The number of ids of `--ids` that exist in any copied tenant, as [`Stage::FindIds`] has counted them.
     pub distinct_ids: Option<u64>,
     /// The rejected objects that lack only references to missing objects.
     #[serde(default)]
     pub dangling: BTreeSet<Key>,
-    /// The result of [`Stage::Sync`].
+    /// What [`Stage::Sync`] has changed in the standby; `None` until that stage has finished.
     #[serde(default)]
     pub synced: Option<Synced>,
 }
 
-/// The result of [`Stage::Sync`].
+/// What [`Stage::Sync`] has copied to one standby, deleted from it, and left out.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Synced {
     pub copied: u64,
-    /// With the objects of deleted tenants.
+    /// The number of objects that were deleted from the standby, including those in deleted tenants.
     pub deleted: u64,
     pub tenants_created: u64,
     pub tenants_deleted: u64,
     /// Inactive tenants that were left as they are, on request.
     pub tenants_skipped: u64,
-    /// Objects that lack only references to missing objects.
+    /// The number of objects that lack only references to objects that the source does not have either.
     #[serde(default)]
     pub dangling: u64,
     /// The objects that could not be copied, sorted. The next sync tries them again.
     pub rejects: Vec<Reject>,
-    /// What else the standby lacks, one sentence each.
+    /// What the standby lacks besides the rejected objects, one sentence each.
     pub left_out: Vec<String>,
 }
 
-/// The result of [`Stage::Create`].
+/// The result of [`Stage::Create`] for one collection: the prepared target, and the tenants that are copied.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Created {
     pub made: PreparedCollection,
@@ -79,14 +80,14 @@ pub(super) struct Created {
     pub tenants: Vec<TenantState>,
     /// The names of all tenants of the source at the start.
     pub known: BTreeSet<String>,
-    /// Properties of the source that the user has removed from the definition.
+    /// Properties of the source that the user has removed from the schema.
     pub removed: BTreeSet<String>,
 }
 
-/// The result of [`Stage::CatchUp`].
+/// The result of [`Stage::CatchUp`]: what its passes over the source's changes have done, and what is still rejected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CaughtUp {
-    /// The passes of the run that finished the stage.
+    /// What each pass over the changes did, in the attempt that finished the stage.
     pub passes: Vec<PassResult>,
     pub tenants: FollowedTenants,
     /// The objects that could not be copied in the end, sorted. Every earlier reject was tried again.
@@ -99,7 +100,7 @@ pub(super) struct PassResult {
     pub copied: u64,
     pub deleted: u64,
     pub milliseconds: u64,
-    /// True if the source refused writes.
+    /// True if the source refused writes during this pass.
     pub writes_blocked: bool,
 }
 
@@ -111,7 +112,7 @@ pub(super) struct FollowedTenants {
 }
 
 impl FollowedTenants {
-    /// True if the target has this tenant; `was_copied` if it had it before.
+    /// True if the target has the named tenant now. `was_copied` says whether it had the tenant before the catch-up.
     pub fn has(&self, name: &str, was_copied: bool) -> bool {
         self.created.contains(name) || was_copied && !self.deleted.contains(name)
     }
@@ -131,22 +132,23 @@ impl FollowedTenants {
     }
 }
 
-/// The result of [`Stage::CutOver`].
+/// The result of [`Stage::CutOver`], which copies the last changes while writes are blocked and then switches the
+/// alias.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CutOver {
     pub caught_up: CaughtUp,
     /// What still differed when writes were allowed again.
     pub changes: Changes,
-    /// False if the alias was not changed; `None` without `--switch-alias`.
+    /// Whether the alias was switched; `None` without `--switch-alias`.
     pub is_switched: Option<bool>,
     /// How long the source refused writes, in milliseconds.
     pub blocked_ms: u64,
-    /// How much longer it refuses them if an alias is switched, in milliseconds.
+    /// How much longer the source refuses writes after an alias is switched, in milliseconds.
     #[serde(default)]
     pub drain_ms: u64,
-    /// Before writes were blocked, by the clock of the source, in Unix milliseconds.
+    /// The time just before writes were blocked, in Unix milliseconds by the source's clock.
     pub source_time: i64,
-    /// The same moment by the clock of the target.
+    /// The time just before writes were blocked, in Unix milliseconds by the target's clock.
     pub target_time: i64,
 }
 
@@ -157,7 +159,7 @@ impl CutOver {
     }
 }
 
-/// The result of [`Stage::Settle`].
+/// The result of [`Stage::Settle`]: the aliases that the target did not get, and the number of expired objects.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Settled {
     /// The aliases that were not created.
@@ -189,7 +191,8 @@ impl MemberFacts {
         self.caught_up.as_ref()
     }
 
-    /// The cut-over replaces the last pass, the comparison and the switch of the alias.
+    /// Stores the result of the cut-over, which also counts as the result of the catch-up, of the comparison and of the
+    /// alias switch.
     pub fn cut_over(&mut self, done: CutOver) {
         self.caught_up = Some(done.caught_up.clone());
         self.changes = Some(done.changes);
@@ -206,7 +209,7 @@ impl MemberFacts {
         self.is_switched = Some(is_switched);
     }
 
-    /// False if the alias was not changed; `None` without `--switch-alias`.
+    /// Returns whether the alias was switched; `None` before that stage or without `--switch-alias`.
     pub fn is_switched(&self) -> Option<bool> {
         self.is_switched
     }

@@ -1,5 +1,5 @@
-//! What a first sync has sent to its new standby, which has no record yet. After an interruption, this tells the job's own
-//! objects from those that applications have written since.
+//! Records what a first sync has sent to its new standby, which has no lasting record yet. After an interruption, that
+//! tells the job's own objects from those that applications have written since.
 
 use crate::commands::copy::changes::{Comparison, End};
 use crate::commands::listing::versions::{Version, Versions};
@@ -10,23 +10,24 @@ use crate::journal::{Flag, JobFolder};
 use crate::model::Key;
 use crate::pipe::{Budget, Page};
 
-/// The job has kept these files from its start.
+/// The flag of a sync that has recorded from its start which objects it sends.
 pub(super) const RECORDS_SENT: Flag = Flag::named("records what it sends");
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
-/// Fingerprints of objects, in the place of their times.
+/// The hashes of the objects that a first sync has sent to its standby. They are kept in files of versions, in the
+/// place of update times.
 pub(super) struct Sent {
-    /// What was about to be written last.
+    /// For each object, the hash of the contents that the job was last about to write.
     intended: Versions,
-    /// What the standby had at the start of the last run.
+    /// For each object, the hash of the job's own contents that the standby had when the job was last resumed.
     found: Versions,
-    /// For source and standby.
+    /// The hashers for the objects of the source and of the standby, in that order.
     hashers: [ContentHasher; 2],
 }
 
 impl Sent {
-    /// `None` if the job does not record what it sends.
+    /// Opens the record of what the job has sent to one standby; `None` if the job keeps no such record.
     pub fn open(
         folder: &JobFolder,
         member: Member,
@@ -52,13 +53,14 @@ impl Sent {
         Ok(Some(sent))
     }
 
-    /// Durably records objects of the source before they are written.
+    /// Durably records the hashes of a page's objects. Call it before they are written to the standby.
     pub fn intend(&self, page: &Page) -> Result<()> {
         self.intended.add(fingerprints(&self.hashers[0], page)?)?;
         self.intended.make_durable()
     }
 
-    /// The first object of the standby whose contents the job has not sent.
+    /// Reads the standby, and returns the key of the first object whose contents the job has not sent; `None` if all
+    /// are the job's own.
     pub async fn first_of_others(&self, standby: &End) -> Result<Option<Key>> {
         let (mut intended, mut found) = (
             self.intended.between(None, None),
@@ -85,7 +87,7 @@ impl Sent {
     }
 }
 
-/// Sorted by key.
+/// Returns the hash of each object in a page, without its references, sorted by key.
 fn fingerprints(hasher: &ContentHasher, page: &Page) -> Result<Vec<(Key, Version)>> {
     let contents = hasher.hash_objects(&*page.objects)?.into_iter();
     let mut all = Vec::from_iter(

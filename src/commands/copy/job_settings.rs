@@ -1,4 +1,5 @@
-//! What the state of a copy says about its request: the identity, and the wishes that hold for all later runs.
+//! Records the options of a copy in its job: the identity that every attempt must match, and the flags that stay in
+//! force once any attempt was given them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,16 +15,16 @@ use crate::job::{Identity, JobKind, Member};
 use crate::journal::{Flag, Note, State};
 use crate::model::Definition;
 
-/// A setting of the identity: the hash of the user's changes to the definition.
+/// The name of the identity's setting that holds the hash of the user's changes to the schema.
 const DEFINITION: &str = "definition";
-/// A setting of the identity, set if cross-references are left out.
+/// The name of the identity's setting that is present if cross-references are left out.
 const REFERENCES: &str = "references";
-/// A setting of the identity: the value of `--tenant-for-all`.
+/// The name of the identity's setting that holds the value of `--tenant-for-all`.
 const TENANT_FOR_ALL: &str = "tenant for all";
 
 /// Set if `--force-schema` was given.
 const FORCE_SCHEMA: Flag = Flag::named("force schema");
-/// A sync has passed its checks, and has begun to write to its standbys.
+/// The flag that is set once a sync has passed its checks and begins to write to its standbys.
 pub(super) const CHANGES_STANDBYS: Flag = Flag::named("changes standbys");
 /// The time limit of `--block-writes`, in milliseconds.
 const BLOCK_WRITES: Note<u64> = Note::named("block writes");
@@ -33,10 +34,11 @@ const DRAIN: Note<u64> = Note::named("drain");
 const LEAVE_BLOCKED: Flag = Flag::named("leave blocked");
 /// Set if `--revectorize` was given or confirmed.
 const REVECTORIZE: Flag = Flag::named("revectorize");
-/// The vectors that the job leaves to the target, separated by commas.
+/// The names of the vectors that the job does not copy, because the target computes or keeps its own. They are
+/// separated by commas.
 const VECTORS_LEFT_OUT: Note<String> = Note::named("vectors left out");
 
-/// What a later run of the job must match.
+/// Builds the identity of a copy: the options that a later attempt must match to resume the job.
 pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
     let request = first(requests)?;
     // Every option is named, so that a new one does not compile until it is decided here.
@@ -52,18 +54,18 @@ pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
         coerce_dates,
         sync,
         reshape_hash,
-        // These differ between the collections of a group, and are read from each of them below.
+        // These options differ between the collections of a job, and are read from each of them below.
         collection: _,
         name: _,
         reshape: _,
-        // The job's state has notes for these, so a later attempt may add them.
+        // The job's state has notes for these options, so a later attempt may add them.
         verify: _,
         catch_up: _,
         switch_alias: _,
         block_writes: _,
         force_schema: _,
         revectorize: _,
-        // These follow from other options, or concern only the checks before the job starts.
+        // These options follow from others, or concern only the checks before the job starts.
         moved: _,
         adopts: _,
         is_matched: _,
@@ -77,7 +79,7 @@ pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
     let mut settings: Vec<(String, String)> =
         inactive.as_setting_in_job_identity().into_iter().collect();
     let is_reshaped = requests.iter().any(|it| !it.reshape.is_empty());
-    // Each collection may have another part of the patch.
+    // Each collection may get a different part of the schema patch, so each has its own hash.
     let mut hashes = Vec::from_iter(requests.iter().map(|it| hash_of(&it.reshape)));
     hashes.dedup();
     let hash = is_reshaped.then(|| hashes.join(" "));
@@ -110,19 +112,20 @@ pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
     }))
 }
 
-/// The first collection of a group. All have the same servers and settings.
+/// Returns the entry of the job's first collection, which stands for all because they share servers and settings. Fails
+/// if there is none.
 pub(super) fn first<T>(group: &[T]) -> Result<&T> {
     group
         .first()
         .ok_or_else(|| Error::new(Kind::Usage, "no collection was named"))
 }
 
-/// True if the user has changed the definitions.
+/// True if the job gives its targets a schema that the user has changed.
 pub(super) fn is_reshaped(state: &State) -> bool {
     state.spec.identity.setting(DEFINITION).is_some()
 }
 
-/// True if any run has named an alias for one of the collections.
+/// True if any attempt has named an alias for one of the collections.
 pub(super) fn switches_aliases(state: &State) -> bool {
     let mut members = (0..).zip(state.spec.identity.targets());
     members.any(|(member, _)| COPY_SWITCH_ALIAS.of_member(member).is_in(state))
@@ -139,7 +142,7 @@ fn hash_of(reshape: &Reshape) -> String {
     blake3::hash(changes.to_string().as_bytes()).to_hex()[..16].to_owned()
 }
 
-/// Records what the identity does not hold.
+/// Records in the job's state the options that a later attempt may add, such as `--verify` and `--catch-up`.
 pub(super) fn note(request: &CopyOptions, member: Member, state: &mut State) {
     if request.verify {
         stage::WANTED.set(state);
@@ -168,7 +171,7 @@ pub(super) fn note(request: &CopyOptions, member: Member, state: &mut State) {
     }
 }
 
-/// Records the vectors that a new job leaves to the target.
+/// Records in the state of a new job the vectors of one collection that it does not copy.
 pub(super) fn note_vectors(left_out: &BTreeSet<String>, member: Member, state: &mut State) {
     if !left_out.is_empty() {
         let names = Vec::from_iter(left_out.iter().cloned()).join(",");
@@ -176,14 +179,14 @@ pub(super) fn note_vectors(left_out: &BTreeSet<String>, member: Member, state: &
     }
 }
 
-/// The vectors that the job leaves to the target.
+/// Returns the names of the vectors of one collection that the job does not copy, as its state records them.
 pub(super) fn vectors_left_out(state: &State, member: Member) -> Result<BTreeSet<String>> {
     let noted = VECTORS_LEFT_OUT.of_member(member).of(state)?;
     let names = noted.iter().flat_map(|names| names.split(','));
     Ok(names.map(str::to_owned).collect())
 }
 
-/// How the job blocks writes to the source; `None` if no run has asked for that.
+/// Returns the settings of `--block-writes` from the job's state; `None` if no attempt was given that flag.
 pub(super) fn block_writes(state: &State) -> Result<Option<BlockWrites>> {
     let (limit, drain) = (BLOCK_WRITES.of(state)?, DRAIN.of(state)?);
     Ok(limit.map(|limit| BlockWrites {
@@ -193,7 +196,7 @@ pub(super) fn block_writes(state: &State) -> Result<Option<BlockWrites>> {
     }))
 }
 
-/// Adds what any run of the job has asked for.
+/// Adds to a request the options that any attempt of the job was given, such as `--verify` and `--switch-alias`.
 pub(in crate::commands) fn with_noted_wishes(
     request: &mut CopyOptions,
     member: Member,
@@ -204,7 +207,7 @@ pub(in crate::commands) fn with_noted_wishes(
     request.revectorize |= REVECTORIZE.is_in(state);
     request.switch_alias = COPY_SWITCH_ALIAS.of_member(member).of(state)?;
     request.block_writes = block_writes(state)?;
-    // A block implies it.
+    // `--block-writes` sets the flag for catching up too, so the flag alone does not show that `--catch-up` was given.
     request.catch_up |= CATCH_UP.is_in(state) && request.block_writes.is_none();
     Ok(())
 }

@@ -20,12 +20,12 @@ use crate::job::{Job, Summary, Tally, Verdict};
 use crate::journal::Obligation;
 use crate::pipe::Reject;
 
-/// The result for one collection.
+/// The outcome of a finished copy for one collection.
 pub(super) struct Judged {
     pub summary: Summary,
     /// The objects that are still rejected at the end.
     pub rejects: Vec<Reject>,
-    /// Its entry in the report of the job.
+    /// The collection's entry in the job's `report.json`.
     pub report: Value,
 }
 
@@ -71,7 +71,7 @@ impl CollectionCopy<'_> {
         })
     }
 
-    /// The summary, and the objects that are still rejected.
+    /// Returns the summary of one copied collection, and the objects that are still rejected at the end.
     fn judge_copy(&self, job: &Job, facts: &MemberFacts) -> Result<(Summary, Vec<Reject>)> {
         let mut tally = job.tally_of(self.number);
         tally.accepted += facts.changes()?.copied_late;
@@ -142,7 +142,8 @@ impl CollectionCopy<'_> {
         })
     }
 
-    /// Adds what is known about the replicas of both ends, and about the indexes of the target.
+    /// Returns the verdict on the replicas of source and target and on the target's indexes, and adds the reasons to
+    /// `notes`.
     fn judge_replicas(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let verdict = replicas::verdict_on_missing_replicas(&self.target.folder, notes)?
             .max(self.target.search_verdict_with_notes(notes)?);
@@ -197,7 +198,8 @@ impl CollectionCopy<'_> {
         })
     }
 
-    /// Adds the results of `--catch-up`, `--block-writes` and `--switch-alias`.
+    /// Returns the verdict on `--catch-up`, `--block-writes` and `--switch-alias`, and adds what they have done to
+    /// `notes`.
     fn judge_migration(
         &self,
         job: &Job,
@@ -267,7 +269,8 @@ impl CollectionCopy<'_> {
         Ok(Verdict::Complete)
     }
 
-    /// What was not copied although the target's server refused nothing, and what was broken, one sentence each.
+    /// Describes what the target lacks besides rejected objects, such as aliases and offloaded tenants, and what the
+    /// block has damaged, one sentence each.
     fn left_out(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
         let mut left_out = self.lost_anyway(job, facts)?;
         left_out.extend(
@@ -284,7 +287,8 @@ impl CollectionCopy<'_> {
     }
 }
 
-/// Adds the objects that were not written, or not with all references. The source no longer has `gone` of them.
+/// Returns the verdict on the rejected objects, and adds their reasons to `notes`. `gone` is the number of them that
+/// the source has deleted since, which do not count.
 fn judge_rejects(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verdict {
     if gone > 0 {
         notes.push(format!(
@@ -305,7 +309,8 @@ fn judge_rejects(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verd
     Verdict::Incomplete
 }
 
-/// Adds what applications have changed in the source in the meantime. Only a move must follow tenants and properties.
+/// Returns the verdict on the remaining differences between source and target, and describes them in `notes`.
+/// Differences in tenants and properties alone make only a live migration incomplete.
 fn judge_changes(changes: &Changes, is_move: bool, notes: &mut Vec<String>) -> Verdict {
     let incomplete = [
         (

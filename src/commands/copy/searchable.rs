@@ -1,4 +1,5 @@
-//! What the last stage needs from a copy: the keys that it has copied, and single objects once more.
+//! Gives the stage that checks the target's indexes what it needs from a copy: the keys of the copied objects, and a
+//! way to copy single objects again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -53,7 +54,8 @@ struct CopiedObjects<'a> {
 }
 
 impl CopiedObjects<'_> {
-    /// The recorded keys. A power failure or another machine may lack some; then the source is listed, too.
+    /// Collects the keys of the objects that the job has written, without the rejected ones. If the recorded keys are
+    /// too few, as after a power failure or on another machine, the source is listed too.
     async fn read_keys(&self) -> Result<Versions> {
         let (member, versions) = (self.member, self.member.versions()?);
         let keys = member.target.open_emptied_key_file("written")?;
@@ -153,7 +155,8 @@ impl IndexStageJob for CopiedObjects<'_> {
 
     fn write_again_from_source<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
         Box::pin(async move {
-            // The second time, the objects that they refer to are there.
+            // Rejected objects get a second try, because the objects that they refer to may have been written in the
+            // first.
             if self.copy(keys).await?.is_empty() {
                 return Ok(());
             }

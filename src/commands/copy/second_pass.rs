@@ -1,4 +1,4 @@
-//! The second pass of a copy, and the record that the first pass of a merge keeps for it.
+//! The references pass of a copy, and the list of existing objects that the objects pass of a merge leaves to it.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,8 +16,9 @@ use crate::job::Job;
 use crate::journal::JobFolder;
 
 impl<'a> CollectionCopy<'a> {
-    /// The file with the existing objects that the first pass has not written. Positions in a live source change, so it holds
-    /// keys. A merge that an earlier release has begun has no such file, and overwrites in its first pass.
+    /// Returns the path of the file that lists the existing objects which the objects pass has not written. It holds
+    /// keys, because positions in a live source change. A merge that an earlier release has begun has no such file, and
+    /// overwrites in its objects pass.
     fn left_path(&self) -> Result<PathBuf> {
         let versions = self.target.folder.versions_path(self.number)?;
         Ok(versions.with_extension("left"))

@@ -1,4 +1,5 @@
-//! The source of both passes, which records the versions that it reads.
+//! The source of a copy's objects pass and references pass, which records the update times of the objects that it
+//! reads.
 
 use std::sync::Arc;
 
@@ -14,11 +15,13 @@ use crate::model::{Key, Times};
 use crate::pipe::{Budget, Masked, Nothing, Page, PropertiesOf, Source};
 use crate::weaviate::Collection;
 
-/// The source, if a pattern has matched it. Applications may then delete it without stopping the job.
+/// The handle of a source that a pattern has selected, or `None` for any other source. Applications may delete such a
+/// source without stopping the job.
 pub(super) struct Matched(pub Option<CollectionHandle>);
 
 impl Matched {
-    /// After an error: true if the server says that the collection no longer exists.
+    /// True if `error` came from the deletion of a source that a pattern has selected. It asks the server whether the
+    /// collection still exists.
     pub async fn is_deleted(&self, error: &Error) -> bool {
         let Some(live) = self
             .0
@@ -33,7 +36,8 @@ impl Matched {
         )
     }
 
-    /// Ends the lane of a deleted collection. The stage that compares both ends reports the deletion.
+    /// Passes the result of a read on, but turns an error into an empty last page if the source was deleted. The stage
+    /// that compares source and target reports the deletion.
     async fn or_end(&self, read: Result<Page>, cursor: &Cursor) -> Result<Page> {
         match read {
             Err(error) if Box::pin(self.is_deleted(&error)).await => Ok(Page {
@@ -50,11 +54,11 @@ impl Matched {
     }
 }
 
-/// Records the version of an object before it is written. The target gets that version or a later one, or the object is
-/// rejected.
+/// Records the update time of each object that is read, before it is written. The target then gets that version or a
+/// later one, or the object is rejected.
 pub(super) struct VersionRecorder {
     pub file: Arc<Versions>,
-    /// A time before the first read by the source's clock, in Unix milliseconds.
+    /// A time before the first read, in Unix milliseconds by the source's clock.
     pub started: i64,
 }
 
@@ -66,19 +70,20 @@ impl VersionRecorder {
     }
 }
 
-/// What happens to each page that is read.
+/// What the source of a copy's pass does with each page that it reads.
 pub(super) enum OnRead {
-    /// The first pass records every object.
+    /// The objects pass records the update time of every object, and in a first sync also its hash.
     Record(VersionRecorder, Option<Box<Sent>>),
-    /// The second pass records the existing objects that it compares and overwrites.
+    /// The references pass records the update times of the existing objects that the objects pass has left to it.
     RecordLeft(VersionRecorder, Arc<Versions>),
-    /// An earlier release has kept existing objects without a record, so the target tells which ones. They appear without
-    /// properties. An object that lacks only its references was either written or rejected.
+    /// The references pass hides the properties of existing objects that the merge has kept. It reads the target to
+    /// find them, because an earlier release kept no list. An object that lacks only its references was either written
+    /// or rejected.
     HideKept(Box<TargetObjectReader>, Arc<InactiveTenants>),
     Nothing,
 }
 
-/// The source of a pass.
+/// The source collection of a copy's pass, with what is done to each page that is read.
 pub(super) struct PassSource {
     pub source: ActivatingSource,
     pub matched: Matched,
@@ -112,7 +117,8 @@ impl PassSource {
     }
 }
 
-/// A failure of the target must not make the engine skip an object of the source as unreadable.
+/// Turns a transient error of the target into a plain one, so that the engine does not skip an object of the source as
+/// unreadable.
 fn of_target(error: Error) -> Error {
     match error.is_transient() {
         true => Error::transient(error.message()),

@@ -1,7 +1,8 @@
-//! One tenant of the source in another tenant of the target. Either may be that of a collection without tenants.
+//! Maps tenant names when a copy puts one tenant of the source into another tenant of the target. Either side may be a
+//! collection without tenants.
 //!
-//! The keys of objects have the tenant of the target wherever they are read, written and recorded. Lists of tenants have
-//! that of the source.
+//! The keys of objects have the tenant of the target wherever they are read, written and recorded. Lists of tenants
+//! have the names of the source.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,8 @@ use crate::model::{Definition, Tenant};
 use crate::pipe::TenantMove;
 
 impl CopyOptions {
-    /// The request with the tenant that it moves out of this source, if it moves one.
+    /// Returns the options with `moved` set, if `--tenant-for-all` or the schema patch puts the objects of this
+    /// `source` into another tenant or into none.
     pub(super) fn with_move(&self, source: &Definition) -> Result<CopyOptions> {
         let (name, mut request) = (self.tenant_for_all.as_deref(), self.clone());
         if name.is_none() && !(self.reshape.disables_multi_tenancy() && source.has_tenants()?) {
@@ -29,7 +31,7 @@ impl CopyOptions {
         Ok(request)
     }
 
-    /// The tenant of the target that gets all objects.
+    /// Returns the target's tenant that `--tenant-for-all` names, if that flag was given.
     pub(super) fn added_tenant(&self) -> Option<Tenant> {
         self.tenant_for_all.as_deref().map(Tenant::named)
     }
@@ -39,17 +41,18 @@ impl CopyOptions {
         self.moved.as_ref().map_or(tenant, |it| &it.to).clone()
     }
 
-    /// The same for several tenants.
+    /// Returns the target's tenants that get the objects of these tenants of the source.
     pub(super) fn in_target(&self, tenants: &[Tenant]) -> BTreeSet<Tenant> {
         tenants.iter().map(|it| self.tenant_in_target(it)).collect()
     }
 
-    /// The tenant of the source that has the objects with this tenant in their keys.
+    /// Returns the source's tenant whose objects go into this tenant of the target.
     pub(super) fn tenant_in_source<'a>(&'a self, tenant: &'a Tenant) -> &'a Tenant {
         self.moved.as_ref().map_or(tenant, |it| &it.from)
     }
 
-    /// The tenant that is moved, unless the source has no tenants.
+    /// Returns the source's tenant whose objects go into another tenant or into none; `None` if there is no such
+    /// change, or if the source has no tenants.
     pub(super) fn moved_tenant(&self) -> Option<&Tenant> {
         self.moved
             .as_ref()

@@ -24,7 +24,7 @@ pub(super) struct SourceTenants {
 }
 
 impl SourceTenants {
-    /// Adds the tenants that cannot be compared.
+    /// Sets in `changes` the numbers of new, deactivated and deleted tenants, whose objects cannot be compared.
     pub fn count_in(&self, changes: &mut Changes) {
         changes.new_tenants = self.new.len() as u64;
         changes.closed_tenants = self.closed.len() as u64;
@@ -33,7 +33,8 @@ impl SourceTenants {
 }
 
 impl CollectionCopy<'_> {
-    /// The only tenant that is copied. The target has it under another name, so nothing there follows its state.
+    /// Returns the current state of the single tenant that is copied under another name. Fails if it was deleted from
+    /// the source.
     async fn state_of_moved(&self, tenant: &Tenant) -> Result<SourceTenants> {
         let (name, mut found) = (&self.request.collection, SourceTenants::default());
         let all = self.source.tenants(name).await?;
@@ -43,7 +44,7 @@ impl CollectionCopy<'_> {
             .map(|it| it.status)
         {
             Some(TenantStatus::Hot) => found.active.push(tenant.clone()),
-            // It was read while the copy had activated it.
+            // The tenant was inactive from the start, and was read while the copy had activated it.
             Some(_) if self.seen.to_activate.contains(tenant) => {}
             Some(_) => found.closed.push(tenant.to_string()),
             None => {
@@ -54,9 +55,9 @@ impl CollectionCopy<'_> {
         Ok(found)
     }
 
-    /// Compares the tenants of both ends. Those that applications have activated in the source are compared from now on,
-    /// so they stay active in the target, too. Only a move needs that for borrowed ones, because it may write to any of them
-    /// while writes are blocked.
+    /// Compares the source's current tenants with the target's, and activates in the target those that are active in
+    /// the source, so that they can be compared. Borrowed tenants stay active only in a live migration, which may write
+    /// to any of them while writes are blocked.
     pub(super) async fn source_tenants(
         &self,
         facts: &MemberFacts,
@@ -89,7 +90,7 @@ impl CollectionCopy<'_> {
             return self.state_of_moved(tenant).await;
         }
         let created = facts.created()?;
-        // True for tenants that were active.
+        // Each copied tenant, with whether it was active when it was copied.
         let mut copied: BTreeMap<&str, bool> = BTreeMap::new();
         for tenant in &created.tenants {
             if followed.has(&tenant.name, true) {
@@ -107,13 +108,13 @@ impl CollectionCopy<'_> {
             match (copied.remove(name), tenant.status) {
                 (Some(_), TenantStatus::Hot) => found.active.push(Tenant::named(name)),
                 (Some(true), _) => found.closed.push(tenant.name),
-                // It was read while the copy had activated it.
+                // The tenant was inactive from the start, and was read while the copy had activated it.
                 (Some(false), _) => {}
                 (None, _) if is_left_out() => {}
                 (None, _) => found.new.push(tenant),
             }
         }
-        // The list leaves out tenants that the key may not see.
+        // Ask for the unlisted tenants by name, because the list leaves out those that the API key may not see.
         let unlisted = Vec::from_iter(copied.into_keys().map(Tenant::named));
         let deleted =
             presence::deleted_tenants(&self.source, &self.request.collection, &unlisted).await?;

@@ -1,4 +1,4 @@
-//! What a copy knows about the quantizers of its source, and the training of a standby.
+//! Trains the vector compression of a copy's target or of a standby where the source has trained its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,13 +15,14 @@ use crate::model::{Definition, Tenant};
 use crate::pipe::Sink;
 
 impl CollectionCopy<'_> {
-    /// Records the state of the active tenants of the source.
+    /// Records in the job whether the vector compression of each active tenant of the source is trained.
     pub(super) async fn record_training(&self) -> Result<()> {
         quantizers::record_training_states(&self.seen.live, &self.target.folder, &self.seen.chosen)
             .await
     }
 
-    /// What the job has recorded about its source, by the tenants of the target.
+    /// Returns a function that reads from the job's record which tenants the source has trained, by their names in the
+    /// target.
     pub(super) fn source_training(&self, facts: &MemberFacts) -> Result<SourceTraining> {
         let (folder, name) = (self.target.folder.clone(), self.request.collection.clone());
         let (tenants, meaning) = (self.copied(facts)?, self.training_in_target()?);
@@ -39,7 +40,8 @@ impl CollectionCopy<'_> {
             .compare_quantizers_with_source(&self.source_definition, is_selection)
     }
 
-    /// Makes the sink of the first pass train.
+    /// Wraps the sink of the objects pass, so that it has the server train the target's vector compression once a
+    /// tenant has enough objects.
     pub(super) fn training<K: Sink>(
         &self,
         sink: K,
@@ -57,7 +59,8 @@ impl CollectionCopy<'_> {
             .wrap_sink_to_train_and_activate_tenants(sink, job, made, source, &totals)
     }
 
-    /// Trains those of these tenants of a standby that the source has trained since. They must be active at both ends.
+    /// Trains the vector compression in those of these tenants of a standby in which the source has trained it. They
+    /// must be active in both.
     pub(super) async fn train_standby(&self, now: &Definition, tenants: Vec<Tenant>) -> Result<()> {
         let Some(trainer) = self
             .target

@@ -18,7 +18,7 @@ use crate::job::{Identity, Member};
 use crate::model::{CollectionName, Definition};
 use crate::weaviate::Client;
 
-/// What the job knows about each collection.
+/// Returns what the unfinished job has recorded about the source and the target of each request.
 pub(super) fn known(earlier: &Earlier, requests: &[CopyOptions]) -> Result<Vec<RecordedEnds>> {
     let mut definitions = match earlier.folder.definition()?.filter(|_| earlier.continues()) {
         Some(text) => decode_definitions(text, &earlier.state.spec.identity)?.into_iter(),
@@ -36,7 +36,8 @@ pub(super) fn known(earlier: &Earlier, requests: &[CopyOptions]) -> Result<Vec<R
 }
 
 impl CopyOperation<'_> {
-    /// Refuses another collection with the name of the source. Deactivates the tenants that the job has left active.
+    /// Checks that one source is still the collection of the unfinished job, and undoes the job's temporary changes in
+    /// it, such as blocked writes and activated tenants.
     pub(super) async fn recognise_one_source(
         &self,
         member: Member,
@@ -151,14 +152,15 @@ pub(super) async fn check_in_dry_run(
     Ok(())
 }
 
-/// Refuses another collection with the name of a target.
+/// Checks that each target is still the collection of the unfinished job, and returns whether that job continues or is
+/// replaced.
 pub(super) async fn recognise_targets(
     session: &Session,
     group: &[CollectionPlan],
     earlier: &Earlier,
 ) -> Result<Fate> {
     let mut fate = Fate::Continues;
-    // The record of a standby identifies it.
+    // Standbys are not checked here, because their records identify them.
     for planned in group.iter().filter(|it| !it.is_standby) {
         let holds_nothing_of_others = async |found: &Definition| {
             let live = planned
@@ -178,7 +180,7 @@ pub(super) async fn recognise_targets(
     Ok(fate)
 }
 
-/// The definitions as a job records them: a single one as it is, several as a JSON array of texts.
+/// The schemas as a job records them: a single one as it is, several as a JSON array of texts.
 pub(super) fn encode_definitions<'a>(all: impl Iterator<Item = &'a Definition>) -> String {
     let texts: Vec<&str> = all.map(Definition::text).collect();
     match texts[..] {
@@ -187,7 +189,7 @@ pub(super) fn encode_definitions<'a>(all: impl Iterator<Item = &'a Definition>) 
     }
 }
 
-/// The texts of the definitions that a job has recorded.
+/// The texts of the schemas that a job has recorded.
 pub(in crate::commands) fn decode_definitions(text: String, job: &Identity) -> Result<Vec<String>> {
     if !job.is_group() {
         return Ok(vec![text]);

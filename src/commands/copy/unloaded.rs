@@ -1,7 +1,7 @@
 //! Continues a copy or a sync of several collections without those that a server has not loaded.
 //!
-//! The command first waits for them, because the server may still be starting. Then it leaves them out, with those that refer
-//! to them, and runs a job for the others. That job records what is left out, so no run of it exits with 0.
+//! The command first waits for them, because the server may still be starting. Then it leaves them out, with those that
+//! refer to them, and runs a job for the others. That job records what is left out, so no attempt of it exits with 0.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,8 @@ use crate::error::{Error, Result};
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, Role, TenantStatus};
 
-/// The result of the job, and the collections that it has left out.
+/// Copies the requested collections, without those that a server has not loaded. Returns the outcome of the job, and
+/// the collections that were left out.
 pub(in crate::commands) async fn copy_what_loads(
     driver: &Driver<'_>,
     [source, target]: [&Server; 2],
@@ -52,7 +53,8 @@ pub(in crate::commands) async fn copy_what_loads(
     }
 }
 
-/// The collections that are not loaded at one of their ends, after those that refer to them. `first` is the error of one.
+/// Returns the collections to leave out: those that the source's or the target's server has not loaded, preceded by
+/// those that refer to them. `first` is the error that has revealed one of them.
 async fn find_left_out(
     driver: &Driver<'_>,
     [source, target]: [&Server; 2],
@@ -104,13 +106,15 @@ async fn find_left_out(
             first.kind(),
             format!("`{name}` is left out, because it refers to `{cause}`"),
         );
-        // The last error is that of the command, and should be a cause.
+        // Insert it at the front, because the last error becomes that of the command and should name a collection that
+        // is not loaded.
         left_out.insert(0, LeftOut::of(name.as_str(), &error));
     }
     Ok(left_out)
 }
 
-/// The error if the selected part of a collection is not loaded. The job reports any other error.
+/// Returns the error if the server has not loaded the selected part of a collection. Any other error gives `None`,
+/// because the job will report it.
 async fn unloaded_end(
     client: &Client,
     name: &CollectionName,

@@ -26,10 +26,11 @@ use crate::model::Tenant;
 use crate::pipe::Group;
 use crate::weaviate::TenantState;
 
-/// The collections that one job copies.
+/// A running copy of one or more collections, as the engine's verb.
 pub(super) struct Copy<'a> {
     pub receiver: Receiver<'a, CollectionCopy<'a>>,
-    /// True if applications move to the targets at the end. Then no collection is finished without the others.
+    /// True for a sync, and if applications switch to the targets at the end. No collection is then finished without
+    /// the others.
     pub moves_together: bool,
     /// The results for each collection, for the report.
     pub judged: OnceLock<Vec<Judged>>,
@@ -57,7 +58,7 @@ impl Copy<'_> {
                 self.receiver.deactivate_borrowed_tenants().await?;
             }
             Stage::CatchUp => {
-                // The long wait comes first, so that little changes after the last pass.
+                // The long wait for the indexes comes first, so that little changes after the last pass.
                 for (member, facts) in &group {
                     let outcome = member.make_searchable(job, facts).await;
                     outcome.map_err(|error| error.of_member(member.number))?;
@@ -87,7 +88,7 @@ impl Copy<'_> {
         Ok(())
     }
 
-    /// Judges the collections that are handed over to the user.
+    /// Returns the outcome of each collection that the job has finished and handed over to the user.
     fn judge(&self, job: &Job, facts: &CopyFacts) -> Result<Vec<Judged>> {
         let (mut finished, mut all) = (Vec::new(), Vec::new());
         for (member, facts) in self.receiver.members.iter().zip(&facts.members) {
@@ -132,7 +133,8 @@ impl Copy<'_> {
         ]))
     }
 
-    /// Adds the result of each collection, the rejected objects by reason, and the result of the comparison.
+    /// Adds to the job's report the result of each collection, the rejected objects by reason, and the result of
+    /// `--verify`.
     pub fn complete_report(&self) -> Result<()> {
         let folder = &self.receiver.folder;
         if let Some(judged) = self.judged.get() {
@@ -240,7 +242,7 @@ impl Verb for Copy<'_> {
             rejected: all.iter().map(|it| it.summary.tally.rejected).sum(),
             ..job.tally
         };
-        // The result is the same each time it is computed.
+        // A second result is dropped, because it is the same each time.
         let _ = self.judged.set(all);
         Ok(self.receiver.job_summary_from_finished_collections(tally))
     }
@@ -345,7 +347,8 @@ impl Supplier for CollectionCopy<'_> {
                 Stage::MakeSearchable if !has_record => self.make_searchable(job, facts).await?,
                 Stage::Compare => {
                     facts.changes = Some(self.compare(job, facts).await?);
-                    // The comparison copies what a stale replica had not listed.
+                    // Check the indexes again, because the comparison may have copied objects that a stale replica had
+                    // not listed.
                     self.make_searchable(job, facts).await?;
                     facts.dangling = Box::pin(self.find_dangling(facts, group)).await?;
                 }

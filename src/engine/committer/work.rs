@@ -19,7 +19,8 @@ const MAX_STATE_AGE: Duration = Duration::from_secs(1);
 
 /// The journal and the state of the job, owned by the committer's thread.
 pub(super) struct Work {
-    /// `None` after a failed commit. The files are closed at once, so that nothing more is written to a full disk.
+    /// The open journal, or `None` after a failed commit. Its files are then closed at once, so that nothing more is
+    /// written to a full disk.
     store: Option<Box<dyn Store>>,
     job: Job,
     folder: Arc<JobFolder>,
@@ -28,22 +29,23 @@ pub(super) struct Work {
     reporter: Arc<dyn Reporter>,
     progress: Progress,
     repeats: Arc<AtomicU64>,
-    /// Retries and repeated batches of earlier runs.
+    /// The numbers of retries and of repeated batches in the job's earlier attempts.
     before: (u64, u64),
-    /// Retries of this session before this run.
+    /// The number of retries that the process had counted before this attempt began. They do not belong to the job.
     retries_elsewhere: u64,
     barrier: Option<Barrier>,
-    /// The file offset of the next batch of a document; `None` before the first one.
+    /// The file offset at which the next batch of a single-file archive must start; `None` until it is known.
     place: Option<u64>,
-    /// Batches that wait until an earlier part of the document is committed, by file offset.
+    /// The batches of a single-file archive that wait until the bytes before them are committed, by file offset.
     waiting: BTreeMap<u64, Request>,
     is_abandoned: bool,
-    /// Set after a failed commit: `job` may be ahead of the journal, so nothing more is committed.
+    /// The kind and message of the error that has stopped all commits. After a failed commit, `job` may be ahead of the
+    /// journal.
     poison: Option<(Kind, String)>,
 }
 
 impl Work {
-    /// Removes rejects that were written after the last commit.
+    /// Creates the committer's state for a job, and removes from `rejects.jsonl` the lines after the last commit.
     pub fn new(
         store: Box<dyn Store>,
         job: Job,
@@ -67,7 +69,7 @@ impl Work {
             state_written: Instant::now(),
             rejects,
             reporter,
-            // `progress` counts the retries of the whole session; those before this run are subtracted.
+            // `progress` counts the retries of the whole session; those before this attempt are subtracted.
             retries_elsewhere: progress.retries(),
             progress,
             repeats,
@@ -125,8 +127,8 @@ impl Work {
         }
     }
 
-    /// A batch of a document waits for its turn. Everything else can be committed at once, including a batch without
-    /// bytes.
+    /// Adds a request to the `group` that is committed next. A batch with bytes in a single-file archive is held back
+    /// instead, until the bytes before it are committed.
     fn sort_in(&mut self, request: Request, group: &mut Vec<Request>) {
         match place_of(&request.ask) {
             Some(place) if place.length > 0 && self.poison.is_none() => {
@@ -169,8 +171,8 @@ impl Work {
         }
     }
 
-    /// Makes the effects durable first, then the rejects, then the journal. Returns both parts of each split, in
-    /// order.
+    /// Makes a group of requests durable: first what the sink has written, then the rejects, then the journal entries.
+    /// Returns the two resulting lanes of each split, in order.
     fn make_durable(&mut self, group: &mut [Request]) -> Result<Vec<(Lane, Lane)>> {
         if let Some((kind, message)) = &self.poison {
             return Err(Error::new(*kind, message));
@@ -361,7 +363,7 @@ fn defect(cause: crate::job::IllegalStep) -> Error {
     .with_cause(cause)
 }
 
-/// A copy of the error for each request of the group.
+/// Copies the kind, message and hint of an error, so that each request of a failed group can get it.
 fn copy_of(error: &Error) -> Error {
     Error::new(error.kind(), error.message()).with_hint_of(error)
 }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::error::{Error, Kind};
 
-/// Its first stage fails with this kind of error in the first of two collections.
+/// A verb whose first stage fails with this kind of error in the first of two collections.
 struct Failing(Kind);
 
 impl Verb for Failing {

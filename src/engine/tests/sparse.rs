@@ -42,7 +42,7 @@ impl Source for Sparse {
     }
 }
 
-/// One pass over the source that the function makes.
+/// A verb with one pass, over the source that the function creates.
 pub(super) struct Search<F>(pub F);
 
 impl<S: Source, F: Fn() -> S + Send + Sync + 'static> Verb for Search<F> {

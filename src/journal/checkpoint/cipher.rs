@@ -1,31 +1,34 @@
-//! What a checkpoint needs to encrypt its objects. The keys and the method belong to its caller.
+//! The interface through which a checkpoint encrypts what it stores. The caller provides the keys and the method.
 
 use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
 
-/// Names a key, and is no secret.
+/// Identifies the encryption key of a checkpoint. It holds no secret.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct KeyName {
-    /// The public half.
+    /// The public key.
     pub public: String,
-    /// The path of its file on the machine that has written the record.
+    /// The path of the key file on the machine that has written the record.
     pub file: String,
 }
 
 pub(crate) trait Cipher: Send + Sync {
     fn encrypt(&self, key: &KeyName, plain: &[u8]) -> Result<Vec<u8>>;
 
-    /// Without the key, the error is of kind `Unauthorised`.
+    /// Decrypts stored bytes with the named key. Fails with the kind `Unauthorised` if this process does not have that
+    /// key.
     fn decrypt(&self, key: &KeyName, stored: &[u8]) -> Result<Vec<u8>>;
 }
 
-/// The keys of a process.
+/// The cipher and the encryption key with which this process reads and writes a checkpoint.
 #[derive(Clone)]
 pub(crate) struct Keys {
     pub cipher: &'static dyn Cipher,
-    /// The key for all that it writes. Without one, a log stays as encrypted as it is.
+    /// The key that encrypts all that this process writes. Without one, a log that is encrypted keeps its key, and any
+    /// other stays unencrypted.
     pub own: Option<KeyName>,
-    /// True if the process starts jobs. It can do without the finished ones of a key that was replaced.
+    /// True if this process starts jobs. It then ignores a log that it cannot decrypt, if all jobs in that log are
+    /// finished.
     pub starts_jobs: bool,
 }

@@ -1,8 +1,8 @@
-//! The destination of a backup that another process may take over at any time.
+//! Wraps the destination of a backup, so that a process stops changing it once another process has taken the job over.
 //!
 //! Every change checks the lease first, but a process may be frozen between the check and the request. So the name of a
-//! part follows from its bytes, a late part is taken back, and the files that describe an archive are replaced only if they
-//! are still what they were before the check.
+//! part follows from its bytes, and a part that was written too late is deleted again. The files that describe an
+//! archive are replaced only if they are still what they were before the check.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::storage::{AppendFile, Handle, MANIFEST, Storage, Swapped, Written};
 
 const METADATA: &str = "metadata.json";
 
-/// No manifest is longer.
+/// The most bytes that are read of a manifest or of `metadata.json`.
 const LONGEST: u64 = 1 << 30;
 
 pub(super) struct Fenced {
@@ -25,7 +25,8 @@ pub(super) struct Fenced {
 }
 
 impl Fenced {
-    /// A checkpoint that does not answer stops the job at its next step.
+    /// Fails if another process has taken the job over. With `always`, asks the checkpoint even if the lease is still
+    /// valid. Other errors are ignored here, because they stop the job at its next step.
     fn check(&self, always: bool) -> Result<()> {
         match self.checkpoint.check_leases(always) {
             Err(error) if error.kind() == Kind::Locked => Err(error),
@@ -33,12 +34,13 @@ impl Fenced {
         }
     }
 
-    /// The storage, for a change.
+    /// Returns the storage for a change, after the checkpoint has confirmed that this process still owns the job.
     fn changing(&self) -> Result<&dyn Storage> {
         self.check(true).map(|()| &*self.inner)
     }
 
-    /// Removes a part that was written too late, unless the successor has the same one or will remove it.
+    /// Deletes a part that this process has written after another one took the job over. The part stays if the finished
+    /// archive lists it, if the archive is still being written, or if the destination is append-only.
     fn take_back(&self, key: &str) -> Result<()> {
         let (Some((archive, _)), Some((_, name))) = (key.split_once('/'), key.rsplit_once('/'))
         else {
@@ -61,7 +63,8 @@ impl Storage for Fenced {
             return self.changing()?.put(key, bytes);
         }
         let before = read_bytes(&*self.inner, key, LONGEST)?;
-        // A successor that finds the file needs the local files that were made for it.
+        // A process that takes over and finds this file also needs the job's files that were made for it, so record
+        // those first.
         self.checkpoint.push_held()?;
         if self.inner.is_append_only() {
             return self.inner.put(key, bytes);

@@ -1,4 +1,5 @@
-//! Keeps a log for this process: writes a record every few seconds, and releases the log at the end.
+//! Keeps a log of a checkpoint owned by this process: writes a record every few seconds, and releases the log at the
+//! end.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -8,10 +9,11 @@ use super::log::Log;
 use crate::error::{IoContext as _, Kind, Result};
 use crate::sync::Heartbeat;
 
-/// The time between two records of a process that only makes progress.
+/// The time between the records that a process writes to show that it is alive and to save its finished batches.
 const EVERY: Duration = Duration::from_secs(4);
 
-/// Called when the process notices that another one has taken over, or gives up on the store.
+/// A callback for the moment at which this process notices that another one has taken its job over, or gives up on the
+/// checkpoint's store.
 pub(crate) type OnFenced = Arc<dyn Fn() + Send + Sync>;
 
 /// A log that this process holds. Dropping it releases the log.
@@ -21,7 +23,7 @@ pub(crate) struct Hold {
 }
 
 impl Hold {
-    /// For a log that was just taken.
+    /// Starts the thread that writes a record every few seconds into a log that this process has just taken.
     pub(super) fn keep(log: Arc<Log>, on_fenced: Option<OnFenced>) -> Result<Self> {
         let own = log.clone();
         let beat = move || {
@@ -31,7 +33,7 @@ impl Hold {
                     on_fenced.iter().for_each(|tell| tell());
                     return ControlFlow::Break(());
                 }
-                // The job meets the same error with its next step.
+                // Any other error is left to the job, which meets it at its next step.
                 Err(_) => {}
             }
             ControlFlow::Continue(())
@@ -44,12 +46,13 @@ impl Hold {
         })
     }
 
-    /// How long a process that was taken over may still write to a server; `None` if there is none.
+    /// Returns how long the previous owner of the log may still write to a server; `None` if no such process can be
+    /// writing.
     pub fn contest(&self) -> Option<Duration> {
         self.log.contest()
     }
 
-    /// Records that this time is over, or does not matter.
+    /// Notes that the previous owner of the log can no longer write to a server, or that its writes do not matter.
     pub fn end_contest(&self) {
         self.log.end_contest();
     }
@@ -64,7 +67,7 @@ impl Hold {
 impl Drop for Hold {
     fn drop(&mut self) {
         self.heart = None;
-        // Without this record, the process looks as if it was killed, which every job survives.
+        // If the release fails, this process looks as if it was killed, which every job survives.
         let _ = self.log.release();
     }
 }

@@ -1,4 +1,5 @@
-//! The local copy of a folder in a log: reads what has changed in it, and makes it from a record.
+//! The local copy of a job's or a run's folder that a checkpoint stores. It is created from a record of the checkpoint,
+//! and its changes go into the next record.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
@@ -15,15 +16,18 @@ use crate::journal::folder::{open_journal, read_state};
 use crate::journal::store::record::encode;
 use crate::journal::{Entry, Rejects, durable};
 
-/// The subfolders whose files a job needs again. The versions of a copy are left out: without them, contents are compared.
+/// The subfolders of a job that a checkpoint stores. `versions/` is left out, because a copy that lacks it compares the
+/// contents of objects instead.
 const SUBFOLDERS: [&str; 2] = ["facts", "archive"];
 
 const REJECTS: &str = "rejects.jsonl";
 
-/// A longer file at the top is read again only if its stamp has changed.
+/// A file of up to this many bytes, directly in the job's folder, is read for every record. A longer one is read only
+/// if its length or modification time has changed.
 const ALWAYS_READ: u64 = 1 << 20;
 
-/// Changes of this length move from the record to a blob.
+/// When the latest changes of a job's history reach this many bytes, they move from the record into a blob of their
+/// own.
 const FULL_SEGMENT: usize = 64 << 10;
 
 /// The length of a file and the time of its last change.
@@ -32,13 +36,13 @@ type Stamp = (u64, i64, i64);
 pub(super) struct LocalFolder {
     path: PathBuf,
     id: JobId,
-    /// The files as they are in the record.
+    /// The length and modification time that each file had when it was last recorded or unpacked.
     stamps: HashMap<String, Stamp>,
     has_history: bool,
 }
 
 impl LocalFolder {
-    /// For a folder that this process has made. `name` is its path below `root`.
+    /// Starts to track a local folder of which no file is recorded yet. `name` is its path below `root`.
     pub fn new(root: &Path, name: &str) -> Result<Self> {
         Ok(LocalFolder {
             path: root.join(name),
@@ -48,12 +52,12 @@ impl LocalFolder {
         })
     }
 
-    /// How the names of the blobs begin that the history of this folder needs.
+    /// Returns the prefix of the names of the blobs that hold this folder's history.
     pub fn history_blobs(&self) -> String {
         format!("{}-history-", self.id)
     }
 
-    /// Replaces the folder by the files at the top of the recorded one.
+    /// Empties the local folder, and writes into it the top-level files of the recorded `folder`.
     pub fn unpack_files(&mut self, shelf: &Shelf, log: &str, folder: &Folder) -> Result<()> {
         self.remove()?;
         for (name, content) in &folder.files {
@@ -63,13 +67,13 @@ impl LocalFolder {
         if self.has_history {
             return Ok(());
         }
-        // The new journal counts its own commits.
+        // The journal is rebuilt from the history, and numbers its commits from the start.
         let mut state = read_state(&self.path, &self.id)?;
         state.commit_number = 0;
         self.write("state.json", &state.to_json()?)
     }
 
-    /// Makes the journal, the rejects and the subfolders, unless they are there.
+    /// Rebuilds the job's journal, rejects and subfolders from the recorded history, unless that was done already.
     pub fn unpack_history(&mut self, shelf: &Shelf, log: &str, folder: &Folder) -> Result<()> {
         let Some(history) = folder.history.as_ref().filter(|_| !self.has_history) else {
             return Ok(());
@@ -103,7 +107,8 @@ impl LocalFolder {
         Ok(())
     }
 
-    /// Writes a file that the record has already. The local folder is a copy, so nothing is synced.
+    /// Writes a file from the checkpoint into the local folder, and notes it as recorded. The folder is only a copy, so
+    /// nothing is synced.
     fn write(&mut self, name: &str, bytes: &[u8]) -> Result<()> {
         let about = write_file(&self.path.join(name), bytes)?;
         self.stamps.insert(name.to_owned(), stamp(&about));
@@ -118,7 +123,8 @@ impl LocalFolder {
         }
     }
 
-    /// Adds commits of the journal to the history, with the rejects that they name.
+    /// Adds journal entries to the job's history for the checkpoint, with the lines of `rejects.jsonl` that their
+    /// receipts cover.
     pub fn record_steps(&self, history: &mut History, entries: &[Entry]) -> Result<()> {
         for Entry { step, keys } in entries {
             match step {
@@ -146,7 +152,7 @@ impl LocalFolder {
         Ok(())
     }
 
-    /// Brings the recorded files up to date, and writes the blobs that they need.
+    /// Updates the recorded `folder` with the local files that have changed, and uploads the large ones as blobs.
     pub fn record_files(&mut self, shelf: &Shelf, log: &str, folder: &mut Folder) -> Result<()> {
         let of_file = format!("{}-file-", self.id);
         for (name, now) in files_in(&self.path)? {
@@ -188,7 +194,8 @@ impl LocalFolder {
     }
 }
 
-/// The changes of a history in order: all, or those `since_branch`.
+/// Returns the changes in a job's history, oldest first. With `since_branch`, returns only those that a share has made
+/// itself.
 pub(super) fn changes(
     shelf: &Shelf,
     log: &str,
@@ -209,12 +216,12 @@ pub(super) fn changes(
     Ok(backwards)
 }
 
-/// Returns the new length of the file.
+/// Appends lines to `rejects.jsonl`, and returns the new length of the file.
 pub(super) fn append_lines(rejects: &mut Rejects, lines: &[u8]) -> Result<u64> {
     rejects.append(String::from_utf8_lossy(lines).lines())
 }
 
-/// Refuses the path of a file in a history that leads elsewhere.
+/// Returns a file's path from a recorded history if it lies directly in one of [`SUBFOLDERS`], and fails otherwise.
 pub(super) fn checked_path(name: &str) -> Result<&str> {
     match name.split_once('/') {
         Some((folder, file)) if SUBFOLDERS.contains(&folder) && is_plain(file) => Ok(name),
@@ -239,7 +246,8 @@ fn stamp(about: &fs::Metadata) -> Stamp {
     (about.len(), about.mtime(), about.mtime_nsec())
 }
 
-/// The files of a folder, without temporary ones; none if it is missing.
+/// Lists the files of a folder with their lengths and modification times, without temporary files. A missing folder has
+/// none.
 fn files_in(folder: &Path) -> Result<Vec<(String, Stamp)>> {
     let list = || {
         let mut files = Vec::new();

@@ -1,7 +1,7 @@
-//! One log: the numbered records of the jobs that have the same verb, source and target.
+//! One log of a checkpoint: the numbered records of the jobs that have the same verb, source and target.
 //!
 //! A process writes record n + 1 only if it knows record n, and each number is created once. So whoever takes the next
-//! number owns the jobs, and the process before it notices that at its next record or at the next check of its lease.
+//! number owns the jobs. The previous owner notices that at its next record or at the next check of its lease.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -19,28 +19,30 @@ use crate::job::Step;
 use crate::journal::{Entry, Holder};
 use crate::sync::Mutex;
 
-/// How long a process may write to a server after it has seen that the log is its own.
+/// How long a process may write to a server after it has last seen that it still owns the log.
 const LEASE: Duration = Duration::from_secs(5);
 
-/// A holder that has written no record for this long is taken for dead.
+/// The time without a new record after which the process that holds a log is presumed dead.
 const SILENCE: Duration = Duration::from_secs(30);
 
 /// By how much the clocks of two machines may differ.
 const CLOCK_ERROR: Duration = Duration::from_mins(10);
 
-/// How often a record is looked for while its writer adds others.
+/// How often a process tries to read or take a log while another process keeps adding records to it.
 const TRIES: u32 = 100;
 
-/// What all logs of a process share.
+/// The state that all logs of a checkpoint share within one process.
 pub(super) struct Common {
     pub shelf: Shelf,
     /// The state directory with the local folders.
     pub root: PathBuf,
     pub writer: Writer,
     pub write_timeout: Mutex<Duration>,
-    /// The process that has taken a log from this one. From then on, nothing is written to any log.
+    /// The name of the process that has taken a log over from this one. Once it is set, this process writes to no log
+    /// any more.
     pub successor: OnceLock<String>,
-    /// Why a record could not be written in all the time that was allowed. No further one is tried.
+    /// The error with which the write of a record has run out of retries or was interrupted. Once it is set, no further
+    /// record is tried.
     pub outage: OnceLock<(Kind, String)>,
 }
 
@@ -69,9 +71,10 @@ pub(super) struct Log {
     pub name: String,
     common: Arc<Common>,
     known: Mutex<Known>,
-    /// While this process holds the log: its last number, and when it was last seen to be the last one.
+    /// While this process holds the log: the number of its last record, and when it last saw that no other record
+    /// follows.
     lease: Mutex<Option<(u64, Instant)>>,
-    /// Set once the store has refused to delete a record.
+    /// True once the store has refused to delete an old record. No further deletion is tried.
     keeps_all: AtomicBool,
 }
 
@@ -79,17 +82,17 @@ pub(super) struct Log {
 struct Known {
     head: Head,
     folders: Folders,
-    /// When its number was first seen.
+    /// When this process first saw the record with this number.
     since: Instant,
     local: BTreeMap<String, LocalFolder>,
     /// False while the local folders are those of an earlier record.
     is_unpacked: bool,
-    /// Records that nobody needs.
+    /// The numbers of the old records that may be deleted.
     obsolete: Vec<u64>,
 }
 
 impl Log {
-    /// A log of which nothing is known yet.
+    /// Creates the handle of a log without reading any of its records.
     pub fn new(name: &str, common: &Arc<Common>) -> Self {
         Log {
             name: name.to_owned(),
@@ -127,7 +130,7 @@ impl Log {
         self.known().folders.keys().cloned().collect()
     }
 
-    /// Reads the last record, and leaves the local folders as they are.
+    /// Reads the last record of the log into memory, and leaves the local folders as they are.
     pub fn read(&self) -> Result<()> {
         let (shelf, mut known) = (&self.common.shelf, self.known());
         for _ in 0..TRIES {
@@ -152,12 +155,13 @@ impl Log {
         Error::new(Kind::Locked, message).with_hint("wait until that process ends, or stop it")
     }
 
-    /// Reads the last record and makes the local folders from it, without their histories.
+    /// Reads the last record of the log, and creates the local folders with their top-level files. Their journals are
+    /// not rebuilt yet.
     pub fn fetch(&self) -> Result<()> {
         self.read()?;
         let unpacked = self.unpack_files(&mut self.known());
         unpacked.or_else(|_| {
-            // A holder that has just ended deletes the blobs of its earlier records.
+            // Try once more, because a process that has just released the log deletes the blobs of its earlier records.
             self.read()?;
             self.unpack_files(&mut self.known())
         })
@@ -179,7 +183,7 @@ impl Log {
         Ok(())
     }
 
-    /// Makes the local folders whole.
+    /// Completes the local folders of the log's jobs with their journals, rejects and subfolders.
     pub fn unpack(&self) -> Result<()> {
         let known = &mut *self.known();
         self.unpack_files(known)?;
@@ -189,13 +193,14 @@ impl Log {
         Ok(())
     }
 
-    /// Deletes the local folders.
+    /// Deletes the local copies of the log's folders. The checkpoint is not changed.
     pub fn forget(&self) -> Result<()> {
         let mut known = self.known();
         known.local.values_mut().try_for_each(LocalFolder::remove)
     }
 
-    /// Puts folders in the place of those of a log that this process holds, and records them as `prepare` changes them.
+    /// Replaces the folders of a log that this process holds. It unpacks the new `folders`, lets `prepare` change the
+    /// local copies, and records the result.
     pub fn replace(&self, folders: Folders, prepare: impl FnOnce() -> Result<()>) -> Result<()> {
         let mut known = self.known();
         (known.folders, known.is_unpacked) = (folders, false);
@@ -204,12 +209,13 @@ impl Log {
             known.folders.clear();
             known.local.clear();
         }
-        // The log that they come from may delete its blobs.
+        // Record the files anew, because the log that the folders come from may delete its blobs.
         known.folders.values_mut().for_each(|it| it.files.clear());
         prepared.and_then(|()| self.push_as(&mut known, true))
     }
 
-    /// The other process that holds the log and has written a record of late, by the clocks of both.
+    /// Returns the other process that holds the log, if its last record is at most [`SILENCE`] old. That age depends on
+    /// the clocks of both machines.
     pub fn active_holder(&self) -> Option<Holder> {
         let head = self.head();
         let rival = head.rival(&self.common.writer);
@@ -217,7 +223,8 @@ impl Log {
         active.map(|it| it.holder.clone())
     }
 
-    /// The other process that holds the log, unless this one has watched it stay silent.
+    /// Returns the other process that holds the log, unless it is presumed dead. That needs [`SILENCE`] without a
+    /// record by this process's own clock, or a record older than [`CLOCK_ERROR`].
     pub fn awaited_holder(&self) -> Option<Holder> {
         let known = self.known();
         let is_silent = known.since.elapsed() > SILENCE || known.head.age() > CLOCK_ERROR;
@@ -225,7 +232,7 @@ impl Log {
         rival.filter(|_| !is_silent).map(|it| it.holder.clone())
     }
 
-    /// Takes the log, whoever holds it.
+    /// Makes this process the owner of the log, even if another process holds it.
     pub fn take(&self) -> Result<()> {
         for _ in 0..TRIES {
             self.read()?;
@@ -236,10 +243,12 @@ impl Log {
         Err(self.too_busy())
     }
 
-    /// Takes the log unless it has a record that was not read yet.
+    /// Tries to make this process the owner of the log. Returns false if another process has added a record since the
+    /// last read.
     pub fn try_take(&self) -> Result<bool> {
         self.common.shelf.check_conditions()?;
-        // Damage is found before anything is changed. A holder that is alive would be faster every time.
+        // Unpack first, to find damage before anything is changed. That is skipped while the holder is alive, because
+        // it would always add its next record meanwhile.
         if self.active_holder().is_none() {
             self.unpack()?;
         }
@@ -249,19 +258,20 @@ impl Log {
         self.unpack().map(|()| true)
     }
 
-    /// How long a process that was taken over may still write to a server; `None` if there is none.
+    /// Returns how long the previous owner of the log may still write to a server; `None` if no such process can be
+    /// writing.
     pub fn contest(&self) -> Option<Duration> {
         let head = self.head();
         head.is_contested
             .then(|| LEASE.saturating_add(head.write_timeout))
     }
 
-    /// The next record says that no earlier process can write any more.
+    /// Notes for the next record that no previous owner of the log can write to a server any more.
     pub fn end_contest(&self) {
         self.known().head.is_contested = false;
     }
 
-    /// Creates the next record. False if another process was faster.
+    /// Creates the next record of the log. Returns false if another process has created it first.
     fn write_record(&self, known: &mut Known, is_held: bool) -> Result<bool> {
         let (shelf, own) = (&self.common.shelf, &self.common.writer);
         self.common.check_not_fenced()?;
@@ -284,7 +294,7 @@ impl Log {
         }
         head.fences.extend(has_rival.then_some(head.number));
         while !shelf.create(&head, &known.folders)? {
-            // An earlier try may have arrived without its reply.
+            // The number may be taken by an earlier try of this process whose reply was lost.
             let there = shelf.read(&self.name, head.number)?;
             if there.is_none_or(|(there, _)| there.writer.as_ref() != Some(own)) {
                 return Ok(false);
@@ -308,7 +318,7 @@ impl Log {
         Ok(true)
     }
 
-    /// Records the local folders as they are; durable on return.
+    /// Writes a record with the current content of the local folders. It is durable on return.
     pub fn push(&self) -> Result<()> {
         self.push_as(&mut self.known(), self.is_held())
     }
@@ -333,7 +343,7 @@ impl Log {
             .fence(taken.ok().flatten().and_then(|it| it.writer))
     }
 
-    /// Adds a new local folder, in the place of the `finished` ones.
+    /// Adds the new local folder `name` to the log, removes the `finished` ones from it, and writes a record.
     pub fn add(&self, name: &str, history: Option<History>, finished: &[String]) -> Result<()> {
         let mut known = self.known();
         for name in finished {
@@ -347,7 +357,7 @@ impl Log {
         self.push_as(&mut known, self.is_held())
     }
 
-    /// Records that a folder was deleted.
+    /// Removes a job's or a run's folder from the log, and writes a record.
     pub fn remove(&self, name: &str) -> Result<()> {
         let mut known = self.known();
         known.folders.remove(name);
@@ -355,7 +365,7 @@ impl Log {
         self.push_as(&mut known, self.is_held())
     }
 
-    /// Records that the journal of a job was deleted.
+    /// Removes the history of a job whose journal is deleted from the log, and writes a record.
     pub fn remove_history(&self, name: &str) -> Result<()> {
         let mut known = self.known();
         if let Some(folder) = known.folders.get_mut(name) {
@@ -364,7 +374,8 @@ impl Log {
         self.push_as(&mut known, self.is_held())
     }
 
-    /// Records commits of a journal. Finished batches wait for the next record, because they may be done again.
+    /// Adds journal entries to the history of the job in the folder `name`, and writes a record. Receipts, splits and
+    /// finished lanes wait for the next record, because their work is safe to repeat.
     pub fn append(&self, name: &str, entries: &[Entry]) -> Result<()> {
         let known = &mut *self.known();
         let history = known
@@ -386,7 +397,8 @@ impl Log {
         }
     }
 
-    /// Fails if another process has taken the log. Asks the store if the lease has run out, or `always`.
+    /// Fails if another process has taken the log over. It asks the store only if the lease has run out, or if `always`
+    /// is set.
     pub fn check_lease(&self, always: bool) -> Result<()> {
         self.common.check_not_fenced()?;
         let lease = *self.lease.lock();
@@ -405,7 +417,7 @@ impl Log {
         Ok(())
     }
 
-    /// Deletes old records, as far as the store allows it.
+    /// Deletes the log's old records. After the store has refused one deletion, no other is tried.
     pub fn tidy(&self) {
         let obsolete = std::mem::take(&mut self.known().obsolete);
         let remove = |number| self.common.shelf.remove(&self.name, number);
@@ -415,10 +427,11 @@ impl Log {
         }
     }
 
-    /// Writes a last record, after which anybody may take the log at once, and deletes the blobs that it does not need.
+    /// Gives the log up: writes a last record, after which any process may take it at once, and deletes the blobs that
+    /// this record does not need.
     pub fn release(&self) -> Result<()> {
         let (shelf, data) = (&self.common.shelf, shelf::data(&self.name));
-        // Listed first: a blob that appears later may be that of a successor.
+        // List the blobs before the release, because a blob that appears later may belong to the next owner.
         let listed = self
             .common
             .check_not_fenced()

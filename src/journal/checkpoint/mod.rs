@@ -40,26 +40,28 @@ use scratch::Scratch;
 pub(crate) use shares::{Seed, ShareRecord};
 use shelf::{JOBS, Shelf};
 
-/// A checkpoint as one process sees it.
+/// The place that `--checkpoint` names, with the logs and the local copies of jobs that this process has read from it.
 pub(crate) struct Checkpoint {
     common: Arc<Common>,
     scratch: Scratch,
     /// The state directory of the user.
     home: PathBuf,
     logs: Mutex<BTreeMap<String, Arc<Log>>>,
-    /// The log of each local folder.
+    /// The log that stores each local folder, by the folder's path.
     homes: Mutex<BTreeMap<PathBuf, Arc<Log>>>,
-    /// The logs of unfinished jobs by their keys. Earlier releases left the label of the cluster out of a log's name.
+    /// The name of the log of each unfinished job, by the job's key. It can differ from the key, because earlier
+    /// releases left the label of the cluster out of a log's name.
     unfinished: Mutex<BTreeMap<String, String>>,
-    /// If set, the only log, which takes every job.
+    /// The name of the one log that this process is restricted to, if any. Every new job then goes into that log.
     focus: Mutex<Option<String>>,
-    /// The processes that work on shares of these jobs.
+    /// For the folder of each partitioned job, a process that works on one of its shares.
     sharers: Mutex<BTreeMap<PathBuf, Holder>>,
     on_fenced: Mutex<Option<OnFenced>>,
 }
 
 impl Checkpoint {
-    /// Makes the scratch state directory in `scratch`. Sends no request.
+    /// Opens the checkpoint at `place`, and creates a scratch state directory in `scratch`. `home` is the user's own
+    /// state directory. It sends no request.
     pub fn open(place: &Path, home: &Path, scratch: &Path) -> Result<Arc<Self>> {
         let (shelf, scratch) = (Shelf::open(place)?, Scratch::create(scratch)?);
         let common = Common {
@@ -87,12 +89,12 @@ impl Checkpoint {
         }))
     }
 
-    /// Where the checkpoint is.
+    /// The path or URL of the checkpoint.
     pub fn place(&self) -> &Path {
         &self.common.shelf.place
     }
 
-    /// The scratch state directory.
+    /// The path of the scratch state directory, which has the local copies of the checkpoint's jobs.
     pub fn path(&self) -> &Path {
         &self.scratch.path
     }
@@ -113,22 +115,23 @@ impl Checkpoint {
         self.scratch.close();
     }
 
-    /// The objects of the checkpoint.
+    /// The storage that holds the checkpoint's records and blobs.
     pub fn storage(&self) -> Arc<dyn Storage> {
         self.common.shelf.storage()
     }
 
-    /// Sets the keys for all that is read and written from now on.
+    /// Sets the encryption keys for all that is read from the checkpoint and written to it from now on.
     pub fn use_keys(&self, keys: Keys) {
         *self.common.shelf.keys.lock() = Some(keys);
     }
 
-    /// True if this process has a key for the checkpoint.
+    /// True if this process has an encryption key for the checkpoint.
     pub fn has_key(&self) -> bool {
         self.common.shelf.has_key()
     }
 
-    /// From now on nothing is deleted or replaced, if the checkpoint lies in this folder or in its bucket.
+    /// Makes the checkpoint append-only for this process, if it lies in the append-only folder `destination` or in the
+    /// same bucket.
     pub fn append_only_at(&self, destination: &Path) {
         let parts = if storage::is_remote(destination) {
             2
@@ -144,12 +147,14 @@ impl Checkpoint {
         }
     }
 
-    /// Deletes an object or a folder that nobody needs, unless the place is append-only.
+    /// Deletes a file or a folder of the checkpoint that is no longer needed. It does nothing if the checkpoint is
+    /// append-only.
     pub fn discard(&self, key: &str) -> Result<()> {
         self.common.shelf.discard(key)
     }
 
-    /// Sets how patient it is from now on, and how long this process's writes to a server may take.
+    /// Prepares the checkpoint for running jobs. It sets the retry policy for its store, the longest time that a write
+    /// to a server may take, and the callback for a takeover. Only the first call sets the policy.
     pub fn serve(
         &self,
         policy: &Policy,
@@ -164,14 +169,14 @@ impl Checkpoint {
         }
     }
 
-    /// The name of the log for the jobs or the runs with this key.
+    /// Returns the name of the log that stores the jobs or the runs with this key.
     pub fn log_of(&self, key: &str) -> String {
         let focus = self.focus.lock().clone();
         let known = focus.or_else(|| self.unfinished.lock().get(key).cloned());
         known.unwrap_or_else(|| format!("{JOBS}/{key}"))
     }
 
-    /// The name of the log with this job.
+    /// Returns the name of the log that stores this job; `None` if no fetched log has it.
     pub fn log_of_job(&self, id: &JobId) -> Option<String> {
         let log = self.home_of(&self.folder_of(id))?;
         Some(log.name.clone())
@@ -202,7 +207,7 @@ impl Checkpoint {
         self.homes.lock().get(folder).cloned()
     }
 
-    /// Call it after the folders of a log may have changed.
+    /// Updates the map from local folders to their logs. Call it after the folders of `log` may have changed.
     fn note_folders(&self, log: &Arc<Log>) {
         let names = log.folder_names();
         let mut homes = self.homes.lock();
@@ -210,7 +215,8 @@ impl Checkpoint {
         homes.extend(names.iter().map(|it| (self.path().join(it), log.clone())));
     }
 
-    /// Brings the jobs of a log into the scratch state directory, unless this process holds it.
+    /// Reads a log, and copies its jobs into the scratch state directory. It does nothing if this process holds the
+    /// log.
     pub fn fetch(&self, name: &str) -> Result<()> {
         let log = self.log(name);
         if !log.is_held() {
@@ -227,8 +233,8 @@ impl Checkpoint {
         Ok(())
     }
 
-    /// From now on the scratch state directory has only the jobs of this log, and new jobs go into it. No other log may
-    /// be held.
+    /// Restricts this process to one log: the scratch state directory then has only the jobs of that log, and new jobs
+    /// go into it. The process must hold no other log.
     pub fn focus(&self, name: &str) -> Result<()> {
         *self.focus.lock() = Some(name.to_owned());
         for log in self.all_logs().iter().filter(|log| log.name != name) {
@@ -250,20 +256,22 @@ impl Checkpoint {
         self.log(name).head().is_held
     }
 
-    /// The other process that works on a fetched log, as far as clocks can tell.
+    /// Returns the other process that works on a fetched log, if its last record is recent by the clocks of both
+    /// machines.
     pub fn active_holder(&self, name: &str) -> Option<Holder> {
         self.log(name).active_holder()
     }
 
-    /// Takes a log from whoever holds it, and makes its folders whole. None of them may be open.
+    /// Takes a log over from whoever holds it, and rebuilds the local folders of its jobs. None of those folders may be
+    /// open.
     pub fn hold(&self, name: &str) -> Result<Hold> {
         let log = self.log(name);
         log.take()?;
         self.keep(log)
     }
 
-    /// Like [`Checkpoint::hold`], only if the log is as it was fetched and no process is seen to work on it. Otherwise
-    /// returns that process, if it is known.
+    /// Takes a log like [`Checkpoint::hold`], but only if it is unchanged since it was fetched and no other process
+    /// seems to work on it. Otherwise the inner error has that process, if it is known.
     pub fn hold_if_free(&self, name: &str) -> Result<Result<Hold, Option<Holder>>> {
         let log = self.log(name);
         match log.awaited_holder() {
@@ -283,7 +291,8 @@ impl Checkpoint {
         self.common.check_not_fenced()
     }
 
-    /// Like [`Checkpoint::check_not_fenced`]; asks the store if a lease has run out, or `always`.
+    /// Like [`Checkpoint::check_not_fenced`], but first asks the store about each log whose lease has run out. With
+    /// `always`, it asks about every log that this process holds.
     pub fn check_leases(&self, always: bool) -> Result<()> {
         let logs = self.all_logs();
         logs.iter().try_for_each(|log| log.check_lease(always))
@@ -296,20 +305,21 @@ impl Checkpoint {
             .try_for_each(|it| it.push())
     }
 
-    /// The destination of a backup, which this process changes only while it owns the job.
+    /// Wraps the destination of a backup, so that this process changes it only while it owns the job.
     pub fn fence(self: &Arc<Self>, inner: Arc<dyn Storage>) -> Arc<dyn Storage> {
         let checkpoint = self.clone();
         Arc::new(Fenced { inner, checkpoint })
     }
 
-    /// Shows a job as running while this process works on one of its shares.
+    /// Notes which process works on a share of a partitioned job, so that listings show the job as running. `None`
+    /// removes the note.
     pub fn note_sharer(&self, id: &JobId, holder: Option<Holder>) {
         let (mut all, folder) = (self.sharers.lock(), self.folder_of(id));
         all.remove(&folder);
         all.extend(holder.map(|holder| (folder, holder)));
     }
 
-    /// The fetched logs that have no job and no run any more, and that nobody works on.
+    /// Returns the names of the fetched logs that have no job and no run any more, and that no process works on.
     pub fn empty_logs(&self) -> Vec<String> {
         let is_empty = |log: &Arc<Log>| {
             let has_records = log.head().number > 0;
@@ -320,15 +330,15 @@ impl Checkpoint {
     }
 }
 
-/// What the state directory tells its checkpoint. A folder that is in no log is ignored.
+/// The calls by which the state directory reports its changes to the checkpoint. A folder that is in no log is ignored.
 impl Checkpoint {
-    /// A file in the folder has changed.
+    /// Writes a record into the log of a folder in which a file has changed.
     pub(super) fn changed(&self, folder: &Path) -> Result<()> {
         self.home_of(folder).map_or(Ok(()), |log| log.push())
     }
 
-    /// A job was created. It takes the place of the finished jobs in its log, except the last one and those that have
-    /// something to undo.
+    /// Adds a new job to its log, and removes the finished jobs from that log, except the latest one and those that
+    /// have something to undo.
     pub(super) fn add_job(&self, key: &str, id: &JobId) -> Result<()> {
         let log = self.log(&self.log_of(key));
         let finished = |name: String| {
@@ -358,24 +368,24 @@ impl Checkpoint {
         added
     }
 
-    /// The folder is about to be deleted.
+    /// Removes a job's or a run's folder from its log. Call it before the local folder is deleted.
     pub(super) fn remove(&self, folder: &Path) -> Result<()> {
         let log = self.homes.lock().remove(folder);
         log.map_or(Ok(()), |log| log.remove(&self.name_of(folder)))
     }
 
-    /// The journal of the job is about to be deleted.
+    /// Removes a job's history from its log. Call it before the local journal is deleted.
     pub(super) fn remove_history(&self, folder: &Path) -> Result<()> {
         let log = self.home_of(folder);
         log.map_or(Ok(()), |log| log.remove_history(&self.name_of(folder)))
     }
 
-    /// The journal of the job is about to be opened.
+    /// Rebuilds a job's local journal from its log. Call it before the journal is opened.
     pub(super) fn unpack(&self, folder: &Path) -> Result<()> {
         self.home_of(folder).map_or(Ok(()), |log| log.unpack())
     }
 
-    /// The journal of the job, with its commits in the log, too.
+    /// Wraps the journal of the job in `folder`, so that each commit also goes into the job's log.
     pub(super) fn mirror(&self, folder: &Path, store: Box<dyn Store>) -> Box<dyn Store> {
         match self.home_of(folder) {
             Some(log) => Box::new(Mirrored {
@@ -387,7 +397,7 @@ impl Checkpoint {
         }
     }
 
-    /// The process elsewhere that works on the job or the run.
+    /// Returns the other process that works on the job or the run in `folder`, as far as the checkpoint shows one.
     pub(super) fn holder(&self, folder: &Path) -> Option<Holder> {
         let holder = self.home_of(folder)?.active_holder();
         holder.or_else(|| self.sharers.lock().get(folder).cloned())
@@ -399,9 +409,10 @@ impl Checkpoint {
     }
 }
 
-/// True for an error that concerns one log only.
+/// True for an error that makes only one log of a checkpoint unusable, so that the others can still be read.
 pub(crate) fn is_of_one_log(error: &Error) -> bool {
-    // A store that refuses the credentials has refused the list of the logs already.
+    // `Unauthorised` here means a missing encryption key. Wrong credentials would have failed the listing of the logs
+    // already.
     matches!(
         error.kind(),
         Kind::JournalDamaged | Kind::Incompatible | Kind::Unauthorised

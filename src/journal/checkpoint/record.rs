@@ -1,4 +1,4 @@
-//! A record of a log: who has written it, and everything that the folders of its jobs hold.
+//! One record of a checkpoint's log: who has written it, and everything that the folders of its jobs hold.
 //!
 //! Stored, it is a line of text, a version, the postcard encoding of head and folders, and the BLAKE3 hash of all that.
 //! In version 2 the folders are encrypted. The head never is, because every process must see who holds the log.
@@ -23,7 +23,8 @@ const ENCRYPTED: u8 = 2;
 /// The folders of a record by their path in a state directory, such as `jobs/7f3c9a1b`.
 pub(super) type Folders = BTreeMap<String, Folder>;
 
-/// What a record says about itself. The default stands for a log without records.
+/// The unencrypted part of a checkpoint's record: its number, its writer, and whether that process holds the log. The
+/// default stands for a log without records.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Head {
     pub log: String,
@@ -31,27 +32,28 @@ pub(super) struct Head {
     pub writer: Option<Writer>,
     /// True if the writer still works on the jobs.
     pub is_held: bool,
-    /// True if a process that was taken over may still be writing to a server.
+    /// True if a previous owner of the log may still be writing to a server.
     pub is_contested: bool,
-    /// Unix seconds, by the writer's clock.
+    /// When the record was written, in Unix seconds by the writer's clock.
     pub written: i64,
     /// The longest time that one of the writer's requests to a server may take.
     pub write_timeout: Duration,
-    /// The records that have taken the log from a process that may be alive. They are never deleted.
+    /// The numbers of the records with which a process took the log over from one that may still be alive. They are
+    /// never deleted, so that the previous owner notices the takeover.
     pub fences: Vec<u64>,
 }
 
-/// A process that writes records.
+/// Identifies the process that has written a record of a checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Writer {
-    /// Random, because process ids are reused.
+    /// A random number that identifies the process, because process ids are reused.
     pub nonce: u128,
     pub holder: Holder,
     pub process: Process,
 }
 
 impl Head {
-    /// By our clock, which may differ from the writer's.
+    /// Returns the age of the record by this machine's clock, which may differ from the writer's.
     pub fn age(&self) -> Duration {
         let seconds = Timestamp::now().as_second().saturating_sub(self.written);
         Duration::from_secs(seconds.try_into().unwrap_or(0))
@@ -64,28 +66,28 @@ impl Head {
     }
 }
 
-/// The folder of a job or of a run.
+/// The folder of a job or of a run, as a record of a checkpoint stores it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Folder {
-    /// The files at its top.
+    /// The files that lie directly in the folder, by name.
     pub files: BTreeMap<String, Content>,
-    /// `None` for a run, and once the journal of a job is deleted.
+    /// The job's journal, rejects and subfolders; `None` for a run, and once the journal of a job is deleted.
     pub history: Option<History>,
 }
 
-/// What an unfinished job has done. It only grows.
+/// The journal entries, rejects and subfolder files of an unfinished job, as a list of changes that only grows.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct History {
     pub last: Segment,
     /// The keys of the batch that each lane has intended and not committed.
     pub intended: BTreeMap<LaneId, Vec<Key>>,
-    /// The length of `rejects.jsonl` in these changes.
+    /// The number of bytes of `rejects.jsonl` that the history has recorded.
     pub rejects_length: u64,
-    /// The files whose paths begin like this are not needed.
+    /// The path prefixes of the recorded files that a share does not need, and so does not unpack.
     pub skipped: Vec<String>,
 }
 
-/// Changes, and the blob with the segment before them.
+/// A stretch of a job's history: some changes, and the blob that holds the stretch before them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Segment {
     pub before: Option<Blob>,
@@ -95,11 +97,11 @@ pub(super) struct Segment {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Change {
     Step(Step),
-    /// More lines of `rejects.jsonl`.
+    /// Lines that were appended to `rejects.jsonl`.
     Rejects(Vec<u8>),
-    /// A file in a subfolder.
+    /// The path and the new content of a file in a subfolder of the job.
     File(String, Content),
-    /// The changes before this one are those of the job that a share was made from.
+    /// Marks the start of a share. The changes before it are those of the whole job, from which the share was copied.
     Branched,
 }
 
@@ -109,7 +111,8 @@ pub(super) enum Content {
     Blob(Blob),
 }
 
-/// An object beside the records. Its key is used only once.
+/// A reference to content that is too large for a record, and is stored as a file of its own in the checkpoint. Its key
+/// is never reused.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Blob {
     pub key: String,
@@ -147,7 +150,8 @@ fn seal_as(version: u8, head: &Head, folders: &impl Serialize) -> Result<Vec<u8>
     Ok(bytes)
 }
 
-/// Refuses bytes that are not this record of this log.
+/// Checks and decodes the bytes of record `number` of `log`. Fails if they are damaged, belong to another record, or
+/// name a file outside of a job's folder.
 pub(super) fn unseal(
     bytes: &[u8],
     log: &str,
@@ -185,7 +189,7 @@ pub(super) fn unseal(
     }
 }
 
-/// True for the name of a file that leads into no other folder.
+/// True for a file name that is not empty, not hidden, and cannot lead into another folder.
 pub(super) fn is_plain(name: &str) -> bool {
     !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\0'])
 }

@@ -8,11 +8,12 @@ use crate::error::Result;
 use crate::journal::durable;
 use crate::journal::lock::{Lock, is_held, is_older};
 
-/// A folder with this file is kept for a while, because a message has named a file in it.
+/// The name of the marker file that keeps a scratch directory for [`KEPT_FOR`], because a message has named a file in
+/// it.
 const KEPT: &str = "kept";
 const KEPT_FOR: Duration = Duration::from_hours(7 * 24);
 
-/// A younger folder may not be locked yet.
+/// The age below which a scratch directory is never deleted, because its process may not have locked it yet.
 const NEW: Duration = Duration::from_mins(1);
 
 const START: &str = "elysiactl-scratch-";
@@ -23,7 +24,7 @@ pub(super) struct Scratch {
 }
 
 impl Scratch {
-    /// Makes a new one in `parent`, and deletes those that other processes have left there.
+    /// Creates and locks a scratch state directory in `parent`, and deletes those that ended processes have left there.
     pub fn create(parent: &Path) -> Result<Self> {
         for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
             let path = entry.path();
@@ -34,7 +35,7 @@ impl Scratch {
             };
             let is_scratch = entry.file_name().to_string_lossy().starts_with(START);
             if is_scratch && is_older(&path, limit) && !is_held(&path) {
-                // It only takes space.
+                // A failure is ignored, because a leftover directory only takes space.
                 let _ = fs::remove_dir_all(&path);
             }
         }
@@ -45,7 +46,7 @@ impl Scratch {
     }
 
     pub fn keep(&self) {
-        // The checkpoint has the same files.
+        // A failure is ignored, because the checkpoint has the same files.
         let _ = fs::write(self.path.join(KEPT), "");
     }
 

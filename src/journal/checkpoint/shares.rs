@@ -15,11 +15,11 @@ use crate::job::{Job, Step};
 use crate::journal::folder::identity_file;
 use crate::journal::{Entry, Holder, JobFolder, State, Store};
 
-/// The job that shares are made from.
+/// A snapshot of a whole partitioned job, from which each of its shares starts.
 #[derive(Clone)]
 pub(crate) struct Seed(Folders);
 
-/// The last record of the log of a share. Nothing of it is on this machine.
+/// The last record in the log of a share, read from the checkpoint without making a local copy of its folder.
 pub(crate) struct ShareRecord<'a> {
     checkpoint: &'a Checkpoint,
     log: Arc<Log>,
@@ -28,7 +28,8 @@ pub(crate) struct ShareRecord<'a> {
 }
 
 impl Checkpoint {
-    /// The job in the log that is in focus, for shares that do not need the files whose paths begin as in `skipped`.
+    /// Takes the snapshot from which the shares of the fetched job start. The shares do not unpack the files whose
+    /// paths begin with one of the `skipped` prefixes.
     pub fn seed(&self, skipped: &[String]) -> Seed {
         let logs = self.all_logs();
         let mut folders: Folders = logs.iter().flat_map(|log| log.folders()).collect();
@@ -39,7 +40,8 @@ impl Checkpoint {
         Seed(folders)
     }
 
-    /// Begins the log in focus, which this process holds, with a job as `prepare` changes its local folder.
+    /// Starts a share in the log `name`, which this process must hold: copies the job from the snapshot, lets `prepare`
+    /// change its local folder, and records the result.
     pub fn branch(
         &self,
         name: &str,
@@ -52,7 +54,7 @@ impl Checkpoint {
         log.unpack()
     }
 
-    /// `None` if the share has not begun.
+    /// Reads the last record in the log of a share; `None` if the share has not begun.
     pub fn share(&self, name: &str) -> Result<Option<ShareRecord<'_>>> {
         let log = Arc::new(Log::new(name, &self.common));
         log.read()?;
@@ -76,14 +78,14 @@ impl ShareRecord<'_> {
         self.log.active_holder()
     }
 
-    /// The process that has written the record, if that is at most `age` ago.
+    /// Returns the process that has written the share's last record, if that record is at most `age` old.
     pub fn writer_within(&self, age: Duration) -> Option<Holder> {
         let head = self.log.head();
         let is_recent = head.age() <= age;
         head.writer.filter(|_| is_recent).map(|it| it.holder)
     }
 
-    /// As [`JobFolder::identity`].
+    /// Reads what the share has recorded to identify a collection, like [`JobFolder::identity`].
     pub fn identity(&self, collection: Option<&str>) -> Result<Option<String>> {
         let file = self.folder.files.get(&identity_file(collection));
         let shelf = &self.checkpoint.common.shelf;
@@ -91,8 +93,8 @@ impl ShareRecord<'_> {
         Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
-    /// Adds the batches of the share to the whole job, with their rejects and their files, in one commit. Returns the
-    /// job after that. Its rules refuse a gap and an overlap.
+    /// Adds the batches of the share to the journal of the whole job in one commit, with their rejects and their files,
+    /// and returns the job's new state. Fails if the batches do not continue the job's lanes exactly.
     pub fn add_to(&self, folder: &JobFolder, store: &mut dyn Store, mut job: Job) -> Result<Job> {
         let (shelf, name) = (&self.checkpoint.common.shelf, &self.log.name);
         let history = self.folder.history.as_ref();

@@ -1,4 +1,5 @@
-//! The objects of a checkpoint: a folder for each log, with its numbered records and, in `data`, its blobs.
+//! Reads and writes the stored files of a checkpoint: a folder for each log, with its numbered records and, in `data`,
+//! the blobs that are too large for a record.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,10 +18,10 @@ use crate::storage::small_file::read_bytes;
 use crate::storage::{self, Storage};
 use crate::sync::Mutex;
 
-/// No record and no blob is longer.
+/// The most bytes that are read of a record or a blob.
 const LONGEST: u64 = 1 << 30;
 
-/// Longer files are blobs, so that records stay small.
+/// The longest file, in bytes, that a record holds itself. A longer one becomes a blob, so that records stay small.
 const LONGEST_INLINE: usize = 32 << 10;
 
 /// How long the check of a lease waits for the store.
@@ -29,27 +30,28 @@ const LOOK: Duration = Duration::from_secs(3);
 /// The folder with the logs of all jobs and runs that are not partitioned.
 pub(super) const JOBS: &str = "jobs";
 
-/// The ending of an encrypted blob.
+/// The suffix of the name of an encrypted blob.
 const ENCRYPTED: &str = ".encrypted";
 
-/// The object with which a process that deletes nothing tries the conditions of a store.
+/// The name of the file with which a process tests whether an append-only store honours conditional writes.
 const PROBE: &str = ".conditions";
 
 pub(super) struct Shelf {
     pub place: PathBuf,
     storage: Mutex<Arc<dyn Storage>>,
-    /// The same place, with little patience. Most processes never need it.
+    /// The same storage with a short retry limit, for the check of a lease. It is opened on first use, because most
+    /// processes never need it.
     hasty: OnceLock<Arc<dyn Storage>>,
     has_conditions: AtomicBool,
-    /// Set if this process neither deletes nor replaces an object.
+    /// True if the checkpoint is append-only, so that this process neither deletes nor replaces a file there.
     pub is_append_only: AtomicBool,
     pub keys: Mutex<Option<Keys>>,
-    /// The key of each job whose last record was encrypted.
+    /// The encryption key of each job whose last record was encrypted, by the prefix of the job's logs.
     found_keys: Mutex<BTreeMap<String, KeyName>>,
 }
 
 impl Shelf {
-    /// Sends no request.
+    /// Opens the storage of the checkpoint at `place`, without sending a request.
     pub fn open(place: &Path) -> Result<Self> {
         Ok(Shelf {
             place: place.to_owned(),
@@ -71,7 +73,7 @@ impl Shelf {
         self.storage.lock().clone()
     }
 
-    /// The names in a folder.
+    /// Lists the names in a folder of the checkpoint.
     pub fn names(&self, folder: &str) -> Result<Vec<String>> {
         let listed = self.storage().list(folder)?.into_iter();
         Ok(listed.map(|(name, _)| name).collect())
@@ -85,7 +87,7 @@ impl Shelf {
         Ok(numbers)
     }
 
-    /// `None` if there is no such record.
+    /// Reads and decrypts one record of a log; `None` if there is no record with this number.
     pub fn read(&self, log: &str, number: u64) -> Result<Option<(Head, Folders)>> {
         self.read_in(&*self.storage(), log, number, |it| {
             self.decrypt_folders(log, it)
@@ -112,7 +114,7 @@ impl Shelf {
         cipher.ok_or_else(|| Error::new(Kind::Incompatible, "it is encrypted"))
     }
 
-    /// The key and the encrypted bytes; `None` if the log is in the clear.
+    /// Encrypts bytes for a log, and returns the name of the key with the result; `None` if the log is not encrypted.
     fn encrypt(&self, log: &str, plain: &[u8]) -> Result<Option<(KeyName, Vec<u8>)>> {
         let own = self.keys.lock().as_ref().and_then(|it| it.own.clone());
         let Some(key) = own.or_else(|| self.found_keys.lock().get(&job_of(log)).cloned()) else {
@@ -122,13 +124,14 @@ impl Shelf {
         Ok(Some((key, stored)))
     }
 
-    /// True if this process has a key for the checkpoint.
+    /// True if this process has an encryption key of its own, or has decrypted a record of the checkpoint.
     pub fn has_key(&self) -> bool {
         self.keys.lock().as_ref().is_some_and(|it| it.own.is_some())
             || !self.found_keys.lock().is_empty()
     }
 
-    /// Like [`Shelf::read`]; needs no key, and gives up on the store soon.
+    /// Reads only the head of a record, which needs no encryption key; `None` if there is no such record. It gives up
+    /// on the store after [`LOOK`].
     pub fn glance(&self, log: &str, number: u64) -> Result<Option<Head>> {
         let hasty = match self.hasty.get() {
             Some(hasty) => hasty,
@@ -161,7 +164,7 @@ impl Shelf {
             .map_err(|error| self.unusable(log, &key, error))
     }
 
-    /// False if the number is taken.
+    /// Stores a new record under the number in `head`. Returns false if a record with that number exists.
     pub fn create(&self, head: &Head, folders: &Folders) -> Result<bool> {
         let (storage, key) = (self.storage(), key(&head.log, head.number));
         let bytes = match self.encrypt(&head.log, &encode(folders)?)? {
@@ -182,7 +185,7 @@ impl Shelf {
             self.check_conditions()?;
             return storage.create(&key, &bytes);
         }
-        // Only a link is exclusive on network file systems, too.
+        // The record is created through a hard link, because only that is exclusive on network file systems, too.
         let own = format!("{}/.{}.tmp", head.log, uuid::Uuid::new_v4().simple());
         storage.make_folder(&head.log)?;
         let linked = storage.write(&own, &bytes).and_then(|file| {
@@ -231,7 +234,8 @@ impl Shelf {
         self.discard(&key(log, number))
     }
 
-    /// Deletes an object or a folder that nobody needs, unless the place is append-only.
+    /// Deletes a file or a folder of the checkpoint that is no longer needed. It does nothing if the checkpoint is
+    /// append-only.
     pub fn discard(&self, key: &str) -> Result<()> {
         if self.is_append_only.load(Ordering::Relaxed) {
             return Ok(());
@@ -254,7 +258,8 @@ impl Shelf {
         Ok(Blob { key, hash })
     }
 
-    /// The content for a record. `known` is kept if it is a blob with these bytes.
+    /// Prepares the bytes of a file for a record: short ones inline, and long ones as a blob whose name begins with
+    /// `start`. The `known` blob is reused if it has the same bytes.
     pub fn content(
         &self,
         (log, start): (&str, &str),
@@ -300,7 +305,7 @@ impl Shelf {
         Err(self.unusable(log, key, Error::new(Kind::JournalDamaged, why)))
     }
 
-    /// The error for an object of a log that cannot be used.
+    /// Adds to an error which file of the checkpoint cannot be used, and how to start its job over.
     pub fn unusable(&self, log: &str, key: &str, error: Error) -> Error {
         let storage = self.storage();
         let start_over = format!(
@@ -325,7 +330,7 @@ fn key(log: &str, number: u64) -> String {
     format!("{log}/{number:010}")
 }
 
-/// What the logs of a job and of its shares begin with.
+/// Returns the prefix that the names of the logs of a job and of its shares have in common.
 fn job_of(log: &str) -> String {
     log.split_inclusive('/').take(2).collect()
 }

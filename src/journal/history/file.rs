@@ -10,8 +10,9 @@ use crate::journal::{State, StateDir, VERIFY, durable};
 const FILE: &str = "history.json";
 
 impl History {
-    /// The history in the folder of a job, completed with what only its `state` knows: a process can be killed between
-    /// the two writes, and earlier releases, other programs and other shares keep no history here.
+    /// Reads the history in a job's folder, and completes it from the job's `state`. The state may know more, because a
+    /// process can be killed between the two writes, and because earlier releases, other programs and other shares
+    /// write no history here.
     pub fn read(folder: &Path, state: &State) -> Self {
         let bytes = durable::read(&folder.join(FILE)).ok().flatten();
         let mut history = bytes.and_then(|it| History::parse(&it)).unwrap_or_default();
@@ -26,7 +27,8 @@ impl History {
             last.finished(state.tally.accepted.saturating_add(state.tally.rejected));
             last.ending = Ended::of(state, last.started);
         }
-        // A backup without its key, and a restore that is verified after its end, report no comparison.
+        // A backup without its encryption key, and a restore that is verified after its end, report no result of
+        // `--verify`. Their exit code 0 shows that it has passed.
         let identity = &state.spec.identity;
         let compares = identity.kind == JobKind::Backup
             || identity.kind == JobKind::Restore && identity.with_data;
@@ -40,7 +42,8 @@ impl History {
 }
 
 impl Ended {
-    /// The end that the job has recorded for the attempt that has started at this time.
+    /// Returns how the attempt that `started` at this time has ended according to the job's state; `None` if the state
+    /// has no end for it.
     pub fn of(state: &State, started: i64) -> Option<Ended> {
         if let Some(code) = state.exit_code {
             return Some(Ended::new(code, None));

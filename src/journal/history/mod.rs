@@ -13,45 +13,46 @@ use crate::job::Verdict;
 
 /// The version of `history.json`.
 const VERSION: u8 = 1;
-/// The bounds for a job. A job has at least two samples and one outage for each run.
+/// The most attempts that a history lists. The next four constants also limit the whole job, and leave each attempt at
+/// least two samples and one outage.
 const MAX_RUNS: usize = 100;
 const MAX_SAMPLES: usize = 600;
 const MAX_OUTAGES: usize = 200;
 const MAX_WARNINGS: usize = 20;
 const MAX_PLANS: usize = 10;
-/// The bound for each run.
+/// The most stages that the history lists for one attempt.
 const MAX_STAGES: usize = 20;
-/// The name for the shortest stages, if there are too many.
+/// The name under which the shortest stages are summed up if an attempt has too many.
 const OTHER_STAGES: &str = "other stages";
-/// The stage in which objects are moved.
+/// The name under which the history lists the objects pass as a stage.
 pub const MOVING: &str = "move objects";
-/// The longest text of others, in characters.
+/// The most characters that the history keeps of a message, a warning or a line of a plan.
 const LONGEST: usize = 500;
 
-/// Retries that follow within this time belong to the same outage.
+/// A retry within this many milliseconds after the end of an outage belongs to the same outage.
 pub const CLOSE: i64 = 2_000;
-/// A run has about this many samples, but not more than ten a second.
+/// Samples are spaced by the attempt's age divided by this number, and by at least [`SPACING`] milliseconds.
 const SAMPLES_OF_RUN: i64 = 200;
 const SPACING: i64 = 100;
 
-/// The history of a job.
+/// The attempts of a job with their progress, stages and outages, and the plans and warnings that the user has seen.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct History {
     version: u8,
     /// The plans that were shown before the job started.
     pub plans: Vec<Shown>,
-    /// The runs, oldest first.
+    /// The attempts of the job, oldest first.
     pub runs: Vec<RunRecord>,
-    /// The number of earlier runs that are not in the list.
+    /// The number of earlier attempts that were dropped from the list to keep it short.
     pub dropped_runs: u64,
-    /// Different warnings, at most 20.
+    /// The job's warnings without repetitions, at most [`MAX_WARNINGS`].
     pub warnings: Vec<String>,
-    /// The retries and the milliseconds of the attempts that are not in the list.
+    /// The number of retries in the attempts that were dropped from the list.
     #[serde(default)]
     dropped_retries: u64,
     #[serde(default)]
     dropped_millis: i64,
-    /// The worst result of `--verify` for a collection.
+    /// The worst result that `--verify` had for any collection of the job.
     #[serde(default)]
     pub verification: Option<Verdict>,
 }
@@ -59,81 +60,83 @@ pub struct History {
 /// A plan as it was printed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shown {
-    /// For example "back up `Article`".
+    /// The title of the plan, such as "back up `Article`".
     pub title: String,
-    /// Names and values.
+    /// The lines of the plan, each with its name and its value.
     pub fields: Vec<(String, String)>,
 }
 
-/// One run of a job: from its first plan or request until it ended or was killed.
+/// One attempt of a job, from its first plan or request until it ended or was killed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RunRecord {
-    /// When it started.
+    /// When the attempt started, in Unix milliseconds.
     pub started: i64,
-    /// The time of its last event.
+    /// The time of the attempt's last event, in Unix milliseconds.
     pub last: i64,
-    /// The objects that earlier runs have finished.
+    /// The number of objects that earlier attempts had finished.
     pub kept: u64,
-    /// Accepted and rejected objects at the end, including those of earlier runs.
+    /// The number of accepted and rejected objects at the attempt's end, including those of earlier attempts.
     pub done: u64,
     /// Progress and memory over time.
     pub samples: Vec<Sample>,
     /// When requests failed and were retried.
     pub outages: Vec<Outage>,
-    /// What the run did, each from its time to the next one.
+    /// The stages of the attempt, each with its start time. A stage lasts until the next one starts.
     pub stages: Vec<(i64, String)>,
-    /// How the run ended; `None` if it was killed.
+    /// How the attempt ended; `None` if it was killed or is still running.
     pub ending: Option<Ended>,
-    /// The milliseconds of each stage, however often it has begun.
+    /// The total milliseconds that the attempt has spent in each stage, by the stage's name.
     #[serde(default)]
     spent: Vec<(String, i64)>,
     /// The objects that the last stage has done and their total, if it counts them itself.
     #[serde(default)]
     pub counted: Option<(u64, Option<u64>)>,
-    /// True if it has finished the plan or a share of a partitioned job.
+    /// True if this process has only planned a partitioned job or run one share of it, and has succeeded. It then does
+    /// not count as an attempt.
     #[serde(default)]
     pub is_part: bool,
 }
 
-/// A point in time: milliseconds since the start of the run, finished objects, and bytes of memory, if known.
+/// One measurement of an attempt: the milliseconds since its start, the number of finished objects, and the bytes of
+/// memory, if known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sample(pub i64, pub u64, pub Option<u64>);
 
-/// A time in which requests failed.
+/// A period in which requests failed and were retried.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outage {
     /// When the first request had failed.
     pub from: i64,
     /// When a request succeeded again, or the last known retry.
     pub to: i64,
-    /// The number of retries.
+    /// The number of retries during the outage.
     pub retries: u64,
-    /// What was tried last.
+    /// What the last failed request was meant to do.
     pub doing: String,
-    /// Why it failed.
+    /// The error of the last failed request.
     pub error: String,
     pub is_over: bool,
     /// Why the first request failed.
     #[serde(default)]
     first_error: Option<String>,
-    /// When its end was noticed.
+    /// When the end of the outage was noticed, in Unix milliseconds.
     #[serde(default)]
     pub noticed: i64,
 }
 
-/// The end of a run.
+/// How an attempt has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ended {
-    /// Its exit code.
+    /// The exit code of the attempt.
     pub exit_code: u8,
-    /// Its error, if it failed.
+    /// The error message of the attempt, if it failed.
     pub error: Option<String>,
-    /// What to do.
+    /// The hint that came with the error, if any.
     pub hint: Option<String>,
 }
 
 impl Outage {
-    /// The first error, and the last one if that is another.
+    /// Describes the cause of the outage: its first error, followed by the last one if that differs.
     pub fn cause(&self) -> String {
         match self.first_error.as_ref().filter(|it| **it != self.error) {
             Some(first) => format!("{first}; then: {}", self.error),
@@ -153,7 +156,7 @@ impl Ended {
 }
 
 impl Shown {
-    /// Adds a plan to a list, if there is room.
+    /// Adds a shortened copy of a plan to the list, unless the list has [`MAX_PLANS`] already.
     pub fn add(plans: &mut Vec<Shown>, title: &str, fields: &[(String, String)]) {
         if plans.len() < MAX_PLANS {
             let fields = fields
@@ -174,7 +177,7 @@ impl History {
         (history.version == VERSION && history.is_possible()).then_some(history)
     }
 
-    /// True if no sum and no difference of its times and counts can overflow.
+    /// True if the history's times and counts are so small that no sum and no difference of them can overflow.
     fn is_possible(&self) -> bool {
         let is_time = |millis: i64| jiff::Timestamp::from_millisecond(millis).is_ok();
         let is_count = |count: u64| u32::try_from(count).is_ok();
@@ -193,7 +196,7 @@ impl History {
             && self.runs.iter().all(is_run)
     }
 
-    /// The content of `history.json`.
+    /// Encodes the history as the content of `history.json`.
     pub fn to_json(&self) -> Result<Vec<u8>, serde_json::Error> {
         let versioned = History {
             version: VERSION,
@@ -202,7 +205,7 @@ impl History {
         serde_json::to_vec(&versioned)
     }
 
-    /// Keeps a warning, once.
+    /// Adds a warning to the history, unless it has the same one or [`MAX_WARNINGS`] already.
     pub fn warn(&mut self, text: &str) {
         let text = short(text);
         if self.warnings.len() < MAX_WARNINGS && !self.warnings.contains(&text) {
@@ -210,11 +213,12 @@ impl History {
         }
     }
 
-    /// The history with another run at its end, within the bounds.
+    /// Returns a copy of the history with one more attempt at its end. Old attempts, samples and outages are dropped or
+    /// merged to stay within the limits.
     pub fn with(&self, run: &RunRecord) -> Self {
         let mut history = self.clone();
         if let Some(last) = history.runs.last_mut() {
-            // A killed run has done more than it could record here.
+            // A killed attempt may have finished more objects than it could record here.
             last.done = last.done.max(run.kept);
         }
         history.runs.push(run.clone());
@@ -231,7 +235,8 @@ impl History {
     }
 }
 
-/// Shortens the longest list of all runs until all lists together have at most `max` items.
+/// Calls `shorten` on the longest `list` of any attempt, until the lists of all attempts together have at most `max`
+/// items.
 fn reduce<T>(
     runs: &mut [RunRecord],
     max: usize,
@@ -274,7 +279,7 @@ fn join_closest(outages: &mut Vec<Outage>) {
 }
 
 impl RunRecord {
-    /// A run that starts now.
+    /// Creates the record of an attempt that starts at `now`.
     pub fn starting(now: i64) -> Self {
         RunRecord {
             started: now,
@@ -283,23 +288,24 @@ impl RunRecord {
         }
     }
 
-    /// How long the run took, in milliseconds; at least one.
+    /// How long the attempt took, in milliseconds; at least one.
     pub fn millis(&self) -> i64 {
         (self.last - self.started).max(1)
     }
 
-    /// The job of the run is known, and earlier runs have finished this many objects.
+    /// Records how many objects earlier attempts have finished. Call it once the attempt has found its job.
     pub fn begin(&mut self, kept: u64) {
         (self.kept, self.done) = (kept, kept);
         self.samples.iter_mut().for_each(|sample| sample.1 = kept);
     }
 
-    /// The number of finished objects. Events of several threads may arrive in the wrong order.
+    /// Raises the number of finished objects to `done`. It never falls, because events of several threads may arrive in
+    /// the wrong order.
     pub fn finished(&mut self, done: u64) {
         self.done = self.done.max(done);
     }
 
-    /// Another stage starts, unless it is the current one.
+    /// Records that the stage `doing` starts at `now`, unless it is the current stage.
     pub fn stage(&mut self, now: i64, doing: &str) {
         self.advance(now);
         self.counted = None;
@@ -309,7 +315,7 @@ impl RunRecord {
         }
         let name = without_counts(&doing);
         if self.spent.iter().all(|it| it.0 != name) {
-            // The job has moved on. A stage that is retried only repeats its names.
+            // A stage with a new name shows that an outage is over, because a retried stage only repeats its names.
             self.progressed(now);
             while self.spent.len() >= MAX_STAGES {
                 let named = (0..self.spent.len()).filter(|at| self.spent[*at].0 != OTHER_STAGES);
@@ -327,12 +333,12 @@ impl RunRecord {
         }
     }
 
-    /// The last stage.
+    /// The name of the attempt's latest stage, if it had any.
     pub fn doing(&self) -> Option<&String> {
         self.stages.last().map(|it| &it.1)
     }
 
-    /// The attempt is still alive at this time.
+    /// Records that the attempt is still alive at `now`, and adds the elapsed time to its current stage.
     pub fn advance(&mut self, now: i64) {
         let passed = (now - self.last).max(0);
         self.last += passed;
@@ -350,14 +356,15 @@ impl RunRecord {
         self.outages.last().filter(|it| !it.is_over)
     }
 
-    /// Keeps at most this many samples, and at least two.
+    /// Thins the samples out until at most `most` are left. The first and the last one always stay.
     pub fn thin_to(&mut self, most: usize) {
         while self.samples.len() > most.max(2) {
             thin(&mut self.samples);
         }
     }
 
-    /// A request failed and is retried after `delay` milliseconds.
+    /// Records that a request has failed and is retried after `delay` milliseconds. That starts an outage or extends
+    /// the last one.
     pub fn retry(&mut self, now: i64, delay: i64, doing: &str, error: &str) {
         let (doing, error) = (short(doing), short(error));
         let until = now + delay;
@@ -384,21 +391,22 @@ impl RunRecord {
         }
     }
 
-    /// A retry that began `ago` milliseconds ago was successful: the outage is over.
+    /// Ends the current outage, because a retry that began `ago` milliseconds ago has succeeded.
     pub fn succeeded(&mut self, now: i64, ago: i64) {
         if let Some(last) = self.outages.last_mut().filter(|last| !last.is_over) {
             (last.to, last.noticed, last.is_over) = ((now - ago).max(last.from), now, true);
         }
     }
 
-    /// Some work is done. Before the last retry has begun, that proves nothing: pages were read ahead.
+    /// Ends the current outage because the job has made progress. Progress before the last retry has begun does not
+    /// count, because it may come from pages that were read ahead.
     pub fn progressed(&mut self, now: i64) {
         if let Some(retried) = self.outage().map(|it| it.to).filter(|it| *it <= now) {
             self.succeeded(now, now - retried);
         }
     }
 
-    /// Adds a sample, if it is time for one or `is_due`.
+    /// Adds a sample of progress and memory, if enough time has passed since the last one or if `is_due` is set.
     pub fn sample(&mut self, now: i64, is_due: bool, memory: impl FnOnce() -> Option<u64>) {
         self.advance(now);
         let at = self.last - self.started;
@@ -417,7 +425,8 @@ impl RunRecord {
     }
 }
 
-/// A wait for 900 vectors and one for 800 are the same stage.
+/// Removes the numbers from the name of a stage, so that a wait for 900 vectors and one for 800 count as the same
+/// stage.
 fn without_counts(stage: &str) -> String {
     let words = stage
         .split(' ')
@@ -425,7 +434,7 @@ fn without_counts(stage: &str) -> String {
     Vec::from_iter(words).join(" ")
 }
 
-/// Adds milliseconds to a stage.
+/// Adds milliseconds to the total of a stage in `spent`, or appends the stage if it is new.
 fn spend(spent: &mut Vec<(String, i64)>, stage: &str, millis: i64) {
     match spent.iter_mut().find(|it| it.0 == stage) {
         Some((_, sum)) => *sum += millis,
@@ -433,7 +442,7 @@ fn spend(spent: &mut Vec<(String, i64)>, stage: &str, millis: i64) {
     }
 }
 
-/// A text of others, not too long.
+/// Cuts a text to [`LONGEST`] characters, and marks the cut with an ellipsis.
 fn short(text: &str) -> String {
     match text.char_indices().nth(LONGEST) {
         Some((end, _)) => format!("{}…", &text[..end]),
@@ -445,7 +454,7 @@ fn short(text: &str) -> String {
 mod tests {
     use super::*;
 
-    /// A run of ten seconds with `retries` outages.
+    /// An attempt of ten seconds with `retries` outages.
     fn run(number: i64, retries: i64) -> RunRecord {
         let start = number * 100_000;
         let mut run = RunRecord::starting(start);

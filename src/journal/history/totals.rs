@@ -1,4 +1,4 @@
-//! The sums over all attempts of a job, and the history as programs get it.
+//! The sums over all attempts of a job, and the history in the form of the JSON output.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -7,7 +7,7 @@ use super::{History, Outage, RunRecord, spend};
 use crate::job::Verdict;
 
 impl History {
-    /// The steps of a partitioned job that have ended well are no attempts of their own.
+    /// Returns the number of the job's attempts. The successful plan and shares of a partitioned job do not count.
     pub fn attempts(&self) -> u64 {
         self.dropped_runs + self.runs.iter().filter(|it| !it.is_part).count() as u64
     }
@@ -16,12 +16,12 @@ impl History {
         self.dropped_retries + self.runs.iter().map(RunRecord::retries).sum::<u64>()
     }
 
-    /// The running time, without the time between attempts.
+    /// Returns the job's running time in milliseconds, without the time between its attempts.
     pub fn millis(&self) -> i64 {
         self.dropped_millis + self.runs.iter().map(RunRecord::millis).sum::<i64>()
     }
 
-    /// Oldest first.
+    /// Returns the outages of all listed attempts, oldest first.
     pub fn outages(&self) -> impl DoubleEndedIterator<Item = &Outage> {
         self.runs.iter().flat_map(|it| &it.outages)
     }
@@ -35,14 +35,15 @@ impl History {
         all
     }
 
-    /// The result of `--verify`, once the job is done. Before that, other collections may still differ.
+    /// Returns the result of `--verify` once the job is done, and `None` before, because other collections may still
+    /// differ.
     pub fn verified(&self) -> Option<Verdict> {
         let is_done = |it: &RunRecord| it.ending.as_ref().is_some_and(|it| it.error.is_none());
         self.verification
             .filter(|_| self.runs.last().is_none_or(is_done))
     }
 
-    /// The members of `report.json` and of `jobs show --json`.
+    /// Returns the JSON members that the history adds to `report.json` and to `jobs show --json`.
     pub fn members(&self, is_running: bool) -> [(&'static str, Value); 5] {
         let time = |millis| {
             Timestamp::from_millisecond(millis)

@@ -21,7 +21,7 @@ pub(super) struct ProgressLog {
     folder: Arc<JobFolder>,
     /// The names of the files without their numbers.
     stem: String,
-    /// The number of the last file, as far as this value has seen.
+    /// The number of the last file that this handle has seen. Other handles may have added later ones.
     last: AtomicU64,
 }
 
@@ -72,7 +72,8 @@ impl ProgressLog {
         Ok(())
     }
 
-    /// Appends a line. With `flushes`, it and all earlier lines are durable on return, also at a checkpoint.
+    /// Appends a line to the progress log. With `flushes`, that line and all earlier ones are durable on return, also
+    /// at a checkpoint.
     pub fn append(&self, text: &str, flushes: bool) -> Result<()> {
         let text = format!(" {text}\n");
         let line = checksum(text.as_bytes()) + &text;
@@ -86,7 +87,7 @@ impl ProgressLog {
         }
         let (mut file, mut length) = self.open_file(number)?;
         if length >= FULL_FILE_BYTES {
-            // No later line may become durable before these.
+            // Flush the full file first, because no later line may become durable before its lines.
             self.flush(number)?;
             number += 1;
             (file, length) = self.open_file(number)?;

@@ -32,7 +32,8 @@ use crate::sync::Mutex;
 use log::{ProgressLog, checksum};
 pub(crate) use walk::KeyWalk;
 
-/// The most work that a power failure or a lost machine takes away from a stage.
+/// The longest time between two flushes of a stage's progress. A power failure or a lost machine costs at most this
+/// much work.
 const FLUSH_EVERY: Duration = Duration::from_secs(2);
 
 /// The name of the note with the tenants that a stage covers.
@@ -50,13 +51,15 @@ enum Line {
         keys: Bounds,
         found: Box<RawValue>,
     },
-    /// A value that is about no range of keys. It stays valid until another one of its name follows.
+    /// A named value of the stage that concerns no range of keys. It stays valid until another one with the same name
+    /// follows.
     Note {
         stage: String,
         name: String,
         value: Box<RawValue>,
     },
-    /// Makes earlier steps void: those of one stage or of all, which touch some tenants or any.
+    /// Invalidates earlier steps: those of one `stage` that touch one of the `tenants`. `None` stands for all stages or
+    /// all tenants.
     Void {
         stage: Option<String>,
         tenants: Option<BTreeSet<Tenant>>,
@@ -75,7 +78,7 @@ struct Recorded {
     flushed: Arc<Mutex<Instant>>,
 }
 
-/// The numbers of the lines before which steps are void.
+/// For all tenants and for single ones, the number of the line in the progress log before which steps are invalid.
 #[derive(Default)]
 struct VoidMarks {
     all: u64,
@@ -118,7 +121,7 @@ impl StageProgress {
         self.0.is_some()
     }
 
-    /// A progress of its own within this one, which only attempts with an equal `basis` share.
+    /// Returns a separate progress within this one, whose steps only attempts with an equal `basis` can see.
     pub fn based_on(&self, basis: &impl Serialize) -> Result<Self> {
         let Some(recorded) = &self.0 else {
             return Ok(self.clone());
@@ -128,7 +131,8 @@ impl StageProgress {
         Ok(StageProgress(Some(Recorded { stage, ..recorded })))
     }
 
-    /// The same progress for a stage that writes itself, so that [`StageProgress::forget_tenants`] leaves its steps valid.
+    /// Returns the same progress for a stage that writes objects itself. [`StageProgress::forget_tenants`] leaves its
+    /// steps valid.
     pub fn outlasting_writes(mut self) -> Self {
         if let Some(recorded) = &mut self.0 {
             recorded.outlasts_writes = true;
@@ -136,8 +140,8 @@ impl StageProgress {
         self
     }
 
-    /// Makes the steps of all stages void that touch these tenants of a collection. Call this before the job writes to
-    /// them again. It is durable on return.
+    /// Invalidates the steps of all stages that touch these tenants of a collection. Call this before the job writes to
+    /// those tenants again. It is durable on return.
     pub fn forget_tenants<'t>(
         folder: &Arc<JobFolder>,
         collection: &str,
@@ -152,15 +156,15 @@ impl StageProgress {
         append_void_mark(&ProgressLog::of(folder, collection), None, ALL_TENANTS)
     }
 
-    /// Makes all steps of this stage void.
+    /// Invalidates all steps of this stage, so that it starts from the beginning.
     pub fn start_over(&self) -> Result<()> {
         self.0.as_ref().map_or(Ok(()), |it| {
             append_void_mark(&it.log, Some(&it.stage), ALL_TENANTS)
         })
     }
 
-    /// Declares the tenants that this attempt works on. Steps that have passed over one of them, because their attempt
-    /// left it out, become void.
+    /// Declares the tenants that the stage works on in this attempt. If an earlier attempt left one of them out, the
+    /// steps that have passed over it become invalid.
     pub fn cover_tenants(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let Some(recorded) = &self.0 else {
             return Ok(());
@@ -216,7 +220,7 @@ impl StageProgress {
         Ok(())
     }
 
-    /// The value that was last recorded under this name.
+    /// Returns the value that the stage has last recorded under the name `wanted`, if it is still readable.
     pub fn last_note<T: DeserializeOwned>(&self, wanted: &str) -> Result<Option<T>> {
         let mut last = None;
         self.read_lines(|_, own, line| match line {
@@ -277,7 +281,8 @@ impl StageProgress {
     }
 }
 
-/// Makes the steps of a `stage` void that touch these `tenants`. `None` stands for all of either.
+/// Appends a line that invalidates the earlier steps of `stage` that touch these `tenants`. `None` stands for all
+/// stages or all tenants.
 fn append_void_mark(
     log: &ProgressLog,
     stage: Option<&String>,

@@ -10,11 +10,12 @@ use crate::error::Result;
 use crate::job::Bounds;
 use crate::model::{Key, Tenant};
 
-/// The least work between two steps, in objects: a first page.
+/// The least work between two recorded steps, counted in objects. It is about one first page.
 const STEP_WORK: u64 = 100;
-/// The work of a tenant beside that of its objects. Eight of them, which is a window, make a step.
+/// The work that a tenant counts for besides its objects. Eight tenants, which is one window, are enough for a step.
 const TENANT_WORK: u64 = STEP_WORK / 8;
-/// A step is at least this fraction of the attempt's work so far, unless it takes seconds. That keeps the log short.
+/// The next step is due when the new work reaches the attempt's earlier work divided by this number, or after
+/// [`FLUSH_EVERY`]. That keeps the log short.
 const STEPS_PER_DOUBLING: u64 = 20;
 
 /// One range of keys that a stage goes through in order.
@@ -25,13 +26,14 @@ pub(crate) struct KeyWalk {
     is_resumed: bool,
     tenant: Option<Tenant>,
     work: u64,
-    /// The work and the time at the last step.
+    /// The amount of work that was done when the last step was recorded, and the time of that step.
     recorded: (u64, Instant),
 }
 
 impl StageProgress {
-    /// Continues the walks through these ranges. `add` gets the index of the range and the findings for each earlier
-    /// step. Only steps count that follow the start of their range without a gap.
+    /// Returns a walk for each of these ranges that continues where earlier attempts have stopped. `add` gets the index
+    /// of the range and the findings of each earlier step. A step counts only if no gap lies between it and the start
+    /// of its range.
     pub fn resume_ranges<T: DeserializeOwned>(
         &self,
         ranges: &[Bounds],
@@ -95,7 +97,8 @@ impl KeyWalk {
         self.progress.is_recorded()
     }
 
-    /// Takes these keys from the start of the rest. False if the rest does not start with them.
+    /// Removes the range `keys` from the start of what is left to do. Returns false, and changes nothing, if what is
+    /// left does not start with it.
     fn skip_step(&mut self, keys: &Bounds) -> bool {
         let (
             Some(Bounds::Keys { after, until }),
@@ -119,7 +122,7 @@ impl KeyWalk {
         true
     }
 
-    /// Counts the work on one object.
+    /// Counts the work on one object, and on its tenant if that is new, towards the next step.
     pub fn count_key(&mut self, key: &Key) {
         self.work += 1;
         if self.tenant.as_ref() != Some(&key.tenant) {
@@ -128,7 +131,7 @@ impl KeyWalk {
         }
     }
 
-    /// Counts a request that has returned no object.
+    /// Counts a request that has returned no object as enough work for a step.
     pub fn count_empty_page(&mut self) {
         self.work += STEP_WORK;
     }
@@ -141,8 +144,8 @@ impl KeyWalk {
                 || time.elapsed() >= FLUSH_EVERY)
     }
 
-    /// Records that all keys up to `last` are done, or else the whole range, with what was `found` since the previous
-    /// step. The key must lie within the range.
+    /// Records a step: all keys up to `last` are done, or the whole range for `None`. `found` is what the stage has
+    /// found since the previous step. `last` must lie within the range.
     pub fn record_until(&mut self, last: Option<&Key>, found: &impl Serialize) -> Result<()> {
         let Some(mut keys) = self.rest.clone() else {
             return Ok(());

@@ -37,7 +37,7 @@ pub(in crate::journal) fn open(dir: &Path, id: &JobId) -> Result<(Box<dyn Store>
     Ok((Box::new(ledger), job, ids))
 }
 
-/// The file; after loading, positioned at its end.
+/// The file of a file journal. Once it is loaded, its position is at its end.
 pub(in crate::journal) struct FileMedium {
     pub(in crate::journal) file: File,
     path: PathBuf,
@@ -180,7 +180,7 @@ impl Medium for FileMedium {
         self.put(&frame(&encode(&changes)?)?)
     }
 
-    /// Nothing to do: `write` passes everything to the operating system.
+    /// Does nothing, because `write` has already passed everything to the operating system.
     fn flush(&mut self) -> Result<()> {
         Ok(())
     }
@@ -268,7 +268,7 @@ fn read_some(file: &File, window: &mut [u8], at: u64) -> std::io::Result<usize> 
     Ok(count)
 }
 
-/// A frame with any payload.
+/// Wraps any payload in a frame with correct checksums, for the fuzz tests.
 #[cfg(test)]
 pub(in crate::journal) fn fuzzed_frame(payload: &[u8]) -> Vec<u8> {
     frame(payload).unwrap()

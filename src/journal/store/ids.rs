@@ -1,5 +1,5 @@
-//! The encoded ids of a batch: at most 4,000 ids and 64 KB in a record, with each tenant stored once per run of
-//! objects.
+//! The encoded ids of a batch: at most 4,000 ids and 64 KB in a record, with the tenant stored once for consecutive
+//! objects that share it.
 //!
 //! The body of a record is `packed ‖ running`, where `running = blake3(previous running ‖ packed)` continues over all
 //! records of a lane. So a record that is missing, outdated or from another lane breaks the chain, even if the record
@@ -42,7 +42,7 @@ pub(in crate::journal) struct Part {
     pub(in crate::journal) keys: Vec<Key>,
 }
 
-/// The running hash of a lane without batches.
+/// Returns the running hash with which a lane starts, before its first batch.
 pub(in crate::journal) fn seed(job: &JobId, lane: LaneId) -> RunningHash {
     link(
         blake3::hash(job.as_str().as_bytes()).as_bytes(),
@@ -50,7 +50,8 @@ pub(in crate::journal) fn seed(job: &JobId, lane: LaneId) -> RunningHash {
     )
 }
 
-/// Encodes the ids of a batch into one or more bodies, and returns them with the new running hash of the lane.
+/// Encodes the ids of a batch as the bodies of one or more journal records, and returns them with the new running hash
+/// of the lane.
 pub(in crate::journal) fn pack(
     (lane, seq, cursor): (LaneId, u64, &Cursor),
     keys: &[Key],
@@ -98,7 +99,8 @@ fn split<'a>(keys: &'a [Key], cursor: &Cursor) -> Vec<&'a [Key]> {
 /// The number of bytes that the key at `at` adds to a part that starts at `start`.
 fn cost(keys: &[Key], start: usize, at: usize) -> usize {
     let begins_run = at == start || keys[at].tenant != keys[at - 1].tenant;
-    // A run stores the length of its tenant's name and a count, at most 3 bytes each below 64 KB.
+    // Each change of tenant stores the name, its length and a count. The two numbers take at most 3 bytes each below 64
+    // KB.
     16 + if begins_run {
         keys[at].tenant.as_str().len() + 6
     } else {
@@ -112,7 +114,7 @@ fn runs(keys: &[Key]) -> Vec<(Tenant, u32)> {
         .collect()
 }
 
-/// The running hash in `body`, if it continues the chain after `before`.
+/// Returns the running hash at the end of a record's `body`. Fails if it does not continue the chain after `before`.
 pub(in crate::journal) fn check_link(before: &RunningHash, body: &[u8]) -> Result<RunningHash> {
     let (packed, running) = parts_of(body)?;
     match link(before, packed) == *running {
@@ -123,7 +125,7 @@ pub(in crate::journal) fn check_link(before: &RunningHash, body: &[u8]) -> Resul
     }
 }
 
-/// Decodes the body of a record.
+/// Decodes the body of a journal record with ids, and checks that its counts agree.
 pub(in crate::journal) fn unpack(body: &[u8]) -> Result<Part> {
     let packed: Packed<'_> = decode(parts_of(body)?.0)?;
     let in_runs: u64 = packed.runs.iter().map(|run| u64::from(run.1)).sum();

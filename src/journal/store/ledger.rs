@@ -36,7 +36,7 @@ pub(in crate::journal) trait Medium: Send + 'static {
     fn sync_data(&mut self) -> Result<()>;
 }
 
-/// A journal on a medium.
+/// A journal that stores its records in a [`Medium`], with what it must know to append the next commit.
 pub(in crate::journal) struct Ledger<M> {
     medium: M,
     head: Head,

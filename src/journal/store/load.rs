@@ -94,7 +94,7 @@ impl Loader {
     }
 
     fn fold(&mut self, step: Step) -> Result<()> {
-        // `None` only after an illegal step, which stops the loading.
+        // The job is `None` only after an illegal step, which stops the loading.
         let Some(job) = self.job.take() else {
             return Err(damaged("an entry follows one that is not allowed"));
         };

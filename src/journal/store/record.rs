@@ -12,13 +12,13 @@ use crate::job::{JobId, LaneId, Step};
 /// The version of the record format.
 const VERSION: u8 = 4;
 
-/// The version that the first release wrote. Its steps cannot be turned into ours.
+/// The version of the record format that the first release wrote. Its steps cannot be converted to the current ones.
 const FIRST_RELEASE: u8 = 2;
 
 /// Maximum size of a record. sled moves values of a few hundred KB to separate files, which our sync does not reach.
 pub(in crate::journal) const RECORD_BYTES: usize = 64 << 10;
 
-/// Longer steps are split into several records.
+/// The most bytes of an encoded step in one record. A longer step is split into several records.
 const CHUNK_BYTES: usize = 60_000;
 
 /// A running blake3 hash.
@@ -155,13 +155,13 @@ pub(in crate::journal) struct Head {
 /// What a step records about the ids of its batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::journal) struct Mark {
-    /// The number of records that hold them.
+    /// The number of records that hold the batch's ids.
     pub(in crate::journal) parts: u16,
-    /// The running hash of the lane after them.
+    /// The running hash of the lane after the batch's ids.
     pub(in crate::journal) running: RunningHash,
 }
 
-/// The running hash after these bytes.
+/// Returns the running hash that results from appending `bytes` to the chain that ends in `before`.
 pub(in crate::journal) fn link(before: &RunningHash, bytes: &[u8]) -> RunningHash {
     *blake3::Hasher::new()
         .update(before)
@@ -180,7 +180,7 @@ pub(in crate::journal) fn decode_step(bytes: &[u8]) -> Result<(Step, Option<Mark
     decode(bytes)
 }
 
-/// The records of an encoded step.
+/// Splits the encoded step with this `number` into records, and returns each with its address.
 pub(in crate::journal) fn step_records(
     number: u64,
     bytes: &[u8],
@@ -196,14 +196,15 @@ pub(in crate::journal) fn step_records(
         .collect())
 }
 
-/// The number of parts of the step, and the part in this record.
+/// Splits the body of a step's record into the number of records that the step has, and this record's bytes of the
+/// step.
 pub(in crate::journal) fn step_chunk(body: &[u8]) -> Result<(u16, &[u8])> {
     body.split_first_chunk::<2>()
         .map(|(parts, chunk)| (u16::from_le_bytes(*parts), chunk))
         .ok_or_else(|| damaged("an entry is truncated"))
 }
 
-/// Converts the number of parts; fails if there are too many.
+/// Converts a number of records to the 16 bits that an address has for it. Fails if the batch needs more.
 pub(in crate::journal) fn part_number(parts: usize) -> Result<u16> {
     u16::try_from(parts)
         .map_err(|_| Error::new(Kind::Failed, "a batch is too large for the journal"))

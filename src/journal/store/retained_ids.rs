@@ -1,7 +1,7 @@
-//! The retained ids: those of the pending intent and of the last two batches of each lane.
+//! The ids that the journal retains: those of each lane's uncommitted batch and of its last two committed batches.
 //!
 //! Only [`Lanes`] decides when ids become obsolete. It is updated with each step, both when the step is appended and
-//! when it is read back. So both sides agree on which ids must exist.
+//! when it is read back. So the writer and the reader agree on which ids must exist.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,7 +14,7 @@ use crate::model::Key;
 /// The number of committed batches of each lane whose ids are retained.
 pub(in crate::journal) const RETAINED_BATCHES: usize = 2;
 
-/// The ids of every lane that must be in the journal.
+/// Tracks, for every lane, which records of ids the journal must have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::journal) struct Lanes {
     job: JobId,
@@ -188,7 +188,7 @@ fn check_sequence(lane: LaneId, seq: u64, next: u64) -> Result<()> {
     }
 }
 
-/// The ids in a journal when it was opened, encoded with 16 bytes each.
+/// The ids of the recent batches of each lane, as the journal had them when it was opened. Each takes 16 bytes.
 #[derive(Debug, Default)]
 pub struct KeptIds {
     lanes: BTreeMap<LaneId, LaneIds>,
@@ -209,7 +209,7 @@ pub struct KeptBatch {
     pub seq: u64,
     /// The cursor after the batch.
     pub cursor: Cursor,
-    /// Its keys in lane order; empty if none were submitted.
+    /// The keys of the batch, in the order in which the lane has read them; empty if none were submitted.
     pub keys: Vec<Key>,
 }
 

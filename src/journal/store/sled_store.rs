@@ -31,7 +31,8 @@ const CLOSING_PAUSE: Duration = Duration::from_millis(1);
 pub(in crate::journal) fn open(dir: &Path, id: &JobId) -> Result<(Box<dyn Store>, Job, KeptIds)> {
     delete_unsynced_files(dir)?;
     let (dir, id) = (dir.to_owned(), id.clone());
-    // In a separate thread, because sled must not run in an async task and a panic must not end the caller's thread.
+    // Open the database on a separate thread, because sled must not run in an async task and a panic must not end the
+    // caller's thread.
     let opening = thread::Builder::new()
         .name("journal-open".into())
         .spawn(move || -> Result<(Box<dyn Store>, Job, KeptIds)> {
@@ -46,8 +47,8 @@ pub(in crate::journal) fn open(dir: &Path, id: &JobId) -> Result<(Box<dyn Store>
     }
 }
 
-/// sled makes its files readable by everybody. The folder protects them, but a copy of the files would not be
-/// protected.
+/// Makes the files of a sled database accessible only to their owner. sled creates them readable by everybody; the
+/// folder protects them, but would not protect a copy of them.
 fn make_private(dir: &Path) -> Result<()> {
     let doing = || format!("cannot set the permissions of `{}`", dir.display());
     for entry in fs::read_dir(dir).doing(doing)? {
@@ -75,7 +76,7 @@ fn delete_unsynced_files(dir: &Path) -> Result<()> {
 
 /// A database and our own handle of its file.
 pub(in crate::journal) struct SledMedium {
-    /// `None` only during the drop.
+    /// The open database; `None` only while this value is dropped.
     db: Option<sled::Db>,
     file: File,
     dir: PathBuf,
@@ -101,7 +102,8 @@ impl SledMedium {
         })
     }
 
-    /// sled writes each large page once, into a file of its own that it never syncs.
+    /// Syncs the new files in sled's `blobs` folder. sled writes each large page once into such a file, and never syncs
+    /// it.
     fn sync_blobs(&mut self) -> std::io::Result<()> {
         let folder = self.dir.join("blobs");
         let blobs = fs::read_dir(&folder)?.map(|entry| entry.map(|it| it.path()));
@@ -109,7 +111,7 @@ impl SledMedium {
         for new in blobs.difference(&self.synced_blobs) {
             disk::owner::hand_over(new, None);
             match File::open(new) {
-                // A later page has replaced it.
+                // sled has deleted the file, because a later page has replaced it.
                 Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => {}
                 file => file?.sync_contents()?,
             }
@@ -164,8 +166,9 @@ impl Medium for SledMedium {
     }
 }
 
-/// Returns the first result of `flush`, which is started again at growing intervals while none has returned. If a write
-/// fails in the background, sled does not always wake a flush that waits for it. A later flush sees the error and does.
+/// Calls `flush` on a thread, and returns its first result. While no call has returned, it starts another at growing
+/// intervals. That is needed because sled does not always wake a flush when a background write fails; a later flush
+/// sees the error and wakes it.
 fn repeated_while_silent(
     mut patience: Duration,
     flush: impl Fn() -> Result<()> + Sync,
@@ -234,7 +237,8 @@ fn system_failed(cause: std::io::Error, dir: &Path) -> Error {
         .unwrap_or_else(|error| error)
 }
 
-/// sled copies an error of the system as its debug text, which is not meant for people.
+/// Recovers the operating system's error from sled's copy of it, which has only a debug text that is not meant for
+/// people.
 fn original_of(copy: &std::io::Error) -> Option<std::io::Error> {
     let text = copy.to_string();
     let (code, _) = text.split_once("Os { code: ")?.1.split_once(',')?;

@@ -1,4 +1,5 @@
-//! Decides from shards, objects and definition who created the collection that is there now.
+//! Decides from shards, objects and schema whether the collection on the server is the one to clear, the re-created
+//! one, or that of another program.
 
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
@@ -15,24 +16,24 @@ use crate::error::Result;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{Incarnation, TenantStatus, definitions_match};
 
-/// Who created the collection that is there now.
+/// Who created the collection that now has the name of the one to clear.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Owner {
-    /// It is the planned one.
+    /// The collection is still the one that the clear was planned for.
     Old,
-    /// Nothing identifies it, for this reason.
+    /// Nothing identifies the collection, for this reason.
     Unknown(IdentityDoubt),
-    /// This job created it, or somebody else created the same; the job can complete it.
+    /// This job has re-created the collection, or somebody else has created an equal one. The job can complete it.
     Ours,
-    /// Somebody else created it; it must not be changed.
+    /// Another program has created the collection, so the job must not change it.
     Others,
 }
 
-/// How a definition compares with the recorded one.
+/// How a schema compares with the recorded one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shape {
     Equal,
-    /// Created, but not yet updated with the settings that a creation does not accept.
+    /// The collection was created, but not yet updated with the settings that a creation does not accept.
     Half,
     Other,
 }
@@ -58,13 +59,14 @@ impl Recreation {
                 {
                     return Ok(Owner::Others);
                 }
-                // Nobody can vouch that a deletion that was sent did not happen.
+                // `--moved` counts only if no deletion was sent, because nobody can vouch that a sent deletion did not
+                // happen.
                 IsSameCollection::Unknown(_)
                     if self.is_vouched_for && !owes_a_collection(&self.folder)? =>
                 {
                     return Ok(Owner::Old);
                 }
-                // No deletion was sent, and the plan of this run has seen this collection.
+                // No deletion was sent, and the plan of this attempt has seen this collection.
                 IsSameCollection::Unknown(
                     IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_),
                 ) if self.is_first_deletion()? => {
@@ -75,7 +77,8 @@ impl Recreation {
                 {
                     return Ok(Owner::Old);
                 }
-                // A collection that an earlier run re-created looks the same if it is empty.
+                // Inactive tenants may hide objects, so this could be the old collection or one that an earlier attempt
+                // has re-created.
                 IsSameCollection::Unknown(doubt) if self.has_inactive_tenants(found).await? => {
                     return Ok(Owner::Unknown(doubt));
                 }
@@ -90,7 +93,8 @@ impl Recreation {
             && self.shape(kept, found)? != Shape::Other
             && match self.is_empty(found).await? {
                 true => self.inactive_tenants_are_ours(kept, found).await?,
-                // Applications have written to it since. There is nothing left to create, and all objects are new.
+                // A collection with objects is the job's only if applications have filled it since the deletion, and
+                // nothing is left to create.
                 false => {
                     (is_deleted || self.is_written_all_the_time())
                         && self.is_same_server()?
@@ -115,7 +119,7 @@ impl Recreation {
         Ok(found.await? == CollectionAge::OlderThanJob)
     }
 
-    /// True if no earlier run can have deleted the collection: this run planned it.
+    /// True if this attempt has planned the clear, and no earlier attempt can have deleted the collection.
     fn is_first_deletion(&self) -> Result<bool> {
         let Some(planned) = &self.planned else {
             return Ok(false);
@@ -123,7 +127,8 @@ impl Recreation {
         Ok(planned.is_sent.load(Ordering::Relaxed) || !owes_a_collection(&self.folder)?)
     }
 
-    /// In a collection that this job re-created, only tenants that were inactive before are inactive.
+    /// True if the collection's inactive tenants could come from this job's re-creation, which makes only those
+    /// inactive that were inactive before.
     async fn inactive_tenants_are_ours(
         &self,
         kept: &SavedSchema,

@@ -10,7 +10,8 @@ use crate::error::{Error, Kind, Result};
 use crate::model::Tenant;
 
 impl Recreation {
-    /// Refuses to delete anything that the user has not confirmed.
+    /// Fails if the collection has objects or tenants that the user has not confirmed, or objects that the archive of
+    /// `--backup-to` lacks. `--with-new` skips the check.
     pub(super) async fn check_as_planned(&self, kept: &SavedSchema) -> Result<()> {
         let Some(planned) = self.planned.as_ref().filter(|planned| !planned.with_new) else {
             return Ok(());
@@ -41,7 +42,8 @@ impl Recreation {
             return Err(self.changed("some of its tenants were deleted"));
         }
         if planned.archive.is_some() && self.client.counts_one_replica(&self.name) {
-            // Such counts differ without any write, and the archive was just seen to hold every object.
+            // The counts of single replicas differ without any write, and the archive was just seen to hold every
+            // object.
             return Ok(());
         }
         let active = match has_tenants {
@@ -65,7 +67,8 @@ impl Recreation {
         Ok(())
     }
 
-    /// A block does not cover a tenant that is created or activated later.
+    /// Fails if a tenant was created or activated since the plan, because the block on writes does not cover such a
+    /// tenant.
     async fn check_no_new_tenant(&self, kept: &SavedSchema) -> Result<()> {
         if !kept.definition.has_tenants()? {
             return Ok(());

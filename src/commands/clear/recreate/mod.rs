@@ -22,23 +22,23 @@ use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
 pub(super) use creation::create;
 use creator::{Owner, Shape};
 
-/// Recorded in the job's state when the old collection is gone: any collection found later is a new one.
+/// The flag that is set once the old collection is gone. Any collection with its name that is found later is a new one.
 const DELETED: Flag = Flag::named("deleted");
-/// Recorded in the job's state: the shards of the collection that this job created.
+/// The note with the shard names of the collection that this job has re-created.
 const CREATED: Note<String> = Note::named("made shards");
 
-/// A collection to delete and re-create, and the job folder that holds its definition.
+/// A collection to delete and re-create, and the job folder that holds its schema.
 pub(in crate::commands) struct Recreation {
     pub client: Arc<Client>,
     pub name: CollectionName,
     pub folder: Arc<JobFolder>,
-    /// What the plan counted; nothing else is deleted. `None` for a job that only re-creates.
+    /// What the user has confirmed, beyond which nothing is deleted; `None` if the job is only being undone.
     pub planned: Option<Planned>,
-    /// True if the user vouches with `--moved` that it is the same collection.
+    /// True if the user has passed `--moved` to vouch that the collection is the job's.
     pub is_vouched_for: bool,
 }
 
-/// What the user has confirmed.
+/// The objects and tenants whose deletion the user has confirmed, and the options that say how that is checked.
 pub(in crate::commands) struct Planned {
     /// The number of objects in each active tenant.
     pub counts: Vec<(Tenant, u64)>,
@@ -46,24 +46,25 @@ pub(in crate::commands) struct Planned {
     pub tenants: Vec<TenantState>,
     /// The archive that must hold every object.
     pub archive: Option<ArchivedCopy>,
-    /// What was written since is deleted, too.
+    /// True if objects that were written after the plan are deleted, too.
     pub with_new: bool,
-    /// Writes are blocked since the start of the backup, so the archive alone decides.
+    /// True if writes are blocked since the start of the backup, so that the comparison with the archive replaces the
+    /// counts.
     pub is_blocked: bool,
-    /// The collection is not re-created.
+    /// True if the collection is deleted for good and not re-created.
     pub delete_schema: bool,
-    /// True once this run has sent the deletion.
+    /// True once this attempt has sent the deletion.
     pub is_sent: AtomicBool,
 }
 
-/// What became of the deletion of a collection when its job is given up.
+/// What became of a clear's collection when the job was cancelled or started over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::commands) enum Undone {
     /// The collection was not deleted, or it is there again as it was.
     Nothing,
-    /// It was deleted, and is re-created.
+    /// The collection had been deleted, and is now re-created without objects.
     Deletion,
-    /// The user keeps another collection in its place. Only the job folder has the old definition.
+    /// The user keeps another collection in its place. Only the job folder has the old schema.
     Replaced,
 }
 
@@ -89,13 +90,13 @@ impl Recreation {
         }
     }
 
-    /// What identifies the planned collection.
+    /// Reads the shard names and witnesses that the job has recorded to identify the collection to clear.
     fn marks(&self) -> Result<IdentityMarks> {
         IdentityMarks::read(&self.folder, &self.folder.state()?, &self.name)
     }
 
-    /// Deletes the planned collection; any collection found afterwards is a new one. Returns the definition of the new
-    /// one if this job has already created it.
+    /// Deletes the planned collection; any collection found afterwards is a new one. Returns the schema of the new one
+    /// if this job has already created it.
     async fn delete_planned(
         &self,
         kept: &SavedSchema,
@@ -135,8 +136,8 @@ impl Recreation {
     }
 
     /// Deletes the collection, if it is still the planned one, and creates it again. Returns the first setting that
-    /// differs afterwards. Without `is_checked` (the check ran on another server version, or not at all) the definition
-    /// is checked before anything is deleted.
+    /// differs afterwards. Without `is_checked` (the check ran on another server version, or not at all) the schema is
+    /// checked before anything is deleted.
     pub async fn recreate(&self, is_checked: bool) -> Result<Option<String>> {
         let kept = self.kept()?;
         let found = match self.client.collection(&self.name).await? {
@@ -163,11 +164,11 @@ impl Recreation {
                 .await?
                 .is_yes();
         if is_original && !self.has_sent_deletion() {
-            // An earlier run recorded the deletion but did not carry it out.
+            // An earlier attempt recorded the deletion but did not carry it out.
             self.discharge_deletion()?;
         }
         let (kept, is_changed) = match owes_a_collection(&self.folder)? && !is_original {
-            // The recorded definition may be the only copy.
+            // The collection may be a re-created one, so keep the recorded schema, which may be the only copy.
             true => (kept, false),
             false => {
                 let found = blocked_writes::schema_with_settings_before_block(&self.folder, found)?;
@@ -188,8 +189,8 @@ impl Recreation {
         planned.is_some_and(|planned| planned.is_sent.load(Ordering::Relaxed))
     }
 
-    /// Discharges the deletion, because the collection exists; also if an earlier run recorded it under another address
-    /// of this server.
+    /// Removes the obligation to re-create the collection, because it exists. That includes one that an earlier attempt
+    /// has recorded under another address of this server.
     fn discharge_deletion(&self) -> Result<()> {
         for owed in self
             .folder
@@ -216,7 +217,8 @@ impl Recreation {
         .with_hint(format!("solve the problem that the server reports, then run `elysiactl jobs resume {}` to re-create it", self.folder.id()))
     }
 
-    /// Updates the recorded definition and tenants, which may be hours old. True if the definition changed.
+    /// Replaces the recorded schema and tenants, which may be hours old, by the current ones. Returns the new record,
+    /// and whether the schema has changed.
     async fn update_record(
         &self,
         kept: SavedSchema,
@@ -258,7 +260,7 @@ impl Recreation {
         }
     }
 
-    /// Deletes the collection, if it still has the planned definition and is still not loaded.
+    /// Deletes the collection, if it still has the planned schema and is still not loaded.
     pub async fn delete_unloaded(&self) -> Result<()> {
         let Collection::Found(found) = self.client.collection(&self.name).await? else {
             return self.note_deletion();
@@ -277,7 +279,7 @@ impl Recreation {
         }
     }
 
-    /// Discharges the job's obligations: deletes scratch collections and re-creates a deleted collection. An obligation
+    /// Fulfils the job's obligations: deletes scratch collections and re-creates a deleted collection. An obligation
     /// that fails stays recorded.
     pub async fn discharge(&self, policy: &Policy) -> Result<Undone> {
         let mut undone = Undone::Nothing;
@@ -316,7 +318,7 @@ impl Recreation {
             Collection::Found(found) => match self.owner(&kept, &found).await? {
                 Owner::Old => Ok(Undone::Nothing),
                 Owner::Ours => self.finish(&kept, found).await.map(|_| Undone::Deletion),
-                // Whoever created it, it equals the deleted collection.
+                // Whoever created this collection, it has the schema and tenants of the deleted one.
                 Owner::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_))
                     if self.is_as_kept(&kept, &found).await? =>
                 {
@@ -372,7 +374,7 @@ impl Recreation {
         .with_hint("stop the program that writes to it (auto-schema creates collections), then run the command again")
     }
 
-    /// True at the server where the collection was deleted.
+    /// True if the client's address is that of the server on which the job has deleted the collection.
     fn is_same_server(&self) -> Result<bool> {
         let owed = self.folder.obligations()?;
         let mut places = owed.iter().filter(|it| is_dropped(it));
@@ -385,7 +387,7 @@ impl Recreation {
     /// The error for a collection that is not identified as that of the job.
     fn not_identified(&self, why: &IdentityDoubt) -> Error {
         let hint = match owes_a_collection(&self.folder) {
-            // Nobody can vouch that a deletion that was sent did not happen.
+            // `--moved` is not offered, because nobody can vouch that a sent deletion did not happen.
             Ok(true) => {
                 "pass --restart to see and confirm a new plan for the collection that is there"
             }
@@ -431,7 +433,7 @@ fn is_dropped(owed: &Obligation) -> bool {
     matches!(owed, Obligation::DroppedCollection { .. })
 }
 
-/// Only active and inactive tenants can be re-created.
+/// Fails if a tenant is offloaded, because only active and inactive tenants can be re-created.
 pub(in crate::commands) fn check_states(
     name: &CollectionName,
     tenants: &[TenantState],

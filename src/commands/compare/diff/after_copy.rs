@@ -20,15 +20,15 @@ use crate::pipe::TenantMove;
 use crate::weaviate::Client;
 use crate::weaviate::with_names;
 
-/// Both ends of a finished copy.
+/// The source and the target of a finished copy, with all that `--verify` must know about what was copied.
 pub(crate) struct CopiedPart<'a> {
     pub source: &'a Client,
     pub source_name: &'a CollectionName,
     pub target: &'a Client,
     pub target_name: &'a CollectionName,
-    /// What the job copied.
+    /// The tenants, objects, properties and vectors that the job has copied.
     pub selection: Selection,
-    /// The new name of the collection.
+    /// The names in the target of all collections that the job has copied.
     pub renames: Renames,
     /// Set if one tenant was copied into another one.
     pub moved: Option<TenantMove>,
@@ -41,12 +41,13 @@ pub(crate) struct CopiedPart<'a> {
     pub keeps: bool,
     /// The start of the copy, in Unix milliseconds by the source's clock.
     pub began: i64,
-    /// Before the last pass with blocked writes, in Unix milliseconds by the clocks of target and source. Since then
-    /// applications may have changed both.
+    /// The time just before the last pass with blocked writes, in Unix milliseconds by the clocks of target and source.
+    /// Applications may have changed both since; `None` without a cut-over.
     pub cut_over: Option<(i64, i64)>,
     /// Inactive tenants of the source that are activated to read them.
     pub to_activate: TenantsToActivate,
-    /// Set to read the tenants of the source as they are at each moment. The caller identifies it afterwards.
+    /// The tracker of the source's tenant states, if the comparison should follow what applications do to them. The
+    /// caller must then check the source's identity afterwards.
     pub presence: Option<&'a Arc<TenantStateTracker>>,
     /// Inactive tenants of the target that are activated to read them.
     pub to_activate_in_target: TenantsToActivate,
@@ -55,7 +56,7 @@ pub(crate) struct CopiedPart<'a> {
 
 /// Compares every object of the target with the source, before the tenants of the target get their final states.
 pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> Result<Comparison> {
-    // The second end is the one whose times are judged.
+    // The source is the second end, because the times of the second end decide whether a difference is explained.
     let one = Seen::of_collection(session, part.target, part.target_name).await;
     let mut one = one.map_err(of_target)?;
     one.allow_activation(part.to_activate_in_target);
@@ -85,7 +86,8 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
             is_target_first: true,
         },
         began: part.began,
-        // With rejected objects, the ends were never equal, and no application has moved.
+        // A cut-over with rejected objects explains nothing, because the ends were never equal and no alias was
+        // switched.
         cut_over: part.cut_over.filter(|_| has_no_rejects),
         is_filtered: !part.selection.filters.is_empty(),
     };
@@ -124,8 +126,8 @@ impl Judge for Copied {
         Some(&self.computed)
     }
 
-    /// After a cut-over, both ends had the same ids. Objects with different contents are explained only if one of them is
-    /// newer.
+    /// Decides how a difference between target and source counts. After a cut-over, both had the same ids, so a missing
+    /// or extra object is explained; different contents are explained only if one side was updated since.
     fn judge_both(&self, change: Change, key: &Key, times: [Option<Times>; 2]) -> Judgement {
         let Some((target_time, source_time)) = self.cut_over else {
             return self.judge(change, key, times[1]);

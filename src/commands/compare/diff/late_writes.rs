@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::{Key, Tenant};
 use crate::sync::Mutex;
 
-/// No write takes longer, in milliseconds.
+/// The longest time, in milliseconds, that a write is assumed to take between getting its time stamp and being stored.
 pub(crate) const SLOWEST_WRITE: i64 = 15 * 60 * 1_000;
 
 pub(crate) const LATE: &str =
@@ -18,12 +18,13 @@ pub(crate) const LATE: &str =
 
 #[derive(Default)]
 pub(crate) struct Lacking {
-    /// The fingerprints of all recent objects, if they were listed before the backup has read any.
+    /// The hashes of the keys of all recent objects, if the backup has listed them before it read any object.
     listed: Option<HashSet<u64>>,
     found: Mutex<LackingPart>,
 }
 
-/// What is known about the lacking objects of some keys.
+/// What is known about the objects that the archive lacks in one range of keys: whether one was missed, and the tenants
+/// where that is undecided.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct LackingPart {
     has_missed: bool,
@@ -38,13 +39,14 @@ impl Lacking {
         }
     }
 
-    /// A collision makes a late object count as missed, never the other way round.
+    /// Returns a 64-bit hash of a key. A collision makes a late object count as missed, never the other way round.
     pub fn fingerprint(key: &Key) -> u64 {
         let hash = blake3::hash(key.to_string().as_bytes());
         u64::from_le_bytes(std::array::from_fn(|at| hash.as_bytes()[at]))
     }
 
-    /// `is_recent` if the time of the object is less than [`SLOWEST_WRITE`] before the backup.
+    /// Notes an object that the archive lacks. `is_recent` is true if its time is less than [`SLOWEST_WRITE`] before
+    /// the backup; an older object was certainly missed.
     pub(super) fn add(&self, key: &Key, is_recent: bool) {
         let mut found = self.found.lock();
         found.has_missed |= !is_recent;
@@ -71,7 +73,8 @@ impl Lacking {
         found.undecided.extend(part.undecided);
     }
 
-    /// The tenants with objects that need other evidence; `None` if an object was missed.
+    /// Returns the tenants in which a lacking object may have been either missed or stored late; `None` if an object
+    /// was certainly missed.
     pub fn undecided(&self) -> Option<BTreeSet<Tenant>> {
         let found = self.found.lock();
         (!found.has_missed).then(|| found.undecided.clone())

@@ -21,10 +21,10 @@ use crate::model::{Key, Times};
 use crate::pipe::{Page, Vector, Visit, Walk};
 use crate::weaviate::CollectionSource;
 
-/// The source of the pages.
+/// Where the sorted pages of one end come from: a collection, an archive, or a sort of an archive.
 pub(super) enum Feed {
     Live(Pages<Arc<CollectionSource>>),
-    /// Several tenants in parallel.
+    /// The pages of a collection whose tenants are read several at a time.
     Tenants(ParallelPages),
     Activated(Pages<Arc<ActivatingSource>>),
     Archived(Pages<Arc<ArchiveSource>>),
@@ -48,7 +48,8 @@ impl Feed {
         }
     }
 
-    /// What it means that a key does not come after the previous one.
+    /// Returns why reading stops when `key` does not come after the previous key. An archive must then be sorted; for
+    /// any other feed it is an error.
     fn out_of_order(&self, key: &Key) -> Stop {
         match self {
             Feed::Archived(_) => Stop::Disorder,
@@ -65,7 +66,7 @@ impl Feed {
     }
 }
 
-/// Why reading stopped too early.
+/// Why the read of an end stopped before its last page.
 pub(super) enum Stop {
     /// The archive does not have the order that its table of contents says, because it was edited. It must be sorted.
     Disorder,
@@ -78,17 +79,18 @@ impl From<Error> for Stop {
     }
 }
 
-/// The keys that one reading covers.
+/// The range of keys that one read of an end covers, and how it continues an earlier attempt.
 #[derive(Clone)]
 pub(super) struct Reach {
     pub range: Bounds,
     /// True if the range starts where an earlier attempt has stopped. The feed may then begin with keys before it.
     pub is_resumed: bool,
-    /// True to get entries that only mark how far the feed has come.
+    /// True if the read also returns entries for unselected objects and empty pages, so that progress can be recorded
+    /// there.
     pub has_marks: bool,
 }
 
-/// What an entry stands for. Only an object is compared.
+/// What an entry in a hashed page stands for. Only objects are compared; the other kinds only mark a position.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum EntryKind {
     Object,
@@ -98,11 +100,11 @@ pub(super) enum EntryKind {
     EndOfEmptyPage,
 }
 
-/// An object with the hash that is compared first, or a mark.
+/// One key in a hashed page: an object with the hash by which it is compared, or the mark of a position.
 pub(super) struct Entry {
     pub key: Key,
     pub kind: EntryKind,
-    /// The hash of its canonical form; `None` if it cannot be read.
+    /// The hash of the object's canonical form; `None` for a mark, or if the object cannot be read.
     pub hash: Option<[u8; 32]>,
     pub times: Times,
 }
@@ -125,14 +127,14 @@ pub(super) struct HashedPage {
     pub tallies: Tallies,
 }
 
-/// An end that is being read.
+/// A background task that reads and hashes the pages of one end.
 pub(super) struct Reading {
     pages: mpsc::Receiver<Result<HashedPage, Stop>>,
     _task: AbortOnDropHandle<()>,
 }
 
 impl Reading {
-    /// All keys of `feed` must lie within `reach`.
+    /// Starts the task that reads and hashes the pages of `feed`. All its keys must lie within `reach`.
     pub fn begin(feed: Feed, reach: Reach, shape: Arc<Shape>, scope: &Scope) -> Self {
         let (sender, pages) = mpsc::channel(1);
         let mut hashing = Hashing::new(shape, scope.clone());
@@ -176,7 +178,7 @@ struct Reader {
 
 impl Reader {
     async fn run(mut self, pages: mpsc::Sender<Result<HashedPage, Stop>>) {
-        // Waits for room before it reads, to hold no third page.
+        // Wait for a free slot before reading, so that no third page is in memory.
         while let Ok(room) = pages.reserve().await {
             match self.next().await {
                 Ok(Some(page)) => room.send(Ok(page)),
@@ -256,7 +258,8 @@ struct DoneKeys {
 }
 
 impl DoneKeys {
-    /// True if the next key of the feed is one of them. A key in the wrong order is not, so that the reader notices it.
+    /// True if an earlier attempt has compared `key`, the feed's next key. It is false for a key in the wrong order, so
+    /// that the reader notices the disorder.
     fn skip_key(&mut self, key: &Key) -> bool {
         let last = self.last.replace(key.clone());
         *key <= self.until && last.is_none_or(|it| it < *key || self.may_repeat && it == *key)
@@ -267,7 +270,7 @@ impl DoneKeys {
 struct Hashing {
     digester: Digester,
     scope: Scope,
-    /// `None` once the feed is past the keys of earlier attempts.
+    /// The keys to skip because earlier attempts have compared them; `None` once the feed is past them.
     done: Option<DoneKeys>,
     at: Option<(Key, Times)>,
     entries: Vec<Entry>,

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use crate::error::Result;
 use crate::model::{CollectionName, Definition, Renames};
 
-/// Maps the names that the first definition refers to, and its own, to those at the same place in the second one. If
-/// the places contradict each other, only the collection's own name is mapped. If the collection kept its name, it is
-/// not part of a renamed group, and a reference to another collection is a difference.
+/// Derives from two schemas how collections were renamed. It maps the first schema's own name, and the names that it
+/// refers to, to those at the same place in the second. If the places contradict each other, only the collection's own
+/// name is mapped. If the collection kept its name, nothing is mapped, and a reference to another collection is a
+/// difference.
 pub(super) fn names(one: &Definition, two: &Definition) -> Result<Renames> {
     let own = (one.name()?, two.name()?);
     if own.0 == own.1 {
@@ -33,7 +34,7 @@ pub(super) fn names(one: &Definition, two: &Definition) -> Result<Renames> {
     Renames::of(pairs).or_else(|_| Renames::of([own]))
 }
 
-/// Notes about other collections that are treated as renamed.
+/// Returns a note for each referenced collection whose name is treated as renamed in the comparison.
 pub(super) fn notes(one: &Definition, names: &Renames) -> Result<Vec<String>> {
     let own = one.name()?;
     let mut targets: Vec<CollectionName> = Vec::new();

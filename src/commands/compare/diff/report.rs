@@ -8,14 +8,14 @@ use crate::format::{Digest, Part, Tallies};
 use crate::job::{TenantTally, Verdict};
 use crate::model::Key;
 
-/// How one thing at the first end relates to the second end.
+/// How an object or an alias differs between the two ends of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Change {
-    /// The second end lacks it.
+    /// Only the first end has the object or alias.
     Missing,
-    /// Only the second end has it.
+    /// Only the second end has the object or alias.
     Extra,
-    /// Both have it and it differs.
+    /// Both ends have the object, with different contents.
     Different,
     /// The first end has the same key more than once.
     RepeatedInOne,
@@ -24,7 +24,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// The name in JSON output.
+    /// The name of this kind of difference in JSON output.
     pub fn name(self) -> &'static str {
         match self {
             Change::Missing => "missing",
@@ -36,39 +36,39 @@ impl Change {
     }
 }
 
-/// One difference.
+/// One difference between the two ends of a comparison: in a setting, an alias, a tenant or an object.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Difference {
-    /// A setting of the definition.
+    /// A setting of the schema that differs.
     Setting {
         /// A JSON pointer with both values, such as `/replicationConfig/factor: A has 1, B has 3`.
         detail: String,
     },
-    /// An alias that only one of them has.
+    /// An alias that only one end has.
     Alias {
-        /// Its name.
+        /// The name of the alias.
         name: String,
-        /// Missing or extra.
+        /// Which end has the alias: the first for `Missing`, the second for `Extra`.
         change: Change,
     },
-    /// A tenant that only one of them has, or whose state differs.
+    /// A tenant that only one end has, or whose state differs.
     Tenant {
-        /// Its name.
+        /// The name of the tenant.
         name: String,
-        /// Its state at the first end; `None` if it does not exist there.
+        /// The tenant's state at the first end; `None` if it does not exist there.
         one: Option<String>,
-        /// Its state at the second end; `None` if it does not exist there.
+        /// The tenant's state at the second end; `None` if it does not exist there.
         two: Option<String>,
     },
-    /// An object.
+    /// An object that only one end has, that differs, or that is repeated.
     Object {
-        /// Its tenant and id.
+        /// The tenant and id of the object.
         key: Key,
-        /// How it differs.
+        /// How the object differs.
         change: Change,
-        /// The first [`MAX_LISTED_PARTS`] differing parts.
+        /// The first [`MAX_LISTED_PARTS`] properties and vectors in which the object differs.
         parts: Vec<Part>,
-        /// The number of differing parts.
+        /// The number of all properties and vectors in which the object differs.
         part_count: usize,
     },
 }
@@ -79,17 +79,17 @@ pub const MAX_LISTED_PARTS: usize = 20;
 /// The number of differences, listed or not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Settings of the definition.
+    /// The number of schema settings that differ.
     pub settings: u64,
-    /// Aliases.
+    /// The number of aliases that only one end has.
     pub aliases: u64,
-    /// Tenants.
+    /// The number of tenants that only one end has, or whose state differs.
     pub tenants: u64,
     /// Objects that the second end lacks.
     pub missing: u64,
     /// Objects that only the second end has.
     pub extra: u64,
-    /// Objects that differ.
+    /// The number of objects that both ends have with different contents.
     pub different: u64,
     /// Objects whose key an end has more than once, beyond the first.
     pub repeated: u64,
@@ -133,12 +133,12 @@ impl Counts {
     }
 }
 
-/// What was read of one end.
+/// The number and the digests of the objects that a comparison has read at one end.
 #[derive(Clone, Debug, Default)]
 pub struct EndTally {
-    /// The end as the user sees it.
+    /// The name of the end as the user sees it.
     pub title: String,
-    /// Objects read.
+    /// The number of objects that were read.
     pub objects: u64,
     /// The digest of all objects.
     pub digest: Digest,
@@ -168,7 +168,7 @@ impl EndTally {
 /// The result of comparing two ends.
 #[derive(Clone, Debug)]
 pub struct Comparison {
-    /// What the two ends are, for the sentences of a job.
+    /// The words for the two ends in a job's findings, such as "the archive" and "the collection".
     pub(crate) ends: [&'static str; 2],
     /// True if earlier attempts of a job have compared some of the objects.
     pub(crate) is_resumed: bool,
@@ -208,7 +208,7 @@ impl Comparison {
         self.verdict().exit_code()
     }
 
-    /// Complete only if everything was compared and nothing differs.
+    /// Returns the verdict of the comparison. It is `Complete` only if everything was compared and nothing differs.
     pub fn verdict(&self) -> Verdict {
         match self.counts.differences() {
             0 if self.left_out.is_empty() && self.counts.unreadable == 0 => Verdict::Complete,

@@ -19,11 +19,11 @@ use crate::journal::StateDir;
 use crate::model::{Key, ObjectId, Tenant, Times};
 use crate::pipe::{Page, Source, Vector, Visit};
 
-/// The size of a run, as lines.
+/// The bytes of JSON lines that are sorted in memory and written to one temporary file, which this module calls a run.
 const RUN_BYTES: usize = 16 << 20;
-/// The maximum number of runs that are merged at a time.
+/// The most sorted files that are merged at a time.
 const MAX_MERGED_RUNS: usize = 64;
-/// The read buffer of each run.
+/// The size of the read buffer for each sorted file, in bytes.
 const BUFFER: usize = 64 << 10;
 
 /// Reads all pages and returns their objects sorted by key.
@@ -46,11 +46,11 @@ struct Sorter {
     run_bytes: usize,
     fan: usize,
     run: Gathered,
-    /// The runs by the number of times they were merged; within a level, the oldest first.
+    /// The sorted files by the number of times that they were merged; within a level, the oldest first.
     levels: Vec<Vec<File>>,
 }
 
-/// The current run: its lines, and the position of each key's line.
+/// The objects that are gathered for the next sorted file: their JSON lines, and the position of each key's line.
 struct Gathered {
     writer: LineWriter,
     places: Vec<(Key, usize, usize)>,
@@ -178,12 +178,12 @@ fn finish_file(out: BufWriter<File>) -> Result<File> {
     Ok(file)
 }
 
-/// Several runs, merged into one.
+/// Reads several sorted files as one sequence in key order.
 struct Merge {
     runs: Vec<BufReader<File>>,
-    /// The next key of each run that has one.
+    /// The next key of each file that is not exhausted, with the index of that file.
     heads: BinaryHeap<Reverse<(Key, usize)>>,
-    /// The length of the line of each head.
+    /// For each file, the length of the line that belongs to its next key.
     lengths: Vec<usize>,
 }
 
@@ -224,7 +224,7 @@ impl Merge {
         Ok(())
     }
 
-    /// The next object. For equal keys the object of the older run comes first.
+    /// Returns the key and the JSON line of the next object. For equal keys, the object of the older file comes first.
     fn next(&mut self) -> Result<Option<(Key, String)>> {
         let Some(Reverse((key, run))) = self.heads.pop() else {
             return Ok(None);
@@ -260,7 +260,8 @@ impl Sorted {
         let (mut lines, mut previous) = (Lines::default(), None);
         while let Some((key, line)) = self.0.next()? {
             lines.push(&line)?;
-            // A comparison that continues after this page must have seen that its last key is repeated.
+            // A page must not end with the first of several equal keys, because a comparison that is resumed after it
+            // would miss the repetition.
             let next = self.0.heads.peek().map(|Reverse((next, _))| next);
             let is_repeat_unseen = next == Some(&key) && previous.as_ref() != Some(&key);
             previous = Some(key);

@@ -29,7 +29,7 @@ pub(super) struct SortedTenants {
 }
 
 impl SortedTenants {
-    /// Leaves out the tenants that have no key in `range`.
+    /// Prepares to read an archive's selected objects in key order. Tenants that have no key in `range` are left out.
     pub fn of(session: &Session, archive: &Archive, selection: Selection, range: &Bounds) -> Self {
         let entries = archive
             .trailer()

@@ -28,7 +28,7 @@ struct Step {
     counts: ObjectCounts,
     shown: Vec<Difference>,
     one: Vec<StepTally>,
-    /// `None` if they equal those of the first end.
+    /// The counts and digests of the second end; `None` if they equal those of the first.
     two: Option<Vec<StepTally>>,
     listed: [Listed; 2],
     lacking: LackingPart,
@@ -74,8 +74,9 @@ pub(super) struct StepRecorder<'a> {
     listed: [Listed; 2],
 }
 
-/// Continues the comparison of these ranges. Returns a recorder for each, and what earlier attempts have listed at each
-/// end. `lacking` gets the objects that they have added to it.
+/// Prepares the comparison of these ranges to continue where earlier attempts have stopped. Returns a recorder for each
+/// range, and what those attempts have listed at each end. `lacking` gets their findings about objects that the archive
+/// lacks.
 pub(super) fn resume_ranges<'a>(
     progress: &StageProgress,
     ranges: &[Bounds],
@@ -203,7 +204,8 @@ impl From<ObjectCounts> for Counts {
     }
 }
 
-/// A recorded reason as the static text that [`Counts`] needs. The program has about a dozen, and each is kept once.
+/// Turns a recorded explanation into the static text that [`Counts`] needs. Each text is leaked once, which is safe
+/// because the program has only about a dozen.
 fn lasting_reason(why: String) -> &'static str {
     static REASONS: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
     let mut reasons = REASONS.lock();

@@ -8,26 +8,26 @@ use crate::model::Key;
 /// The number of objects that are written together.
 const AT_ONCE: usize = 2_000;
 
-/// The objects of a collection, as a comparison with an archive has found them.
+/// The files that list a collection's objects by how they compare with an archive, for `--replace`.
 pub(crate) struct Surveyed {
-    /// Those that the archive lacks.
+    /// The collection's objects that the archive lacks.
     pub surplus: Versions,
-    /// Those that the archive has, too.
+    /// The collection's objects that the archive has, too.
     pub common: Versions,
-    /// Those of the common ones that equal the archived ones.
+    /// The collection's objects that equal the archived ones.
     pub equal: Versions,
 }
 
-/// Takes the keys of several ranges that are compared at the same time. Each range is written apart from the others,
-/// because a reader of the file holds in memory what overlaps.
+/// Writes the keys of several ranges that are compared at the same time into one file of versions. Each range is
+/// written apart from the others, because a reader of the file holds in memory what overlaps.
 ///
-/// A comparison may read the collection several times. The first version of an object counts, so that a write between two
-/// readings is a change after the comparison.
+/// A comparison may read the collection several times. The first version of an object counts, so that a write between
+/// two reads is a change after the comparison.
 pub(super) struct KeyWriter<'a> {
     file: &'a Versions,
-    /// What the earlier readings have found.
+    /// The versions that earlier reads of the collection have found.
     earlier: Versions,
-    /// Each is sorted and never empty.
+    /// The keys that are not written yet, in one list for each range. Each list is sorted and never empty.
     ranges: Vec<Vec<(Key, Version)>>,
     failure: Option<Error>,
 }
@@ -42,7 +42,7 @@ impl<'a> KeyWriter<'a> {
         })
     }
 
-    /// Call it before each reading.
+    /// Sets the keys of the previous read aside. Call it before each read of the collection.
     pub fn start(&mut self) {
         let set_aside = |writer: &mut Self| {
             writer.finish()?;

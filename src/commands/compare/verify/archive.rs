@@ -26,7 +26,8 @@ pub fn verify(path: &Path) -> Result<Verdict> {
     let recorded = is_good.map_or(Ok(()), |is_good| record::verified(&archive, is_good));
     let mut verdict = verdict?;
     runs::check_roles(&archive).map_err(|error| error.with_kept("the archive itself is intact"))?;
-    // Where the first file could not be written, the second one cannot either.
+    // If the mark of a reader could not be written beside the archive, the record of the verification cannot be either,
+    // so one warning is enough.
     let is_writable = in_use.warnings.is_empty();
     verdict.warnings.append(&mut in_use.warnings);
     if let Err(error) = recorded

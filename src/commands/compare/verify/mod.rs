@@ -1,4 +1,4 @@
-//! Verifies archives, and compares both sides after a job.
+//! Checks archives for damage, and runs `--verify` as a stage of a job.
 
 pub(crate) mod archive;
 pub(crate) mod stage;

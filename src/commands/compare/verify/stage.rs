@@ -1,7 +1,7 @@
 //! `--verify`: compares source and target as the last stage of a job, and records the result in the job.
 //!
-//! If the comparison fails or is killed, the job stays unfinished. The next run repeats only the comparison, even if it
-//! was started without `--verify`.
+//! If the comparison fails or is killed, the job stays unfinished. The next attempt repeats only the comparison, even
+//! if it was started without `--verify`.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -16,7 +16,7 @@ use crate::event::Notice;
 use crate::job::Verdict;
 use crate::journal::{Flag, JobFolder, VERIFY};
 
-/// Set once a run has requested the comparison; later runs make it, too.
+/// The flag that is set once an attempt was given `--verify`. Later attempts then compare, too.
 pub(crate) const WANTED: Flag = VERIFY;
 
 /// The result of the comparison at the end of a job.
@@ -31,7 +31,7 @@ pub(crate) struct Verification {
 }
 
 impl Verification {
-    /// A result that needs no comparison.
+    /// Builds a result with one finding, for a job that has decided it without comparing objects.
     pub fn finding(verdict: Verdict, sentence: String) -> Self {
         Verification {
             verdict,
@@ -41,14 +41,15 @@ impl Verification {
     }
 }
 
-/// Makes the comparison. A signal stops it at once, because it changes nothing.
+/// Runs the `comparison`, writes its details to `verification.json`, and returns its result. A signal stops it at once,
+/// because it changes nothing.
 pub(crate) async fn make(
     session: &Session,
     folder: &JobFolder,
     comparison: impl Future<Output = Result<Comparison>>,
 ) -> Result<Verification> {
     let found = session.stop.cuts_short(comparison).await?;
-    // The list of tenants may be too long for the journal.
+    // The details go to a file, because the list of tenants may be too long for the journal.
     folder.write_verification(&found.report().to_string())?;
     session
         .reporter
@@ -60,7 +61,7 @@ pub(crate) async fn make(
     })
 }
 
-/// Adds the result to the report of the job.
+/// Adds the content of `verification.json` to the report of the job, if there was a comparison.
 pub(crate) fn complete_report(folder: &JobFolder) -> Result<()> {
     let Some(text) = folder.verification()? else {
         return Ok(());

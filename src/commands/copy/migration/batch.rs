@@ -1,4 +1,4 @@
-//! Copies and deletes batches outside of the lanes.
+//! Copies and deletes given objects directly, without the engine's lanes, for a catch-up, a sync or a repair.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,17 +12,18 @@ use crate::model::Key;
 use crate::pipe::{Nothing, Page, Reject};
 use crate::weaviate::{CollectionEraser, CollectionSink, Effect, ReferenceSink};
 
-/// Reads changed objects and writes them, by the current definitions of both ends.
+/// Reads changed objects and writes them, by the current schemas of both ends.
 pub(in crate::commands::copy) struct Copier {
     pub comparison: Comparison,
     objects: CollectionSink,
     references: Option<ReferenceSink>,
-    /// True to read back what is written. Later, a difference would look like a change by an application.
+    /// True to read back each written object at once, for `--verify`. Later, a difference would look like a change by
+    /// an application.
     verifies: bool,
     has_ttl: bool,
 }
 
-/// The outcome of a batch.
+/// What became of the objects in one batch that a [`Copier`] has written.
 pub(in crate::commands::copy) struct Copied {
     /// The objects that are complete in the target, with their update times in the source.
     pub written: Vec<(Key, i64)>,
@@ -55,13 +56,14 @@ impl Copier {
         self.references.is_some()
     }
 
-    /// Writes the current version of these objects, which must be sorted.
+    /// Reads the objects with these sorted keys from the source, and writes them to the target.
     pub async fn copy(&self, member: &CollectionCopy<'_>, keys: &[Key]) -> Result<Copied> {
         self.write(member, self.comparison.source.read(keys).await?)
             .await
     }
 
-    /// Writes objects that were read from the source.
+    /// Writes a page of the source's objects to the target, with their references, and returns which of them arrived
+    /// whole.
     pub async fn write(&self, member: &CollectionCopy<'_>, page: Page) -> Result<Copied> {
         let policy = &self.comparison.policy;
         let mut written = page.times()?;
@@ -93,12 +95,12 @@ impl Copier {
         })
     }
 
-    /// Deletes those of these objects that the source no longer has, or that no longer match the filter. Returns the
-    /// deleted ones.
+    /// Deletes from the target those of these objects that the source no longer has, or that no longer match the
+    /// filter. Returns the keys of the deleted ones.
     pub async fn delete(&self, member: &CollectionCopy<'_>, keys: &[Key]) -> Result<Vec<Key>> {
         let target = &member.target;
         let there = self.comparison.source.read(keys).await?;
-        // Without the source, every object would look deleted.
+        // Check the source's identity, because every object would look deleted if the source were gone or replaced.
         member.source_guard.require_same_collection().await?;
         target.guard.require_same_collection().await?;
         // An object that cannot be read still exists.

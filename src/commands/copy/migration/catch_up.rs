@@ -40,21 +40,24 @@ const PARTS: usize = 4;
 pub(super) struct CatchUp<'a> {
     pub member: &'a CollectionCopy<'a>,
     pub facts: &'a MemberFacts,
-    /// The start of the last pass by the source's clock; the largest possible time while the source cannot change.
+    /// The start of the last pass, in Unix milliseconds by the source's clock; `i64::MAX` while writes to the source
+    /// are blocked.
     started: i64,
-    /// What the target has.
+    /// For each object in the target, the update time that its copied version has in the source.
     copied: Arc<Versions>,
-    /// True if every object of the target is among these versions.
+    /// True if `copied` lists every object of the target, so that a pass need not list the target.
     knows_target: bool,
-    /// The definition of the source to which the versions belong.
+    /// The schema that the source had when the versions in `copied` were recorded.
     definition: Definition,
-    /// Why the last pass is not proven to have seen every replica, if it had blocked writes.
+    /// Why the last pass with blocked writes is not proven to have seen the objects of every replica; `None` if it is
+    /// proven.
     pub unproven: Option<Error>,
     /// The tenants that the last pass compared.
     compared: Vec<Tenant>,
     /// The objects to try again, with the reason of their last failure.
     rejected: BTreeMap<Key, String>,
-    /// True if the last retry failed for an object itself, not only for its references. Blocked writes would not help.
+    /// True if the last retry could not copy an object itself, and not only its references. Blocking writes would not
+    /// help with that.
     pub is_stuck: bool,
     /// What still differs after a pass with blocked writes, without the rejected objects.
     pub left: Changes,
@@ -66,7 +69,8 @@ impl<'a> CatchUp<'a> {
     pub fn new(member: &'a CollectionCopy<'a>, facts: &'a MemberFacts) -> Result<Self> {
         let copied = member.versions()?;
         if member.is_to_be_verified()? && block_writes(&member.target.folder.state()?)?.is_some() {
-            // So all contents are compared before the block, and no alias leads to a copy that the verification rejects.
+            // Forget the versions, so that all contents are compared before the block. Then no alias leads to a copy
+            // that `--verify` would reject.
             copied.clear()?;
         }
         Ok(CatchUp {
@@ -86,7 +90,7 @@ impl<'a> CatchUp<'a> {
         })
     }
 
-    /// What the passes did so far.
+    /// Returns what the passes have done so far, with the objects that are still rejected.
     pub fn result(&self) -> CaughtUp {
         let rejects = self.rejected.clone().into_iter();
         CaughtUp {
@@ -102,9 +106,10 @@ impl<'a> CatchUp<'a> {
         self.rejected.len()
     }
 
-    /// Handles all differences. With blocked writes, compares the handled objects once more.
+    /// Runs one pass: copies the objects that have changed in the source, and deletes those that are gone. If
+    /// `writes_blocked` is set, it compares the handled objects once more.
     pub async fn pass(&mut self, writes_blocked: bool) -> Result<()> {
-        // Somebody may have switched it by hand.
+        // Somebody may have switched the alias by hand, and a pass would then undo the applications' writes.
         let policy = self.member.session.context().policy;
         if let Some(name) = self.member.alias()?
             && policy
@@ -230,7 +235,7 @@ impl<'a> CatchUp<'a> {
 
     async fn handle_changes(&mut self, copier: &Copier) -> Result<()> {
         let knew_target = std::mem::take(&mut self.knows_target);
-        // Nothing else writes to a new collection, so the source alone shows what was changed.
+        // Nothing else writes to a collection that the job has created, so the source alone shows what was changed.
         if self.current.writes_blocked && knew_target && self.member.owns_target(self.facts)? {
             self.pass_over_source(copier).await?;
         } else {
@@ -240,7 +245,7 @@ impl<'a> CatchUp<'a> {
         Ok(())
     }
 
-    /// Adds new properties of the source to the target.
+    /// Adds the source's new properties to the target, and returns a copier for the current schemas.
     async fn follow_definition(&mut self) -> Result<Copier> {
         let member = self.member;
         let mut now = member.definitions().await?;
@@ -261,7 +266,7 @@ impl<'a> CatchUp<'a> {
         Copier::new(member, &now, comparison)
     }
 
-    /// Lists both ends.
+    /// Finds the changes by listing both source and target, and applies them to the target.
     async fn pass_over_both(&mut self, copier: &Copier) -> Result<()> {
         let mut differences = copier.comparison.differences();
         while let Some(found) = differences.next().await? {
@@ -280,8 +285,8 @@ impl<'a> CatchUp<'a> {
         Ok(())
     }
 
-    /// Lists only the source and compares it with the recorded versions. This takes half the time, which matters while
-    /// writes are blocked.
+    /// Finds the changes by listing only the source and comparing it with the recorded versions, and applies them to
+    /// the target. This takes half the time of listing both, which matters while writes are blocked.
     async fn pass_over_source(&mut self, copier: &Copier) -> Result<()> {
         let parts = parts_of(&self.compared).into_iter();
         let lists = parts.map(|part| self.list_changed(&copier.comparison, part));
@@ -333,7 +338,8 @@ impl<'a> CatchUp<'a> {
         self.copied.add(objects.into_iter().map(version))
     }
 
-    /// Creates new tenants in the target, and deletes those that the source no longer has. Returns the others.
+    /// Creates the source's new tenants in the target, and deletes those that the source no longer has. Returns the
+    /// source's tenants as they compare with the target afterwards.
     async fn follow_tenants(&mut self) -> Result<SourceTenants> {
         let (member, facts) = (self.member, self.facts);
         let policy = member.session.context().policy;
@@ -349,7 +355,7 @@ impl<'a> CatchUp<'a> {
         if new.is_empty() && deleted.is_empty() {
             return Ok(found);
         }
-        // Without the source, every tenant would look deleted.
+        // Check the source's identity, because every tenant would look deleted if the source were gone or replaced.
         member.source_guard.require_same_collection().await?;
         member.target.guard.require_same_collection().await?;
         if !deleted.is_empty() {
@@ -368,7 +374,7 @@ impl<'a> CatchUp<'a> {
         policy.run("list tenants", look).await
     }
 
-    /// Writes the current version of these objects, which must be sorted.
+    /// Copies the current version of the objects with these sorted keys, and updates the recorded versions and rejects.
     async fn copy_again(&mut self, copier: &Copier, keys: &[Key]) -> Result<()> {
         self.member.session.stop.check()?;
         if keys.is_empty() {
@@ -400,7 +406,8 @@ impl<'a> CatchUp<'a> {
             .extend(rejects.into_iter().map(|it| (it.key, it.reason)));
     }
 
-    /// Deletes objects that the source no longer has. A merge into existing objects keeps them.
+    /// Deletes from the target those of these objects that the source no longer has. A merge into an existing
+    /// collection or tenant keeps them.
     async fn delete(&mut self, copier: &Copier, keys: &[Key]) -> Result<()> {
         if keys.is_empty() {
             return Ok(());
@@ -424,12 +431,12 @@ impl<'a> CatchUp<'a> {
 }
 
 impl CollectionCopy<'_> {
-    /// True if applications already use the target.
+    /// True if the alias of `--switch-alias` already leads to the target, so that applications use it.
     pub(in crate::commands::copy) async fn alias_leads_to_target(&self) -> Result<bool> {
         let Some(alias) = self.alias()? else {
             return Ok(false);
         };
-        // The server writes aliases like names of collections.
+        // The server capitalises the name of an alias like that of a collection.
         let alias = CollectionName::parse(&alias)?;
         let aliases = self.target.client.aliases(&self.target.name).await?;
         Ok(aliases.iter().any(|name| name == alias.as_str()))
@@ -447,14 +454,15 @@ struct Part {
     until: Option<Key>,
 }
 
-/// The objects of a part of which the target has no or another version, and those that only the target has.
+/// The keys in one range that must be copied again, and those that must be deleted from the target.
 #[derive(Default)]
 struct ChangedKeys {
     changed: Vec<Key>,
     deleted: Vec<Key>,
 }
 
-/// Parts of a collection that are listed in parallel: ranges of ids, or some of the tenants each.
+/// Divides a collection into ranges that are listed in parallel: by ids without tenants, and otherwise into groups of
+/// whole tenants.
 fn parts_of(tenants: &[Tenant]) -> Vec<Part> {
     let borders: Vec<Key> = if tenants == [Tenant::NONE] {
         let id = |part: u128| ObjectId::from_u128((u128::MAX / PARTS as u128 + 1) * part - 1);

@@ -1,9 +1,9 @@
 //! `--block-writes`: copies the last changes while the source refuses writes, and switches the alias.
 //!
-//! A run may be killed at any point. The next one allows writes again and repeats the cut-over, unless the alias already
-//! leads to the target: then applications write there, and another pass would undo their changes. So the result of the
-//! last pass is recorded before an alias is switched. If only some aliases of a group were switched, the cut-over is
-//! repeated for the other collections.
+//! An attempt may be killed at any point. The next one allows writes again and repeats the cut-over, unless the alias
+//! already leads to the target: then applications write there, and another pass would undo their changes. So the result
+//! of the last pass is recorded before an alias is switched. If only some aliases of a group were switched, the
+//! cut-over is repeated for the other collections.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -26,16 +26,19 @@ use crate::model::Tenant;
 use crate::retry::Policy;
 use crate::weaviate::{TenantState, TenantStatus, version_numbers};
 
-/// In the job's state: the result of the last pass, as JSON.
+/// The note with the result of the last pass with blocked writes, as JSON. It is recorded before an alias is switched.
 const PASSED: Note<String> = Note::named("cut over");
-/// In the job's state: what the block has broken in the source.
+/// The note that describes what went wrong in the source while writes were blocked, such as a new property without an
+/// index.
 pub(in crate::commands::copy) const DAMAGE: Note<String> = Note::named("damage by block");
-/// How often writes are blocked if the last pass is not proven to have seen every replica.
+/// The most times that a cut-over blocks writes. It tries again if its last pass is not proven to have seen every
+/// replica.
 const MAX_BLOCKS: u32 = 3;
 /// How many passes of one block may leave differences that a further pass could remove.
 const MAX_BLOCKED_PASSES: u32 = 3;
 
-/// Ends with sources that accept writes again, whatever happens. Only after success they may stay blocked.
+/// Runs the cut-over of `--block-writes` for all collections, and stores its results. It allows writes to the sources
+/// again whatever happens, except after a complete copy with `--leave-blocked`.
 pub(in crate::commands::copy) async fn cut_over(
     job: &Job,
     group: &mut [Participant<'_>],
@@ -52,7 +55,7 @@ pub(in crate::commands::copy) async fn cut_over(
             .as_ref()
             .is_ok_and(|all| all.iter().all(CutOver::is_complete));
     if !stays {
-        // Not counted as blocked time: applications already write to the target.
+        // This wait does not count as blocked time, because applications already write to the target.
         drain::wait_before_unblocking(first.session, &first.target.folder, &first.source).await?;
     }
     let (ending, mut ended) = (Instant::now(), Ok(()));
@@ -70,7 +73,7 @@ pub(in crate::commands::copy) async fn cut_over(
     let ending = millis(ending.elapsed());
     let results = match (outcome, ended) {
         (Err(error), Err(why)) => {
-            // The end of the run and the next run try it again.
+            // The end of this attempt and the next attempt try again to allow writes.
             first
                 .session
                 .warn(&format!("writes could not be allowed again: {why}"));
@@ -89,7 +92,8 @@ pub(in crate::commands::copy) async fn cut_over(
     Ok(())
 }
 
-/// Moves the collections that applications do not use at the target yet. Returns the results of all, in order.
+/// Runs the cut-over for the collections whose aliases an earlier attempt has not switched yet. Returns the results of
+/// all collections, in order.
 async fn move_the_rest(
     job: &Job,
     group: &[Participant<'_>],
@@ -106,7 +110,7 @@ async fn move_the_rest(
     let mut rounds = Rounds::default();
     for ((member, facts), earlier) in group.iter().zip(&mut earlier) {
         if has_moved && member.alias()?.is_none() {
-            // Applications reach it through the collections that have moved.
+            // This collection has no alias, so applications reach it through references from those that were switched.
             *earlier = member.last_result(facts)?;
         }
         if earlier.is_none() {
@@ -240,7 +244,7 @@ async fn copy_last_changes(
         .collect())
 }
 
-/// Refuses unless searches find what was copied during the block.
+/// Waits until searches in the target find what was copied during the block, and fails if they miss some of it.
 async fn index_last_changes(job: &Job, rounds: &Rounds<'_>) -> Result<()> {
     rounds.make_searchable(job).await?;
     for CatchUp { member, .. } in &rounds.members {
@@ -253,7 +257,8 @@ async fn index_last_changes(job: &Job, rounds: &Rounds<'_>) -> Result<()> {
     Ok(())
 }
 
-/// No alias will be switched, so there is no reason to block writes.
+/// Compares source and target without blocking writes, and returns results that leave every alias unswitched. It serves
+/// a copy that is already known to be incomplete.
 async fn compare_without_blocking(job: &Job, rounds: &Rounds<'_>) -> Result<Vec<CutOver>> {
     let mut results = Vec::new();
     for passes in &rounds.members {
@@ -269,8 +274,8 @@ async fn compare_without_blocking(job: &Job, rounds: &Rounds<'_>) -> Result<Vec<
     Ok(results)
 }
 
-/// Blocks writes and copies what is left. If writes were accepted in the meantime, starts again, as long as there is time.
-/// Returns why the pass is not proven to have seen every replica, if it is not.
+/// Blocks writes and copies the remaining changes. It starts again, within `at_most`, if the source has accepted writes
+/// in the meantime. Returns the reason if the pass is not proven to have seen every replica, and `None` if it is.
 async fn last_round(
     members: &[&CollectionCopy<'_>],
     rounds: &mut Rounds<'_>,
@@ -284,7 +289,8 @@ async fn last_round(
     loop {
         passes += 1;
         for member in members {
-            // Not limited in time: a request that is given up could still block a shard later.
+            // The deadline does not cut this request short, because an abandoned request could still block a shard
+            // later.
             member
                 .write_block()
                 .block(&member.policy_for(at_most))
@@ -315,7 +321,8 @@ async fn last_round(
     }
 }
 
-/// Switches the aliases after the results of the last pass are recorded.
+/// If every collection is complete, records the results of the last pass and then switches the aliases. Otherwise marks
+/// the aliases as not switched.
 async fn switch_if_complete(
     members: &[&CollectionCopy<'_>],
     results: &mut [CutOver],
@@ -383,7 +390,8 @@ impl CollectionCopy<'_> {
         }
     }
 
-    /// Checks both ends and restores the settings of the target, which applications may use in a moment.
+    /// Checks the identities and replicas of source and target, and restores the target's settings, because
+    /// applications may use it in a moment.
     async fn prepare_for_applications(&self) -> Result<()> {
         let target = &self.target;
         self.source_guard.require_same_collection().await?;
@@ -461,7 +469,8 @@ impl CollectionCopy<'_> {
         }
     }
 
-    /// With `is_copied`, no further pass follows.
+    /// Warns about, and records, what has gone wrong in the source during the block: new properties without an index,
+    /// and tenants that appeared too late. The tenants count only with `is_copied`, when no further pass follows.
     async fn note_damage(&self, is_copied: bool) -> Result<()> {
         if !self.target.folder.obligations()?.iter().any(is_write_block) {
             return Ok(());
@@ -496,7 +505,8 @@ impl CollectionCopy<'_> {
             .await
     }
 
-    /// For `--leave-blocked`. An earlier run may have allowed writes again.
+    /// Blocks writes to the source and records that they stay blocked after the job, for `--leave-blocked`. It blocks
+    /// them again because an earlier attempt may have allowed them.
     async fn leave_blocked(&self) -> Result<()> {
         let block = self.write_block();
         block.block(&self.session.context().policy).await?;
@@ -511,7 +521,7 @@ impl CollectionCopy<'_> {
         let state = self.target.folder.state()?;
 
         let Some(passed) = PASSED.of_member(self.number).of(&state)? else {
-            // A run without --block-writes may have switched it after its comparison.
+            // An attempt without --block-writes may have switched it after its comparison.
             return Ok(facts.changes().ok().map(|changes| CutOver {
                 caught_up: facts.caught_up().cloned().unwrap_or_default(),
                 changes: *changes,

@@ -1,7 +1,7 @@
-//! Measures how long interrupted runs have left the sources blocked.
+//! Measures how long interrupted attempts have left the sources blocked.
 //!
-//! A run that is killed during the cut-over cannot allow writes again. Applications wait until the next run, which may be
-//! much longer than the cut-over itself, so the report must not leave that time out.
+//! An attempt that is killed during the cut-over cannot allow writes again. Applications wait until the next attempt,
+//! which may be much longer than the cut-over itself, so the report must not leave that time out.
 
 use std::time::Duration;
 
@@ -14,19 +14,20 @@ use crate::error::Result;
 use crate::journal::{JobFolder, Note};
 use crate::weaviate::Client;
 
-/// In the job's state: the start of the time that is not in [`TOTAL`] yet, by this machine's clock, in Unix milliseconds.
+/// The note with the start of the blocked time that is not in [`TOTAL`] yet, in Unix milliseconds by this machine's
+/// clock.
 const SINCE: Note<i64> = Note::named("blocked since");
-/// In the job's state: the sum for all interrupted runs, in milliseconds.
+/// The note with the total milliseconds for which interrupted attempts have left writes blocked.
 const TOTAL: Note<u64> = Note::named("left blocked for");
 
-/// Call it before writes are blocked.
+/// Records the current time as the start of a block. Call it before writes are blocked.
 pub(super) fn start_clock(folder: &JobFolder) -> Result<()> {
     let now = Timestamp::now().as_millisecond();
     folder.update_state(|state| SINCE.set(state, &now))?;
     Ok(())
 }
 
-/// Allows the writes that an earlier run has left blocked, and adds the time since it blocked them.
+/// Allows the writes that an earlier attempt has left blocked, and adds the time since it blocked them.
 pub(in crate::commands::copy) async fn release(
     session: &Session,
     folder: &JobFolder,
@@ -52,8 +53,8 @@ pub(in crate::commands::copy) async fn release(
     Ok(())
 }
 
-/// The sum for all interrupted runs; `None` if none has left a source blocked. It is an upper limit, because somebody else
-/// may have allowed writes earlier.
+/// Returns the total time for which interrupted attempts have left writes blocked; `None` if none has. It is an upper
+/// limit, because somebody else may have allowed writes earlier.
 pub(in crate::commands::copy) fn total(folder: &JobFolder) -> Result<Option<Duration>> {
     Ok(TOTAL.of(&folder.state()?)?.map(Duration::from_millis))
 }

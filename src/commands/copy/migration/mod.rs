@@ -1,4 +1,5 @@
-//! Moves collections while applications write to them: `--catch-up`, `--block-writes` and `--switch-alias`.
+//! The live migration, which copies collections while applications write to them: `--catch-up`, `--block-writes` and
+//! `--switch-alias`.
 //!
 //! The collections of a group move together. Their changes are copied in rounds, their writes are blocked at the same
 //! time, and aliases are switched only if every collection is complete.

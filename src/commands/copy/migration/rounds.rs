@@ -9,7 +9,7 @@ use crate::engine::RateLimiter;
 use crate::error::Result;
 use crate::job::Job;
 
-/// A round with at most this many changes is small: the next one would find about as many.
+/// A round with at most this many changes ends the catch-up, because the next one would find about as many.
 const SMALL: u64 = 50;
 /// The maximum number of rounds, for a source that changes as fast as it is copied.
 const MAX_ROUNDS: u64 = 100;
@@ -17,7 +17,8 @@ const MAX_ROUNDS: u64 = 100;
 /// A collection that takes part in a stage, with its results.
 pub(in crate::commands::copy) type Participant<'a> = (&'a CollectionCopy<'a>, &'a mut MemberFacts);
 
-/// Copies what was changed until little is left.
+/// Runs `--catch-up`: copies the sources' changes in rounds until few are left, and stores the result for each
+/// collection.
 pub(in crate::commands::copy) async fn catch_up(group: &mut [Participant<'_>]) -> Result<()> {
     let mut rounds = Rounds::default();
     for (member, facts) in &*group {
@@ -31,7 +32,7 @@ pub(in crate::commands::copy) async fn catch_up(group: &mut [Participant<'_>]) -
     Ok(())
 }
 
-/// A round is one pass over each collection.
+/// The catch-up of all collections of a job. One round is one pass over the changes of each collection.
 #[derive(Default)]
 pub(super) struct Rounds<'a> {
     pub members: Vec<CatchUp<'a>>,
@@ -40,7 +41,8 @@ pub(super) struct Rounds<'a> {
 }
 
 impl Rounds<'_> {
-    /// Runs rounds until one is small or no smaller than the one before.
+    /// Runs rounds until one has at most [`SMALL`] changes, or no fewer than the one before. In the second case it
+    /// first turns `--rate` off and continues.
     pub async fn until_small(&mut self) -> Result<()> {
         let mut before = u64::MAX;
         for _ in 0..MAX_ROUNDS {
@@ -48,13 +50,14 @@ impl Rounds<'_> {
             if handled <= SMALL || handled >= before && !self.give_up_rate() {
                 break;
             }
-            // The round after the last slow one has all that was written meanwhile.
+            // The first round without `--rate` has all that was written during the last slow one, so it is not compared
+            // with that.
             before = if handled < before { handled } else { u64::MAX };
         }
         Ok(())
     }
 
-    /// False if there was no limit.
+    /// Turns `--rate` off for the catch-up, with a warning. Returns false if there was no rate limit.
     fn give_up_rate(&self) -> bool {
         let is_limited = self.rates().any(|it| !it.is_off());
         if is_limited {
@@ -81,7 +84,8 @@ impl Rounds<'_> {
         }
         self.take_waited();
         let began = Instant::now();
-        // A centroid is computed from the vectors that the target has at that moment.
+        // Collections with centroid vectors come last, because a centroid is computed from the vectors that the target
+        // has at that moment.
         let mut ordered = Vec::from_iter(&mut self.members);
         ordered.sort_by_cached_key(|it| {
             it.member

@@ -1,7 +1,8 @@
-//! Notices that applications have started to use the target while a move was interrupted.
+//! Notices that applications have started to use the target while a live migration was interrupted.
 //!
-//! Catching up would undo their writes, and on another server no alias shows that they have moved. So a running job keeps
-//! recording the time, and a later run looks for objects that are clearly younger. Only the target's clock is compared.
+//! Catching up would undo their writes, and on another server no alias shows that they have moved. So a running job
+//! keeps recording the time, and a later attempt looks for objects that are clearly younger. Only the target's clock is
+//! compared.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -25,11 +26,12 @@ use crate::weaviate::{Client, Collection};
 /// When the job was last running, by the target's clock, in Unix milliseconds.
 const RUNNING_AT: Note<i64> = Note::named("running at");
 const INTERVAL: Duration = Duration::from_secs(30);
-/// How much later a write of the job itself may be stored, in milliseconds: one interval, 90 s for a batch in flight, and
-/// 60 s between the clocks of two nodes.
+/// How long after the last recorded time the target may still store a write of the job itself, in milliseconds. It
+/// allows one [`INTERVAL`], 90 s for a batch in flight, and 60 s between the clocks of two nodes.
 const MARGIN: i64 = 180_000;
 
-/// Runs the job. If it will catch up in a collection or tenant of its own, records the time while it runs.
+/// Awaits `run`. If the job is a sync or catches up in a collection or tenant of its own, it records the target's time
+/// every [`INTERVAL`] meanwhile.
 pub(in crate::commands::copy) async fn with_heartbeat<T>(
     member: &CollectionCopy<'_>,
     run: impl Future<Output = Result<T>>,
@@ -62,7 +64,8 @@ pub(in crate::commands::copy) async fn with_heartbeat<T>(
     }
 }
 
-/// A failure must not end the job here: writes may be blocked.
+/// Calls `record` every [`INTERVAL`] for ever. A failure is only a warning, because ending the job here could leave
+/// writes blocked.
 async fn repeat(session: &Session, record: impl Fn() -> Result<()>) -> Infallible {
     loop {
         tokio::time::sleep(INTERVAL).await;
@@ -76,7 +79,8 @@ async fn server_time(session: &Session, client: &Client) -> Result<Option<i64>> 
     session.server_handle(client).server_time().await
 }
 
-/// Refuses to continue a move if others have written to a target since its last run, unless the user passes `--moved`.
+/// Refuses to continue a live migration if others have written to a target since its last attempt, unless the user
+/// passes `--moved`.
 pub(in crate::commands::copy) async fn check_targets_unused(
     session: &Session,
     group: &[CollectionPlan],
@@ -90,7 +94,7 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     else {
         return Ok(());
     };
-    // The record of a standby tells exactly what others have written.
+    // Standbys are not checked here, because their records show exactly what others have written.
     let watched = || group.iter().filter(|it| !it.is_standby);
     let since = last.saturating_add(MARGIN);
     let now = server_time(session, &first(group)?.ends.target).await?;

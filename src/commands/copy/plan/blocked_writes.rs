@@ -12,11 +12,11 @@ use crate::commands::session::estimate::{
 use crate::error::Result;
 use crate::event::Plan;
 
-/// To block a shard and to release it. Several are changed in parallel.
+/// The estimated time to block one shard and to release it, given that several are changed in parallel.
 const PER_SHARD: Duration = Duration::from_millis(2);
 
-/// Estimates how long writes are refused, if they are blocked. All collections wait for the last one. Refuses a
-/// source whose last pass could not be proven.
+/// Estimates how long `--block-writes` refuses writes, and stores that in each plan. It is the sum for all collections,
+/// because all wait for the last one. Fails if a complete read of a source could not be proven.
 pub(in crate::commands::copy) async fn estimate(
     session: &Session,
     group: &mut [CollectionPlan],
@@ -34,7 +34,8 @@ pub(in crate::commands::copy) async fn estimate(
     Ok(())
 }
 
-/// The time of the last pass, which lists the ids of both ends.
+/// Estimates how long the last pass over one collection takes: the time to list its ids, and to block and release its
+/// shards.
 async fn time_of_pass(session: &Session, planned: &CollectionPlan) -> Result<Duration> {
     let seen = &planned.seen;
     let shards = u32::try_from(seen.counts.len()).unwrap_or(u32::MAX);
@@ -47,7 +48,7 @@ async fn time_of_pass(session: &Session, planned: &CollectionPlan) -> Result<Dur
     Ok(PER_SHARD.saturating_mul(shards).saturating_add(reading))
 }
 
-/// Adds the estimate to the plan.
+/// Adds to the plan how long writes will be blocked, and the time of `--drain`.
 pub(super) fn describe(plan: &mut Plan, planned: &CollectionPlan) {
     let request = &planned.request;
     if let (Some(block), Some(time)) = (&request.block_writes, planned.blocked_for) {
@@ -67,7 +68,7 @@ pub(super) fn describe(plan: &mut Plan, planned: &CollectionPlan) {
 }
 
 impl CollectionPlan {
-    /// Refuses an estimate above the limit.
+    /// Fails if writes are expected to be blocked for longer than `--block-writes-at-most`.
     pub(in crate::commands::copy) fn check_estimate(&self) -> Result<()> {
         let request = &self.request;
         let (Some(block), Some(time)) = (&request.block_writes, self.blocked_for) else {

@@ -1,4 +1,5 @@
-//! The vectors that a copy leaves to its target, and what it will do that the user may not expect.
+//! Decides which vectors a copy leaves for the target to compute or keep, and adds cautions to the plan about what the
+//! user may not expect.
 
 use std::collections::BTreeSet;
 
@@ -14,9 +15,9 @@ use crate::error::Result;
 use crate::model::is_same_setting;
 
 impl CollectionPlan {
-    /// Leaves out the vectors of an old model if the server may compute new ones, and those that only the target has. A
-    /// job that continues leaves out the `recorded` ones, so that a collection never gets vectors of two models. Returns the
-    /// vectors that only the target has, each with the objects that lack it.
+    /// Chooses the vectors that are not copied: those that only the target has, and with `--revectorize` those of an
+    /// old model. A resumed job keeps its `recorded` choice, so that a collection never gets vectors of two models.
+    /// Returns the names of the vectors that only the target has, each with words for the objects that lack it.
     pub fn choose_vectors(
         &mut self,
         recorded: Option<BTreeSet<String>>,
@@ -43,7 +44,8 @@ impl CollectionPlan {
         let lacking = there.map_or(Ok(Vec::new()), |it| vectors_missing_in_source(source, it))?;
         let mut left_out = BTreeSet::from_iter(lacking.clone());
         self.target.cautions.extend(centroids);
-        // All syncs of a standby must agree, and its record holds only --skip-vectors.
+        // A sync leaves out no single vectors, because all syncs of a standby must agree and its record holds only
+        // `--skip-vectors`.
         let (flags, computes) = match self.request.sync {
             Some(_) => ("--skip-vectors --revectorize", false),
             None => ("--revectorize", self.request.revectorize),
@@ -68,7 +70,8 @@ impl CollectionPlan {
             .collect())
     }
 
-    /// Says what `--revectorize` does. Only the first sync of a standby says it.
+    /// Adds cautions to the plan that say which vectors `--revectorize` computes. For a standby, only the first sync
+    /// adds them.
     fn describe_computed(&mut self, models: &[VectorModelChange]) -> Result<()> {
         if self.request.revectorize && !self.is_standby {
             let keeps_vectors = !self.request.skip_vectors;
@@ -80,7 +83,8 @@ impl CollectionPlan {
         Ok(())
     }
 
-    /// The vectors that the target's server would compute for every object, unless the user has confirmed that.
+    /// Describes the vectors that the target's server would compute for every object, so that the user can confirm the
+    /// cost. Returns `None` if there are none, or if that is confirmed already.
     pub fn cost(&self) -> Result<Option<String>> {
         if self.request.revectorize || self.is_standby && !self.request.skip_vectors {
             return Ok(None);
@@ -90,8 +94,9 @@ impl CollectionPlan {
         })
     }
 
-    /// Calls `ask` with the vectors that the target computes for every object: those that are left out, and those that
-    /// the source lacks.
+    /// Calls `ask` with the schemas that decide which vectors the target computes, and returns its result. The second
+    /// argument of `ask` gives, for the names of a vector, words for the number of objects that need it, or `None` if
+    /// the vector is copied.
     pub fn computing<T>(
         &self,
         ask: impl FnOnce(&VectorComputation<'_>, &dyn Fn(&[String]) -> Option<String>) -> Result<T>,
@@ -115,7 +120,8 @@ impl CollectionPlan {
         })
     }
 
-    /// Counts the objects of active tenants that are alive in the source and have expired by the rule of the target.
+    /// Adds a caution to the plan if objects that are alive in the source have expired by the target's time to live. It
+    /// counts only active tenants.
     pub async fn find_expired(&mut self, session: &Session) -> Result<()> {
         let (source, rules) = (&self.ends.found.definition, self.request.rules());
         let there = self.target.schema_to_merge_into();

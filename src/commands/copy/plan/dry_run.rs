@@ -82,7 +82,8 @@ pub(in crate::commands::copy) async fn dry_run(
     decided.map(drop)
 }
 
-/// Refuses what the real run would refuse before its first write. For a merge, returns the conflicts by kind.
+/// Runs the checks that the real copy makes before its first write, and fails where it would. For a merge, returns the
+/// plan's text about the conflicts.
 async fn decide(
     session: &Session,
     planned: &CollectionPlan,
@@ -120,7 +121,7 @@ async fn decide(
     Ok(Some(counts.describe_counts_for_plan(request.on_conflict)))
 }
 
-/// Compares every object of the active tenants.
+/// Compares every selected object in the active tenants with the existing target, and counts the differences.
 async fn count_conflicts(
     session: &Session,
     planned: &CollectionPlan,

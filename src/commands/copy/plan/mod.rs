@@ -12,11 +12,13 @@ use crate::commands::receiver::TimeToLiveRule;
 use crate::count::grouped;
 use crate::event::Plan;
 
-/// The plan for dry runs and questions.
+/// Builds the plan of one collection's copy as the user sees it, without counting its conflicts or its selected
+/// objects.
 pub(in crate::commands::copy) fn plan(planned: &CollectionPlan) -> Plan {
     plan_with(planned, planned.target.describe_possible_conflicts(), None)
 }
 
+/// Builds the plan of one collection's copy as the user sees it. `conflicts` is the text about existing objects, and
 /// `selected` is the number of objects that match the selection, if they were counted.
 pub(in crate::commands::copy) fn plan_with(
     planned: &CollectionPlan,

@@ -10,7 +10,8 @@ use crate::error::Result;
 use crate::model::{Key, ObjectId, Tenant};
 use crate::weaviate::TenantStatus;
 
-/// The maximum number of all tenants in a window. It is read again if one of them is deleted or deactivated meanwhile.
+/// The most tenants in a window, active ones included. The limit keeps it cheap to read a window again when one of its
+/// tenants is deleted or deactivated.
 const MAX_TENANTS: usize = 64;
 
 /// Consecutive tenants that are handled together. The windows of a collection cover all keys.
@@ -21,7 +22,7 @@ pub(super) struct Window {
     pub until: Option<Key>,
 }
 
-/// Divides tenants so that few of each window need an activation.
+/// Divides tenants into consecutive windows, each with only a few tenants that need to be activated.
 pub(super) fn windows(
     tenants: BTreeSet<Tenant>,
     needs_activation: impl Fn(&Tenant) -> bool,
@@ -41,7 +42,7 @@ pub(super) fn windows(
     windows
 }
 
-/// Tenants that are active for a while.
+/// The names of the tenants that a sync has activated for one window, in the source and in the standby.
 #[derive(Default)]
 pub(super) struct Activated {
     pub source: Vec<String>,
@@ -49,7 +50,7 @@ pub(super) struct Activated {
 }
 
 impl Standby<'_> {
-    /// The tenants of a window for which this holds.
+    /// Returns the tenants of a window for which the condition `holds` is true.
     pub fn tenants_in(
         &self,
         window: &Window,
@@ -94,7 +95,8 @@ impl Standby<'_> {
                 .deactivate_tenants_activated_by_job(&done.standby)
                 .await?;
         }
-        // The standby has the states of the source, whoever has activated its tenants or written to them.
+        // Deactivate the tenants even if others have used them meanwhile, because the standby must have the tenant
+        // states of the source.
         self.set_status(&done.standby, TenantStatus::Cold).await
     }
 

@@ -1,7 +1,8 @@
-//! Applies what the scan has found: properties and tenants, then objects, at last the states of tenants and aliases.
+//! Changes a standby as the scan has found necessary: properties and tenants, then objects, at last the states of
+//! tenants and aliases.
 //!
-//! Each object is read from both ends once more. It is written only if its contents differ, and only if the standby still
-//! has the version that a sync has left.
+//! Each object is read from both ends once more. It is written only if its contents differ, and only if the standby
+//! still has the version that a sync has left.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,7 +43,8 @@ pub(super) struct Follower<'a> {
 
     /// The objects that could not be copied, with the reasons.
     rejected: Mutex<BTreeMap<Key, String>>,
-    /// The objects that lack only references to missing objects. Each sync looks for those again.
+    /// The objects that lack only references to objects that the source does not have either. Each sync checks them
+    /// again.
     dangling: Mutex<BTreeSet<Key>>,
     /// The number of changed objects that the source has deleted since the scan.
     vanished: AtomicU64,
@@ -101,7 +103,8 @@ async fn follow_activated(group: &[Follower<'_>], window: &Window) -> Result<()>
 }
 
 async fn follow_window(group: &[Follower<'_>], window: &Window) -> Result<()> {
-    // A centroid is computed from the vectors that the standby has at that moment.
+    // Standbys with centroid vectors come last, because a centroid is computed from the vectors that the standby has at
+    // that moment.
     let mut ordered = Vec::from_iter(group);
     ordered.sort_by_key(|it| it.has_centroids());
     for follower in ordered {
@@ -124,7 +127,8 @@ async fn follow_window(group: &[Follower<'_>], window: &Window) -> Result<()> {
 }
 
 impl<'a> Follower<'a> {
-    /// Gives the standby the properties and the tenants of its source.
+    /// Starts to change a standby: records that, and gives it the properties and the tenants of its source. Returns the
+    /// value that then copies and deletes its objects.
     pub async fn begin(
         member: &'a CollectionCopy<'a>,
         mut standby: Standby<'a>,
@@ -157,7 +161,8 @@ impl<'a> Follower<'a> {
         if !new.is_empty() {
             standby.now.target = member.add_properties(&new).await?;
         }
-        // The server adds new members of nested objects to the definition by itself.
+        // The schema no longer identifies the standby, because the server adds new members of nested objects to it by
+        // itself.
         target
             .guard
             .change_and_save_identity_marks(|marks| marks.definition = None)?;
@@ -189,7 +194,8 @@ impl<'a> Follower<'a> {
         })
     }
 
-    /// Looks at what this run has copied; after an interrupted sync and with `--verify`, at the whole standby.
+    /// Checks that searches find the objects that this sync has copied in a window, and repairs the indexes if not.
+    /// After an interrupted sync and with `--verify`, it checks all objects of the window.
     async fn make_searchable(&self, window: &Window) -> Result<()> {
         let (target, standby) = (&self.member.target, &self.standby);
         let tenants = standby.tenants_in(window, |tenant, _| self.scan.tenants.contains(tenant));
@@ -217,7 +223,9 @@ impl<'a> Follower<'a> {
         (asked.unwrap_or(u32::MAX) as usize).clamp(1, self.copier.comparison.group())
     }
 
-    /// A reference can be written only while the tenant is active in the collection that it refers to.
+    /// Activates the window's inactive tenants that have changes, in source and standby. With `has_references` it
+    /// activates all of them, because a reference can be written only while the tenant is active in the collection that
+    /// it points to.
     async fn activate(
         &self,
         window: &Window,
@@ -274,7 +282,8 @@ impl<'a> Follower<'a> {
             .collect()
     }
 
-    /// Deletes those of these objects that the source still lacks.
+    /// Deletes from the standby those of these objects that the source still lacks, and records that. The others are
+    /// copied instead.
     async fn delete(&self, keys: &[Key]) -> Result<()> {
         self.member.session.stop.check()?;
         let (standby, comparison) = (&self.standby, &self.copier.comparison);
@@ -297,7 +306,7 @@ impl<'a> Follower<'a> {
                 .map(|key| (key, Version::Deleted))
                 .collect(),
         )?;
-        // The source has them again, or the standby cannot delete them.
+        // An object that was not deleted is back in the source, or the standby cannot delete it.
         if !kept.is_empty() {
             let stuck = self.copy(&kept).await?.into_iter();
             let reason = "it was deleted from the source, and the standby does not delete it";
@@ -308,7 +317,8 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Writes those of these objects that differ. Returns those that only the standby has.
+    /// Copies those of these objects that differ between source and standby, and records their versions. Returns the
+    /// keys of those that only the standby has.
     async fn copy(&self, keys: &[Key]) -> Result<Vec<Key>> {
         let (standby, comparison) = (&self.standby, &self.copier.comparison);
         self.member.session.stop.check()?;
@@ -321,14 +331,15 @@ impl<'a> Follower<'a> {
         rejects.extend(self.write(page, &ours, &theirs).await?);
         let failed: BTreeMap<Key, String> =
             rejects.into_iter().map(|it| (it.key, it.reason)).collect();
-        // Without this, the next sync would trust the version that an earlier one has recorded.
+        // Mark the failed objects as uncertain, or the next sync would trust the version that an earlier one has
+        // recorded.
         if !failed.is_empty() {
             standby
                 .record
                 .source
                 .set(&Vec::from_iter(failed.keys().cloned()), Version::Uncertain)?;
         }
-        // A replica that is down gets them from a later sync.
+        // While a replica is down, no version is recorded, so that a later sync brings the objects to that replica.
         if self.member.target.client.degraded().is_none() {
             let complete = ours.iter().filter(|(key, _)| !failed.contains_key(key));
             let version = |updated| Version::read_after(updated, standby.source_time);
@@ -338,7 +349,7 @@ impl<'a> Follower<'a> {
         let is_in_source = |key: &Key| {
             ours.contains_key(key) || failed.contains_key(key) || dangling.contains(key)
         };
-        // One that neither end has any more is not missing.
+        // An object that neither the source nor the standby has any more is not missing.
         let is_settled = |key: &Key| is_in_source(key) || !theirs.contains_key(key);
         let (settled, extra): (Vec<Key>, _) = keys.iter().cloned().partition(is_settled);
         {
@@ -349,7 +360,8 @@ impl<'a> Follower<'a> {
         Ok(extra)
     }
 
-    /// The objects that the standby has but for references to objects that the source lacks, too.
+    /// Returns the keys of the objects that the standby has in full, except for references to objects that the source
+    /// does not have either. It also records them for the next sync.
     async fn only_dangling(&self, ours: &Contents, theirs: &Contents) -> Result<Vec<Key>> {
         let policy = &self.copier.comparison.policy;
         let mut dangling = DanglingReferenceFinder::new(
@@ -371,8 +383,8 @@ impl<'a> Follower<'a> {
         !shape.centroids.vectors.is_empty()
     }
 
-    /// Those of these objects whose centroids an interrupted sync may have left out of the index. The server would undo a
-    /// change of the vector alone, so they are written again.
+    /// Returns those of these objects whose centroid vectors an interrupted sync may have left out of the index. They
+    /// must be written again in full, because the server would undo a change of the vector alone.
     fn centroids_in_doubt(&self, keys: &[Key]) -> Result<BTreeSet<Key>> {
         let mut doubted = BTreeSet::new();
         if !self.has_centroids() {
@@ -401,7 +413,8 @@ impl<'a> Follower<'a> {
             {
                 differing.insert(key.clone());
             } else if target.has_replicas() {
-                // An earlier sync may have ended before every replica had it.
+                // An equal object is still sent to the replicas, because an earlier sync may have ended before every
+                // replica had it.
                 equal.push(key.clone());
             } else {
                 continue;
@@ -451,7 +464,8 @@ impl<'a> Follower<'a> {
         Ok(rejects)
     }
 
-    /// Gives the tenants their states, creates aliases, and records the result.
+    /// Ends the sync of one standby: sets the states of its tenants, creates its aliases, and saves its record and the
+    /// result.
     pub async fn finish(mut self) -> Result<()> {
         let member = self.member;
         member.source_guard.require_same_collection().await?;
@@ -517,7 +531,7 @@ impl<'a> Follower<'a> {
         self.standby.has_stale_tenant
     }
 
-    /// A tenant is active in the standby if it is active in the source.
+    /// Activates each tenant of the standby that is active in the source, and deactivates the others.
     async fn follow_states(&self) -> Result<()> {
         let is_active = |status: Option<TenantStatus>| status == Some(TenantStatus::Hot);
         for status in [TenantStatus::Hot, TenantStatus::Cold] {
@@ -533,7 +547,8 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Creates the aliases of a source with the same name. Returns what is missing, one sentence each.
+    /// Gives the standby the aliases of its source, if both have the same name. Returns one sentence for each reason
+    /// why some are missing.
     async fn follow_aliases(&self) -> Result<Vec<String>> {
         let (member, name) = (self.member, &self.member.request.collection);
         if *name != member.request.name {
@@ -563,7 +578,8 @@ impl<'a> Follower<'a> {
         Ok(missing)
     }
 
-    /// Takes an alias from another standby of the same server. False if something else has its name.
+    /// Points an alias at this standby if it leads to another standby of the same source server. Returns false if the
+    /// name belongs to anything else.
     async fn move_alias(&self, alias: &str) -> Result<bool> {
         let (member, target) = (self.member, &self.member.target);
         let Some(old) = target
@@ -586,7 +602,7 @@ impl<'a> Follower<'a> {
     }
 }
 
-/// The sentence for tenants that stay as they are against the user's wish.
+/// Builds the sentence that names tenants which could not be synced, with the reason `which`; `None` if there are none.
 fn not_synced(tenants: &[Tenant], noun: &str, which: &str) -> Option<String> {
     let names: Vec<&str> = tenants.iter().map(Tenant::as_str).collect();
     let count = counted(names.len() as u64, noun);
@@ -602,7 +618,7 @@ async fn replace_tenants(
 ) -> Result<()> {
     let target = &member.target;
     if !deleted.is_empty() {
-        // Without the source, every tenant would look deleted.
+        // Check the source's identity, because every tenant would look deleted if the source were gone or replaced.
         member.source_guard.require_same_collection().await?;
         target.guard.require_same_collection().await?;
         Box::pin(standby.check_own_tenants(deleted)).await?;

@@ -1,6 +1,7 @@
 //! Tells the objects that have expired in the source from those that were deleted there.
 //!
-//! The rule is that of the last sync, so a time to live that is set by mistake does not empty the standby.
+//! The time to live is the one that the source had at the last sync, so one that is set by mistake does not empty the
+//! standby.
 
 use std::sync::Arc;
 
@@ -16,7 +17,8 @@ use crate::pipe::Selection;
 use crate::weaviate::SKEW;
 
 impl Standby<'_> {
-    /// The test for what may have expired by now; `None` without a time to live.
+    /// Returns the rule that says which objects of the source may have expired by now; `None` if it had no time to live
+    /// at the last sync.
     pub fn expiry(&self) -> Result<Option<TimeToLiveRule<'_>>> {
         let passed = (Timestamp::now().as_second() - self.started) * 1_000;
         TimeToLiveRule::from_schema_at_time(
@@ -43,7 +45,8 @@ impl Standby<'_> {
         for key in keys {
             expired += u64::from(match starts.of(key)?.or(copied.of(key)?) {
                 Some(Version::Updated(start)) => start <= expiry.limit,
-                // It came and went during the first copy.
+                // Without a recorded time, the object counts as expired only before the first complete sync, when it
+                // came and went during the first copy.
                 Some(_) => record.about.synced.is_none(),
                 None => false,
             });

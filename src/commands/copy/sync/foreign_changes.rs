@@ -10,15 +10,17 @@ use crate::error::{Error, Result};
 use crate::model::{Key, Tenant};
 use crate::weaviate::CollectionSource;
 
-/// The objects of a window, with their versions in the standby.
+/// A stream of the standby's objects in one window, with their update times there. It fails if another program has
+/// changed one.
 pub(super) struct OwnObjects<'a> {
     standby: &'a Standby<'a>,
     comparison: &'a Comparison,
-    /// The tenants that the comparison lists, sorted. The record stands for the others.
+    /// The tenants that are listed in the standby, sorted. For the others, the recorded versions are trusted.
     listed: &'a [Tenant],
-    /// The record and the listing.
+    /// The standby's recorded versions, merged with the listing of its objects.
     keys: KeyMerge<VersionReader<'a>, Keys<'a, CollectionSource>>,
-    /// The objects on which both disagree, as they are listed. A stale replica or an interrupted sync may be the cause.
+    /// The objects whose listed version differs from the recorded one, and which must be read to find out why. A stale
+    /// replica or an interrupted sync may be the cause.
     suspects: Vec<(Key, Version)>,
 }
 
@@ -53,7 +55,7 @@ impl<'a> OwnObjects<'a> {
         standby.read_own(self.comparison, &keys).await.map(drop)
     }
 
-    /// True if the standby has the tenant of this object, and it is not listed.
+    /// True if the standby has the tenant of this object, but that tenant is not being listed.
     fn is_unlisted(&self, key: &Key) -> bool {
         let pair = self.standby.tenants.get(&key.tenant);
         pair.is_some_and(|it| it.standby.is_some())
@@ -92,8 +94,8 @@ impl KeyStream for OwnObjects<'_> {
 }
 
 impl Standby<'_> {
-    /// Refuses unless these tenants still hold exactly what the syncs have left. Nothing else identifies a standby with
-    /// tenants.
+    /// Fails unless these tenants of the standby still hold exactly what the syncs have left. Nothing else identifies a
+    /// standby with tenants.
     pub async fn check_own_tenants(&self, tenants: &[Tenant]) -> Result<()> {
         for window in windows(tenants.iter().cloned().collect(), |_| true) {
             let inactive = self.tenants_in(&window, |_, it| it.is_inactive_in_standby());

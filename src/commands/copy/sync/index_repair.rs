@@ -1,4 +1,5 @@
-//! Keeps a standby a standby while its indexes are repaired, which gives objects new update times.
+//! Records in a standby's record that its indexes are repaired, so that the next sync does not take the new update
+//! times for writes of another program.
 
 use std::sync::Arc;
 
@@ -25,7 +26,8 @@ pub(in crate::commands) struct RepairedStandby<'a> {
 }
 
 impl<'a> RepairedStandby<'a> {
-    /// `None` if this state directory does not know the collection as a standby.
+    /// Opens the record of a standby for a repair of its indexes; `None` if this state directory does not know the
+    /// collection as a standby.
     pub fn open(
         session: &'a Session,
         client: &Arc<Client>,
@@ -40,8 +42,8 @@ impl<'a> RepairedStandby<'a> {
         }))
     }
 
-    /// Durably records that these objects, which must be sorted, are written again with the contents that they have. An
-    /// object that another program has changed stays that program's.
+    /// Durably records that the objects with these sorted keys are about to be written again with the contents that
+    /// they have. An object that another program has changed is left out, so that the next sync still notices it.
     pub async fn intend(&self, keys: &[Key]) -> Result<()> {
         let about = &self.record.about;
         let (name, shape) = (self.definition.name()?, Shape::of(&self.definition)?);

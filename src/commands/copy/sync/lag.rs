@@ -1,4 +1,4 @@
-//! How far the standbys of a state directory are behind their sources. Asks no server, and claims no record.
+//! Reads how far the standbys of a state directory are behind their sources. It asks no server, and locks no record.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! What a sync would destroy in a standby, and the limit for that.
+//! Counts the objects that a sync would delete or overwrite in a standby, and checks them against `--max-deletes`.
 
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::Treatment;
@@ -7,23 +7,24 @@ use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::model::Key;
 
-/// Numbers of objects in the standby.
+/// The numbers of objects that a sync would delete or overwrite in a standby, and the number of all its objects.
 #[derive(Clone, Default)]
 pub(super) struct Losses {
     pub all: u64,
-    /// The source no longer has them.
+    /// The number of objects that the source no longer has, in tenants that it still has.
     pub deleted: u64,
-    /// Those among them whose time to live is over.
+    /// The number of the deleted objects whose time to live is over. They do not count against the limit.
     pub expired: u64,
     pub in_deleted_tenants: u64,
-    /// They differ from the source, and may be the later version.
+    /// The number of objects that differ from the source, and of which the standby may have the later version.
     pub overwritten: u64,
-    /// In a collection that is adopted: the first object whose last write the source may lack.
+    /// With `--adopt`: the first object of the collection whose last write the source may lack.
     pub unsynced: Option<Key>,
 }
 
 impl Standby<'_> {
-    /// Refuses more losses than `--max-deletes` allows: those of the scan, and `later` deletions.
+    /// Fails if the sync would delete or overwrite more objects than `--max-deletes` allows. `later` is the number of
+    /// further deletions that were found after the scan.
     pub fn check_losses(&self, losses: &Losses, later: u64) -> Result<()> {
         let deleted = losses.deleted - losses.expired + losses.in_deleted_tenants + later;
         let lost = deleted + losses.overwritten;

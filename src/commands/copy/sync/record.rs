@@ -32,41 +32,42 @@ const COMPACTED: &str = "compacted";
 /// The number of versions that are added to a file at once.
 const AT_ONCE: usize = 2_000;
 
-/// How to get a standby again.
+/// The hint that tells the user how to create a new standby when the existing one cannot be used.
 pub(super) const START_OVER: &str =
     "for a new standby, delete the collection or name another target";
 
-/// What the record says besides versions.
+/// The content of a standby's `record.json`: its source, its settings, its tenants and its last complete sync.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct About {
     version: u32,
     pub source_address: String,
     pub standby_address: String,
-    /// What decides the contents of the standby.
+    /// The options of the first sync that decide the contents of the standby. Every later sync must have the same.
     pub settings: Identity,
-    /// The source to which its versions belong.
+    /// The schema that the source had when its versions were recorded.
     pub source_definition: Definition,
     pub source_shards: Vec<String>,
-    /// Empty if they do not identify the standby; its versions always do.
+    /// The shard names that identify the standby. The list is empty if they cannot, as with tenants; its recorded
+    /// versions always identify it.
     pub standby_shards: Vec<String>,
-    /// Properties of the source that the user has removed from the definition.
+    /// Properties of the source that the user has removed from the schema.
     pub removed: BTreeSet<String>,
     /// The tenants that a sync has created, or was about to.
     pub tenants: BTreeSet<Tenant>,
-    /// Those that the last sync has deleted, or was about to.
+    /// The tenants that the last sync has deleted, or was about to.
     pub deleted_tenants: BTreeSet<Tenant>,
     /// When the last complete sync started, in Unix seconds.
     pub synced: Option<i64>,
     /// The latest creation time that a sync has seen in the source.
     #[serde(default)]
     pub last_created: Option<i64>,
-    /// True if a sync has met the write of another program, and none has finished since.
+    /// True if a sync has found that another program has written to the standby, and no sync has finished since.
     #[serde(default)]
     pub is_promoted: bool,
 }
 
 impl About {
-    /// Describes a standby without tenants, whose shards are unknown.
+    /// Describes the standby of a request before anything is known about its tenants and shards.
     pub fn new(
         request: &CopyOptions,
         [source, standby]: [&Client; 2],
@@ -89,7 +90,7 @@ impl About {
         })
     }
 
-    /// Describes a target that the job has created.
+    /// Describes a new standby that the job has created, with its tenants and shards.
     pub fn of_created(member: &CollectionCopy<'_>, created: &Created) -> Result<Self> {
         let ends = [&*member.source, &*member.target.client];
         Ok(About {
@@ -105,7 +106,7 @@ impl About {
         })
     }
 
-    /// `None` if the folder has no record.
+    /// Reads the `record.json` in a standby's folder; `None` if the folder has none.
     pub fn read(folder: &StandbyFolder) -> Result<Option<Self>> {
         let Some(text) = folder.read()? else {
             return Ok(None);
@@ -130,18 +131,20 @@ impl About {
         folder.save(&text)
     }
 
-    /// False if the syncs leave vectors out.
+    /// True if the syncs copy vectors to the standby.
     pub fn has_vectors(&self) -> bool {
         self.settings.with_vectors
     }
 
-    /// False if the versions of this tenant no longer count.
+    /// True if a sync has created this tenant in the standby, so that its recorded versions count. It is always true
+    /// without tenants.
     pub fn has(&self, tenant: &Tenant) -> bool {
         *tenant == Tenant::NONE || self.tenants.contains(tenant)
     }
 }
 
-/// The settings that every sync of a standby must have. Each may read other tenants.
+/// Returns the options that every sync of a standby must share. The choice of tenants is not among them, because each
+/// sync may select others.
 fn settings(request: &CopyOptions) -> Result<Identity> {
     job_settings::identity(&[CopyOptions {
         tenants: Vec::new(),
@@ -165,7 +168,7 @@ fn all_named(session: &Session, name: &CollectionName) -> Result<Vec<(StandbyFol
     Ok(all)
 }
 
-/// Refuses an existing target that this sync has not created.
+/// Fails if an existing target is not the recorded standby of this request and is not being adopted.
 pub(in crate::commands::copy) fn check(
     session: &Session,
     request: &CopyOptions,
@@ -174,7 +177,8 @@ pub(in crate::commands::copy) fn check(
     find(session, request, ends).map(drop)
 }
 
-/// The record of the collection with this name, if it is a standby of the server `source`.
+/// Returns the description of the named collection on the server `standby`, if it is recorded as a standby of the
+/// server `source`.
 fn between(
     session: &Session,
     name: &CollectionName,
@@ -197,7 +201,8 @@ pub(super) fn is_standby(
     Ok(between(session, name, ends)?.is_some())
 }
 
-/// Before a first sync: warns if it leads back to the server that its source has followed.
+/// Warns before a first sync whose source is itself a standby of the target's server, as after a failover. Writes there
+/// since the last complete sync are not in the new copy.
 pub(in crate::commands::copy) fn warn_of_failback(
     session: &Session,
     request: &CopyOptions,
@@ -218,8 +223,8 @@ pub(in crate::commands::copy) fn warn_of_failback(
     Ok(())
 }
 
-/// The record of an existing target; `None` if it is to be adopted. Refuses if there is none, or if it belongs to another
-/// request.
+/// Finds the record of an existing target, or returns `None` if it has none and `--adopt` was given. Fails if it has
+/// none otherwise, or if the record has other settings or another source.
 fn find(
     session: &Session,
     request: &CopyOptions,
@@ -279,21 +284,23 @@ fn find(
     Ok(Some((folder, about)))
 }
 
-/// An open record. No other run can open it.
+/// The open record of a standby, with the versions of its objects. No other process can open it meanwhile.
 pub(super) struct Record {
     pub about: About,
     /// The update times in the source of the objects that the standby has.
     pub source: Versions,
-    /// Their update times in the standby.
+    /// The update times that the standby's objects have in the standby itself.
     pub standby: Versions,
-    /// For an object that is being written: the fingerprint of its contents in the place of a time. For one that is being
-    /// deleted: [`Version::Uncertain`].
+    /// What a sync is about to do to each object. For a write, it holds the hash of the new contents in the place of a
+    /// time; for a deletion, [`Version::Uncertain`].
     intents: Versions,
-    /// When their times to live have started in the source, if those count from the server's own times.
+    /// When each object's time to live has started in the source, if it counts from the creation or update time.
     pub lifetimes: Versions,
-    /// The fingerprints of the contents that syncs have overwritten last, if no shards identify the source.
+    /// The hash of the contents that a sync has last overwritten in each object. It is kept only if no shard names
+    /// identify the source, to recognise a source that was restored.
     pub replaced: Versions,
-    /// True until the record of an adopted collection is saved. It takes the versions that the collection has.
+    /// True while `--adopt` builds this record and has not saved it yet. It then accepts whatever versions the
+    /// collection has.
     pub is_adopted: bool,
     folder: StandbyFolder,
     _claim: Option<Claim>,
@@ -302,20 +309,22 @@ pub(super) struct Record {
 impl Drop for Record {
     fn drop(&mut self) {
         if self.is_adopted {
-            // A folder without its `record.json` does not count.
+            // A failure is ignored, because a folder without its `record.json` does not count.
             let _ = self.remove();
         }
     }
 }
 
-/// What a sync may have left of one object in the standby.
+/// What the record expects of one object in the standby: its last confirmed version, and the change that a sync was
+/// about to make.
 pub(super) struct Expected {
     pub version: Option<Version>,
     pub intent: Option<Version>,
 }
 
 impl Record {
-    /// An empty record in the place of that of an earlier standby. It counts once it is saved.
+    /// Creates an empty record for a new standby, and deletes that of an earlier standby with the same name and
+    /// address. The new record counts once it is saved.
     pub fn create(member: &CollectionCopy<'_>, about: About) -> Result<Self> {
         let (session, request) = (member.session, &member.request);
         for (folder, earlier) in all_named(session, &request.name)? {
@@ -332,7 +341,8 @@ impl Record {
         Record::of(folder, Some(claim), about)
     }
 
-    /// Opens the record that [`find`] finds.
+    /// Locks and opens the record of the request's standby; `None` if the target is to be adopted. It fails where
+    /// [`find`] does.
     pub fn open(
         session: &Session,
         request: &CopyOptions,
@@ -342,14 +352,15 @@ impl Record {
         let claim = found
             .map(|(folder, _)| folder.claim(&session.state))
             .transpose()?;
-        // Another run may have changed it before the claim.
+        // Read the record again, because another process may have changed it before the claim.
         let found = find(session, request, ends)?;
         found
             .map(|(folder, about)| Record::of(folder, claim, about))
             .transpose()
     }
 
-    /// An empty record for a collection that has none. It is deleted unless it is saved.
+    /// Creates an empty record for an existing collection that `--adopt` turns into a standby. Dropping the record
+    /// deletes it, unless it was saved.
     pub fn adopt(session: &Session, name: &CollectionName, about: About) -> Result<Self> {
         let folder = session.state.adopted_standby(name);
         let claim = (!session.is_dry_run)
@@ -409,7 +420,8 @@ impl Record {
         self.about.save(&self.folder)
     }
 
-    /// Changes nothing else in the saved record, if there is one.
+    /// Notes in the saved `record.json`, if there is one, that another program has written to the standby. It saves
+    /// nothing else.
     pub fn note_promotion(&self) -> Result<()> {
         let Some(mut about) = About::read(&self.folder)? else {
             return Ok(());
@@ -428,7 +440,8 @@ impl Record {
         all.into_iter().try_for_each(Versions::make_durable)
     }
 
-    /// Rewrites the files with only the versions that count, so that their size and the memory for them stay bounded.
+    /// Rewrites the files of versions with only the latest entry of each object in a known tenant, so that their size
+    /// and the memory for them stay bounded.
     pub async fn compact(&mut self) -> Result<()> {
         for (name, versions) in [
             (SOURCE, &mut self.source),
@@ -453,7 +466,8 @@ impl Record {
         Ok(())
     }
 
-    /// What is recorded about these objects, which must be sorted.
+    /// Returns the recorded version in the standby and the recorded intent for each of these keys, which must be
+    /// sorted.
     pub fn expected(&self, keys: &[Key]) -> Result<Vec<Expected>> {
         let (mut versions, mut intents) = (self.standby.around(keys), self.intents.around(keys));
         let expected = |key: &Key| {
@@ -465,7 +479,8 @@ impl Record {
         keys.iter().map(expected).collect()
     }
 
-    /// Durably records what is about to happen to these objects.
+    /// Durably records the writes or deletions that are about to happen to these objects, and marks their source
+    /// versions as uncertain.
     pub fn intend(&self, intents: Vec<(Key, Version)>) -> Result<()> {
         let unknown = intents
             .iter()
@@ -487,7 +502,7 @@ impl Record {
         self.intents.set(&keys, Version::Deleted)
     }
 
-    /// An empty file for a set of keys. It has no name, so it is gone with the process.
+    /// Creates an empty temporary file for a set of keys. It has no name, so it is gone when the process ends.
     pub fn scratch(&self) -> Result<Versions> {
         let path = self.folder.file("scratch");
         let keys = Versions::open(&path)?;
@@ -497,7 +512,7 @@ impl Record {
     }
 }
 
-/// Adds versions one by one, in long runs.
+/// A buffer that takes versions one by one, and adds them to a file in groups of [`AT_ONCE`].
 pub(super) struct Appender<'a> {
     versions: &'a Versions,
     waiting: Vec<(Key, Version)>,
@@ -517,7 +532,7 @@ impl<'a> Appender<'a> {
         Ok(())
     }
 
-    /// Adds the last ones.
+    /// Adds the buffered versions to the file.
     pub fn finish(self) -> Result<()> {
         self.versions.add(self.waiting)
     }

@@ -31,46 +31,48 @@ pub(super) struct Scan {
     pub changed: Versions,
     /// The objects that only the standby has, in tenants that it keeps.
     pub deleted: Versions,
-    /// The tenants of all these objects.
+    /// The tenants that have a changed or a deleted object.
     pub tenants: BTreeSet<Tenant>,
     pub counts: Counts,
-    /// The least that a read of the source has shown about its replicas.
+    /// The weakest assurance that any read of the source had about its replicas.
     pub assurance: Option<Assurance>,
-    /// The sample has one of this many unchanged objects.
+    /// The distance between the unchanged objects whose contents are compared as a sample.
     stride: u64,
 }
 
-/// What the listings have shown so far.
+/// The counts and findings that the scan of a standby has gathered from its windows so far.
 #[derive(Clone, Default)]
 pub(super) struct Counts {
     pub losses: Losses,
     changed: u64,
-    /// The number of unchanged objects, from a random start.
+    /// The number of unchanged objects, plus a random offset that makes each sync choose another sample.
     unchanged: u64,
     is_sample_different: bool,
     /// Whether any object of both ends was created in the source before the last sync; `None` if they share none.
     has_old_objects: Option<bool>,
-    /// True if a contested object has contents that the standby has or has had.
+    /// True if an object of which the standby may have the later version has, in the source, contents that the standby
+    /// has or has had. That points to a source that was restored.
     has_known_contents: bool,
     /// The latest creation time in the source.
     pub last_created: Option<i64>,
 }
 
-/// The objects of a window whose contents the scan looks at.
+/// The objects of a window whose contents the scan must read, because their update times do not decide.
 struct ToRead {
-    /// Some with unchanged update times.
+    /// A sample of the objects whose update times are unchanged.
     sample: Vec<Key>,
-    /// Those of which the standby may have the later version.
+    /// The changed objects of which the standby may have the later version.
     contested: Versions,
-    /// The other objects in tenants that were created again since the last sync.
+    /// The other changed objects in tenants that may have been re-created since the last sync.
     rewritten: Versions,
-    /// The tenants in which some object of both ends was not.
+    /// The tenants in which source and standby share an object from before the last sync, so that they were not
+    /// re-created.
     with_old_objects: BTreeSet<Tenant>,
     deleted: Versions,
 }
 
 impl Standby<'_> {
-    /// Refuses a standby that another program has written to.
+    /// Lists source and standby, and returns what differs. Fails if another program has written to the standby.
     pub async fn scan(&mut self) -> Result<Scan> {
         if self.folder.is_some() {
             let doing = format!(
@@ -82,7 +84,8 @@ impl Standby<'_> {
         self.check_ends()?;
         self.tidy_record().await?;
         let scan = Box::pin(self.scan_windows()).await?;
-        // Only its objects identify a collection with tenants.
+        // A source with tenants has no shard names that identify it, so it counts as re-created if all its shared
+        // objects are new.
         let is_new = self.record.about.source_shards.is_empty()
             && scan.counts.has_old_objects == Some(false);
         if !is_new && !scan.counts.is_sample_different {
@@ -95,7 +98,8 @@ impl Standby<'_> {
         (self.is_source_new, self.has_silent_changes) = (is_new, !is_new);
         let mut scan = Box::pin(self.scan_windows()).await?;
         if is_new && !scan.counts.has_known_contents {
-            // An import has replaced every object. A restore would have brought some back.
+            // An import has replaced every object, which is no loss. A restore would have brought back some known
+            // contents.
             (self.is_source_new, scan.counts.losses.overwritten) = (false, 0);
         }
         Ok(scan)
@@ -141,8 +145,9 @@ impl Standby<'_> {
         Ok(scan)
     }
 
-    /// Lists the window again while a replica of the source is stale. An object that was noted too early does no harm,
-    /// because the source is asked once more before it is written or deleted.
+    /// Adds the differences in one window to `scan`, and lists the window again while a replica of the source is stale.
+    /// A key from a stale listing does no harm, because the source is asked once more before the object is written or
+    /// deleted.
     async fn scan_window(&self, window: &Window, scan: &mut Scan) -> Result<()> {
         let followed = self.tenants_in(window, |_, it| it.treatment == Treatment::Follow);
         let listed = self.tenants_in(window, |_, it| it.lists_standby);
@@ -164,7 +169,8 @@ impl Standby<'_> {
         }
     }
 
-    /// Adds the keys of a window to the scan. Returns its counts with those of the window.
+    /// Lists one window in source and standby, and adds the changed keys to `scan`. Returns the scan's counts including
+    /// this window, and the objects whose contents must be read.
     async fn list(
         &self,
         window: &Window,
@@ -266,7 +272,7 @@ impl Standby<'_> {
                     rewritten.push(key.clone(), Version::Uncertain)?;
                 }
             } else if is_unsynced {
-                // The sync would undo its deletion.
+                // The adopted collection has deleted this object, and the sync would bring it back.
                 losses.overwritten += 1;
                 losses.unsynced.get_or_insert(key.clone());
             }
@@ -278,7 +284,8 @@ impl Standby<'_> {
         Ok((counts, to_read))
     }
 
-    /// Completes the counts, and adds the deleted objects to `to_delete`.
+    /// Reads the objects in `to_read`, and adds to `counts` how many would be overwritten or have expired. Also adds
+    /// the keys of the deleted objects to `to_delete`.
     async fn read_contents(
         &self,
         comparison: &Comparison,
@@ -312,8 +319,8 @@ impl Standby<'_> {
         Ok(())
     }
 
-    /// The number of objects that would be overwritten in tenants that were restored. All objects of such a tenant are new,
-    /// as after an import, but some have known contents.
+    /// Counts the objects that the sync would overwrite in tenants that were restored in the source. All objects of
+    /// such a tenant are new, as after an import, but some have contents that the standby has or has had.
     async fn rolled_back(&self, comparison: &Comparison, to_read: &ToRead) -> Result<u64> {
         let mut tenants = BTreeMap::<Tenant, (u64, bool)>::new();
         let mut rewritten = to_read.rewritten.between(None, None);
@@ -333,7 +340,8 @@ impl Standby<'_> {
         Ok(restored.map(|(count, _)| count).sum())
     }
 
-    /// Those of these objects that the sync would change, and whether any has contents that the standby has or has had.
+    /// Returns those of these objects that the sync would overwrite. The second value is true if the source has any of
+    /// the objects with contents that the standby has or has had.
     async fn overwritten(&self, comparison: &Comparison, keys: &[Key]) -> Result<(Vec<Key>, bool)> {
         let differing = self.differing(comparison, keys).await?;
         let (mut replaced, mut is_known) = (
@@ -350,7 +358,8 @@ impl Standby<'_> {
         ))
     }
 
-    /// Those of these objects that both ends have with different contents, in order, as the source has them.
+    /// Returns those of these objects that source and standby both have with different contents, in order, each with
+    /// its contents in the source.
     async fn differing(
         &self,
         comparison: &Comparison,
@@ -366,7 +375,7 @@ impl Standby<'_> {
         Ok(differing.collect())
     }
 
-    /// The tenants that the standby gets.
+    /// Returns the source's tenants that the sync must create in the standby.
     pub fn new_tenants(&self) -> Vec<Tenant> {
         self.tenants_where(|it| it.treatment == Treatment::Follow && it.standby.is_none())
     }
@@ -404,7 +413,7 @@ impl Standby<'_> {
     }
 }
 
-/// The next keys of a file, at most `size`; `None` at its end.
+/// Reads the next keys from a file of versions, at most `size`; `None` at its end.
 pub(super) async fn next_keys(
     keys: &mut VersionReader<'_>,
     size: usize,

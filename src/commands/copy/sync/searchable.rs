@@ -1,4 +1,5 @@
-//! What the last stage needs from a sync: the keys to check, and a record that knows the mended objects as its own.
+//! Gives the stage that checks the standby's indexes what it needs from a sync: the keys to check, and a record of the
+//! objects that the repair writes again.
 
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::standby::Standby;
@@ -22,7 +23,8 @@ impl IndexStageJob for SyncedObjects<'_> {
         false
     }
 
-    /// With these intents, the next scan accepts the same contents with another update time.
+    /// Records the contents of objects that are about to be indexed again, so that the next scan accepts their new
+    /// update times.
     fn before_reindexing<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
         Box::pin(async move {
             for some in keys.chunks(self.comparison.group()) {

@@ -24,25 +24,26 @@ use crate::model::{CollectionName, Definition, Key, Renames, Tenant, stored_name
 use crate::pipe::{Page, Selection};
 use crate::weaviate::{Client, TenantStatus, with_names};
 
-/// Both ends of a sync, as they were at the start of its scan.
+/// A standby with its source and its record, as they were at the start of a sync's scan.
 pub(super) struct Standby<'a> {
     pub session: &'a Session,
     pub request: &'a CopyOptions,
     pub source: &'a Arc<Client>,
     pub target: &'a Arc<Client>,
     renames: &'a Renames,
-    /// The job; `None` in a dry run, which changes neither the record nor the states of tenants.
+    /// The folder of the job; `None` in a dry run, which changes neither the record nor the states of tenants.
     pub folder: Option<&'a JobFolder>,
     pub record: Record,
     /// After a failover: the record of the syncs in the other direction.
     pub opposite: Option<Record>,
     pub now: Definitions,
     selection: Selection,
-    /// Only [`Tenant::NONE`] in a collection without tenants.
+    /// The tenants of source and standby, each with what the sync does with it. A collection without tenants has only
+    /// [`Tenant::NONE`].
     pub tenants: BTreeMap<Tenant, TenantPair>,
-    /// Before the scan, by the source's clock, in Unix milliseconds.
+    /// The time just before the scan, in Unix milliseconds by the source's clock.
     pub source_time: i64,
-    /// The same moment by our clock, in Unix seconds.
+    /// The time just before the scan, in Unix seconds by this machine's clock.
     pub started: i64,
     /// True if the source was deleted and re-created since the last sync.
     pub is_source_new: bool,
@@ -68,7 +69,8 @@ impl<'a> Standby<'a> {
             Some(folder),
         )
         .await?;
-        // The objects that have identified it so far may be deleted now.
+        // Identify the standby by its shards from now on, because the sync may delete the objects that were its
+        // witnesses.
         member
             .target
             .guard
@@ -79,7 +81,8 @@ impl<'a> Standby<'a> {
         Ok(standby)
     }
 
-    /// For a dry run.
+    /// Opens a standby from its plan, for checks that change neither its record nor the states of tenants, as in a dry
+    /// run.
     pub async fn of_plan(session: &'a Session, planned: &'a CollectionPlan) -> Result<Self> {
         let ends = [&planned.ends.source, &planned.ends.target];
         Standby::open(
@@ -157,7 +160,8 @@ impl<'a> Standby<'a> {
         Ok(standby)
     }
 
-    /// A list leaves out the tenants that the key may not see, so only the server's word for a name counts.
+    /// Decides what to do with a tenant that the source's list lacks, and returns `if_deleted` if the server confirms
+    /// its deletion. The server is asked by name, because a list leaves out the tenants that the API key may not see.
     async fn treatment_of_unlisted(
         &self,
         tenant: &Tenant,
@@ -176,8 +180,8 @@ impl<'a> Standby<'a> {
         }
     }
 
-    /// After an error: takes note of the followed tenants that were deleted or deactivated in the source. True if there
-    /// are any.
+    /// Checks after an error whether tenants that are being synced were deleted or deactivated in the source, and
+    /// updates what is done with them. Returns true if there are any.
     pub async fn notice_lost_tenants(&mut self, error: &Error) -> Result<bool> {
         if error.kind() != Kind::SourceRefused || !self.now.source.has_tenants()? {
             return Ok(false);
@@ -219,7 +223,8 @@ impl<'a> Standby<'a> {
             .is_some_and(|it| it.treatment == Treatment::Follow)
     }
 
-    /// Refuses a standby that was replaced or has tenants of others, and a source that it cannot follow.
+    /// Fails if the standby was re-created, has a tenant that no sync has created, or no longer fits the source's
+    /// schema. Warns about settings that have changed in the source.
     pub fn check_ends(&self) -> Result<()> {
         let about = &self.record.about;
         if are_different(&about.standby_shards, &self.shards[1]) {
@@ -259,7 +264,8 @@ impl<'a> Standby<'a> {
         Ok(())
     }
 
-    /// A change of the source's definition after which its objects do not fit the standby.
+    /// Describes a change of the source's schema after which its objects do not fit the standby; `None` if there is
+    /// none.
     fn incompatible_change(&self) -> Result<Option<String>> {
         let (before, now) = (&self.record.about.source_definition, &self.now.source);
         if self.now.target.has_tenants()? != now.has_tenants()? {
@@ -282,7 +288,7 @@ impl<'a> Standby<'a> {
         Ok(new.map(|name| format!("it lacks the new vector `{name}`")))
     }
 
-    /// Forgets the versions of deleted tenants.
+    /// Removes the deleted tenants from the standby's record, and compacts its files unless this is a dry run.
     pub async fn tidy_record(&mut self) -> Result<()> {
         let about = &mut self.record.about;
         for tenant in &about.deleted_tenants {
@@ -308,7 +314,8 @@ impl<'a> Standby<'a> {
             || self.now.has_other_vectors_than(before)?)
     }
 
-    /// From now on the record belongs to these two ends; durable on return.
+    /// Saves the current addresses and the source's schema and shards in the standby's record, and deletes the record
+    /// of syncs in the other direction. It is durable on return.
     pub fn record_ends(&mut self) -> Result<()> {
         if self.has_outdated_versions()? {
             self.record.source.clear()?;
@@ -327,7 +334,8 @@ impl<'a> Standby<'a> {
         self.now.new_properties(self.request, self.renames, removed)
     }
 
-    /// Lists these tenants at either end, and reads objects of any tenant by their ids.
+    /// Builds a comparison of source and standby that lists these tenants, and can read objects of any tenant by their
+    /// ids.
     pub fn comparison(&self, tenants: &[Tenant]) -> Result<Comparison> {
         let name = &self.request.collection;
         let source = CollectionHandle::new(self.session, self.source, name, &self.now.source);
@@ -337,7 +345,8 @@ impl<'a> Standby<'a> {
         Ok(comparison.only(&self.selection))
     }
 
-    /// The contents of objects that were read at one end. Their references are kept apart, because they are written last.
+    /// Hashes the objects of a page that was read from the source or the standby. Their references are hashed
+    /// separately, because they are written last.
     pub fn contents(&self, end: &End, page: &Page) -> Result<Contents> {
         let computed = computed_vectors(self.request, &self.now.target)?;
         ContentHasher {
@@ -347,7 +356,8 @@ impl<'a> Standby<'a> {
         .hash_objects(&*page.objects)
     }
 
-    /// The intent for an object as earlier releases recorded it: with computed vectors.
+    /// Reads an object from the standby, and returns its hash as earlier releases recorded it in an intent, which
+    /// includes computed vectors.
     async fn released_intent(&self, comparison: &Comparison, key: &Key) -> Result<Option<Version>> {
         let page = comparison.target.read(std::slice::from_ref(key)).await?;
         let found = self
@@ -386,7 +396,8 @@ impl<'a> Standby<'a> {
         self.contents(&comparison.target, &page)
     }
 
-    /// Like [`Standby::read`], and refuses an object that is neither as a sync has left it nor equal to its source.
+    /// Reads objects from the standby like [`Standby::read`], and fails if one is neither as a sync has left it nor
+    /// equal to its source.
     pub async fn read_own(&self, comparison: &Comparison, keys: &[Key]) -> Result<Contents> {
         let found = self.read(comparison, keys).await?;
         let (expires, mut late) = (self.now.target.has_ttl()?, Vec::new());
@@ -423,7 +434,8 @@ impl<'a> Standby<'a> {
             }
             late.push((key.clone(), version.unwrap_or(Version::Deleted)));
         }
-        // A repair of the indexes from another machine changes only update times.
+        // An object that still equals its source is accepted, because a repair of the indexes from another machine
+        // changes only update times.
         if !rewritten.is_empty() {
             let page = comparison.source.read(&rewritten).await?;
             let ours = self.contents(&comparison.source, &page)?;
@@ -440,7 +452,7 @@ impl<'a> Standby<'a> {
         Ok(found)
     }
 
-    /// Also records it, for `status`.
+    /// Builds the error for a standby that another program has written to, and notes that in its record for `status`.
     fn promoted(&self, why: &str) -> Error {
         if !self.session.is_dry_run
             && let Err(error) = self.record.note_promotion()
@@ -471,7 +483,7 @@ fn are_different(then: &[String], now: &[String]) -> bool {
     !then.is_empty() && !now.is_empty() && then != now
 }
 
-/// One of the two collections.
+/// The current schema, shard names and tenants of a sync's source or standby.
 struct LiveEnd {
     definition: Definition,
     shards: Vec<String>,
@@ -507,7 +519,8 @@ impl LiveEnd {
                 .removed
                 .extend(lacking.names().into_iter().map(str::to_owned));
         } else {
-            // So every difference between the definitions is judged like a change of the source.
+            // Record the adopted collection's own schema, so that every difference from the source is judged like a
+            // change of the source.
             about.source_definition = with_names(&self.definition, &renames.reversed())?;
         }
         Ok(about)

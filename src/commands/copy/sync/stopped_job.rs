@@ -13,7 +13,8 @@ use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
 use crate::journal::JobFolder;
 
-/// Ends a job that was refused before its first write. Any other may have left something for the next sync to check.
+/// Marks a sync's job as finished if it was refused before its first write. Any other job stays unfinished, because it
+/// may have left something for the next sync to check.
 pub(in crate::commands::copy) fn close_refused(folder: &JobFolder, error: &Error) -> Result<()> {
     let state = folder.state()?;
     let is_refused = matches!(

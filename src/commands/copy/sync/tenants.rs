@@ -10,25 +10,25 @@ use crate::weaviate::TenantStatus;
 /// What a sync does with a tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Treatment {
-    /// The standby gets the objects of the source.
+    /// The standby gets the objects that the source has in this tenant.
     Follow,
-    /// The source no longer has it.
+    /// The source no longer has the tenant, so it is deleted from the standby.
     Delete,
-    /// It is inactive, and its objects stay as they are.
+    /// The tenant is inactive, and its objects stay as they are.
     Skip,
-    /// It is not selected, or was created or deleted during the run.
+    /// The tenant is not selected, or was created or deleted during the sync.
     Ignore,
-    /// The key may not see it in the source, so it stays as it is.
+    /// The API key may not see the tenant in the source, so it stays as it is.
     Hidden,
 }
 
-/// A tenant that at least one end has.
+/// The states of one tenant in source and standby, and what the sync does with it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TenantPair {
     pub source: Option<TenantStatus>,
     pub standby: Option<TenantStatus>,
     pub treatment: Treatment,
-    /// True if its objects in the standby are listed and checked.
+    /// True if the tenant's objects in the standby are listed and checked for writes of other programs.
     pub lists_standby: bool,
 }
 
@@ -61,7 +61,7 @@ impl TenantPair {
         }
     }
 
-    /// True if it is activated in the source to read it.
+    /// True if the sync must activate the tenant in the source to read it.
     pub fn wakes_source(self) -> bool {
         self.treatment == Treatment::Follow && self.source != Some(TenantStatus::Hot)
     }
@@ -72,7 +72,8 @@ impl TenantPair {
     }
 }
 
-/// Pairs the tenants of both ends. Unless it `may_activate`, a run skips those that would need that.
+/// Pairs the tenants of source and standby by name, and decides what the sync does with each. Unless it `may_activate`,
+/// it skips those that would have to be activated.
 pub(super) fn pair(
     request: &CopyOptions,
     [source, standby]: [BTreeMap<Tenant, TenantStatus>; 2],

@@ -10,12 +10,14 @@ use crate::error::Result;
 use crate::model::Tenant;
 
 impl Seen {
-    /// A note about changes; `None` for an archive, or if all counts are equal.
+    /// Counts a live collection again, and returns a note if it has changed during the comparison; `None` for an
+    /// archive, or if all counts are equal.
     pub async fn changes(&self, session: &Session, read: &EndTally) -> Result<Option<String>> {
         let Holds::Live(live) = &self.holds else {
             return Ok(None);
         };
-        // The objects that are not selected were not counted while they were read.
+        // With a selection the counts cannot be compared, because the unselected objects were not counted while they
+        // were read.
         if self.only.selects_objects() {
             return Ok(None);
         }

@@ -23,7 +23,8 @@ pub(crate) struct Inspected {
 }
 
 impl Seen {
-    /// For a comparison of the objects alone.
+    /// Builds an end from a collection that a job has just inspected, without a request. It has no aliases, so it
+    /// serves only to compare objects.
     pub fn of_inspected(source: Inspected) -> Self {
         let (client, name) = (source.handle.client.clone(), source.handle.name.clone());
         Seen {

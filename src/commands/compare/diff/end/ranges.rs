@@ -4,12 +4,12 @@ use crate::archive::Archive;
 use crate::job::{Bounds, Tuning};
 use crate::model::{Key, ObjectId, Tenant};
 
-/// A lane ends after this number of objects, so that little is read ahead.
+/// A range of tenants ends once it has this many objects, so that little is read ahead.
 const OBJECTS: u64 = 128;
-/// A lane also ends after this number of tenants: even an empty one takes a request.
+/// The most tenants in one range, because even an empty tenant takes a request.
 const TENANTS: usize = 16;
 
-/// Consecutive lanes that cover all keys, each with a few of these tenants, divided by their number of objects.
+/// Divides all keys into consecutive ranges of a few whole tenants each, by the tenants' object counts.
 pub(super) fn ranges_of(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
     let mut counts: Vec<&(Tenant, u64)> = counts.iter().collect();
     counts.sort();
@@ -33,7 +33,8 @@ pub(super) fn ranges_of(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
     ranges
 }
 
-/// Limits consecutive lanes to `range`, which must touch the tenants of each.
+/// Moves the start of the first lane and the end of the last one to those of `range`, which must touch the tenants of
+/// each lane.
 pub(super) fn limit_to_range(lanes: &mut [Bounds], range: &Bounds) {
     let Bounds::Keys { after, until } = range else {
         return;
@@ -48,20 +49,22 @@ pub(super) fn limit_to_range(lanes: &mut [Bounds], range: &Bounds) {
 
 /// The most ranges that are compared at the same time, like the lanes of a job.
 const MOST_RANGES: u32 = 4;
-/// The last page of a range reaches into the next one, so smaller ranges do not pay.
+/// The least average number of objects in a range. Smaller ranges save no time, because the last page of a range
+/// reaches into the next one.
 const SMALLEST_RANGE: u64 = 2_000;
-/// The pages of both ends, and a unit of the archive.
+/// The bytes of memory that the comparison of one range needs: the pages of both ends, and one frame or part of the
+/// archive.
 const MEMORY_OF_RANGE: u64 = 32 << 20;
 
-/// A unit of an archive that has objects.
+/// A frame or part of an archive that is not empty, with its last key and its number of objects.
 pub(super) struct Span<'a> {
     pub last: &'a Key,
     pub unit: u64,
     objects: u64,
 }
 
-/// The units of an archive in the order of keys. `None` if they overlap or have no keys, as in a document that was edited
-/// or written by another program.
+/// Returns the frames or parts of an archive in the order of their keys. Returns `None` if they overlap or their keys
+/// are not recorded, as in a file that was edited or written by another program.
 pub(super) fn spans_in_order(archive: &Archive) -> Option<Vec<Span<'_>>> {
     let mut spans = Vec::new();
     for (frame, unit) in archive.trailer()?.integrity.frames.iter().zip(0..) {
@@ -82,8 +85,8 @@ pub(super) fn spans_in_order(archive: &Archive) -> Option<Vec<Span<'_>>> {
     is_ordered.then(|| spans.into_iter().map(span).collect())
 }
 
-/// Ranges that cover all keys, each with whole units and about the same number of objects. The limits that protect the
-/// server or the machine also limit their number.
+/// Divides all keys into ranges with whole frames or parts and about the same number of objects. The limits on workers,
+/// rate and memory also limit the number of ranges.
 pub(super) fn even_ranges(spans: &[Span<'_>], tuning: &Tuning) -> Vec<Bounds> {
     let total: u128 = spans.iter().map(|span| u128::from(span.objects)).sum();
     let is_paced = tuning

@@ -5,8 +5,8 @@ use crate::commands::live::progress::Listed;
 use crate::model::Tenant;
 
 impl Seen {
-    /// Texts that are equal in two attempts only if they read the same archives, or the same shards at the same address.
-    /// The job itself identifies a collection with tenants.
+    /// Returns texts that identify this end, and are equal in two attempts only if both read the same archives, or the
+    /// same shards at the same address. A collection with tenants has no such shards, so the job must identify it.
     pub fn fingerprint(&self) -> Vec<String> {
         match &self.holds {
             Holds::Live(live) => [&[self.title.clone()], &live.marks.shards[..]].concat(),
@@ -22,14 +22,14 @@ impl Seen {
         matches!(&self.holds, Holds::Live(live) if live.moved.is_none())
     }
 
-    /// Counts an object that a live end has listed, and has shown in this tenant.
+    /// Counts in `listed` one object that a live end has returned. `shown` is its tenant as the comparison sees it.
     pub fn count_listed(&self, listed: &mut Listed, shown: &Tenant) {
         if let Holds::Live(live) = &self.holds {
             listed.count_object(live.moved.as_ref().map_or(shown, |it| &it.from));
         }
     }
 
-    /// Adds what the pages of a live end have shown about its replicas.
+    /// Adds to `listed` what the pages of a live end have shown about its replicas.
     pub fn add_evidence_to(&self, listed: &mut Listed) {
         if let Holds::Live(live) = &self.holds {
             listed.add_evidence(&live.client, &live.name);

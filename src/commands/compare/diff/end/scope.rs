@@ -14,7 +14,7 @@ use crate::model::{Filter, Tenant};
 pub(in crate::commands::compare::diff) struct Scope {
     /// The tenants and vectors that are read at both ends.
     pub selection: Selection,
-    /// Tenants that are left out.
+    /// The tenants that are not compared, because they are inactive or were inactive during the backup.
     without: BTreeSet<String>,
     pub objects: bool,
     /// What an archive was not meant to hold, one sentence fragment each.
@@ -37,8 +37,8 @@ impl Default for Scope {
 }
 
 impl Scope {
-    /// The part of `selection` that both ends can have. Inactive tenants are left out if `skip_inactive`, otherwise
-    /// refused.
+    /// Returns the part of `selection` that both ends can have. Inactive tenants are left out if `skip_inactive` is
+    /// set, and are an error otherwise.
     pub fn of(one: &Seen, two: &Seen, selection: &Selection, skip_inactive: bool) -> Result<Self> {
         let mut scope = Scope {
             selection: selection.of_both_ends(),
@@ -135,7 +135,8 @@ impl Scope {
         }
     }
 
-    /// Leaves out tenants that the key may be unable to see, because they cannot be reported as missing.
+    /// Notes that tenants may be hidden from the API key at the end `seen`. Fails if the `other` end has a tenant that
+    /// this one does not list, because it may be hidden and not missing.
     fn narrow_to_seen(&mut self, seen: &Seen, other: &Seen) -> Result<()> {
         if !seen.hides_tenants {
             return Ok(());
@@ -160,8 +161,9 @@ impl Scope {
         Ok(())
     }
 
-    /// A note if no object was read from an archive that holds objects or left tenants out, because then nothing was
-    /// compared. No note if the archive's table of contents says that the selected tenants are empty.
+    /// Returns a note if no object was read from an archive that holds objects or left tenants out, because then
+    /// nothing was compared. Returns `None` if the archive's table of contents says that the selected tenants are
+    /// empty.
     pub fn unread(&self, seen: &Seen, read: &EndTally) -> Option<String> {
         let archive = seen.archive().filter(|_| read.objects == 0)?;
         let skipped = archive.skipped_tenants().into_iter();

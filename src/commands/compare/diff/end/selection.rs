@@ -11,8 +11,8 @@ use crate::retry::Policy;
 use crate::weaviate::with_properties;
 
 impl Seen {
-    /// Reads only objects and properties that the archive at the other end was made of. `ids` are those that the backup
-    /// selected, if they are known; otherwise those in the archive are used.
+    /// Limits this end to the objects and properties that were selected for the archive at the `other` end. `ids` are
+    /// those that the backup selected, if they are known; otherwise those in the archive are used.
     pub async fn select_like(
         &mut self,
         other: &Seen,
@@ -58,7 +58,7 @@ impl Seen {
         Ok(())
     }
 
-    /// Reads only the objects that `selection` selects by their ids and contents.
+    /// Limits this end to the objects that match the ids and filters of `selection`.
     pub fn select(&mut self, selection: &Selection) {
         self.only.ids.clone_from(&selection.ids);
         self.only.filters.clone_from(&selection.filters);
@@ -67,7 +67,8 @@ impl Seen {
         }
     }
 
-    /// What is read at this end: the scope of the comparison, and of these objects only those that are selected here.
+    /// Returns what is read at this end: the tenants, properties and vectors of `scope`, with this end's own ids and
+    /// filters.
     pub(super) fn selection_within(&self, scope: &Selection) -> Selection {
         Selection {
             ids: self.only.ids.clone(),
