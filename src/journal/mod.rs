@@ -49,7 +49,7 @@ pub(crate) use checkpoint::Checkpoint;
 pub use folder::JobFolder;
 pub(crate) use index::Settled;
 pub(crate) use job_record::{
-    Encoding, FilePerCollection, InheritedFile, JobRecord, OnDamage, OnRestart, OneFile, RecordFile,
+    Encoding, FilePerCollection, InheritedFile, JobRecord, OnDamage, OnRestart, OneFile,
 };
 pub use lock::{Claim, Holder};
 pub(crate) use merges::MergeFolder;

@@ -95,7 +95,7 @@ impl CollectionCopy<'_> {
     }
 
     /// The progress of the named stage. It holds only while no stage that copies changes has run since.
-    fn open_progress<'s>(
+    pub(super) fn open_progress<'s>(
         &'s self,
         stage: &'s str,
         facts: &'s MemberFacts,

@@ -32,9 +32,10 @@ impl CollectionCopy<'_> {
     /// Returns once every replica of the target has what the first passes wrote.
     pub(super) async fn spread_written(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         let versions = self.versions()?;
+        let progress = self.open_progress("spread", facts).await?;
         // Unlike a listing, the versions include objects that were deleted from the source since.
         self.target
-            .ensure_replicas_have_all_written_objects(versions.between(None, None))
+            .check_replicas_of_written(versions.between(None, None), progress.clone(), true)
             .await?;
         if versions.count().await? >= job.tally_of(self.number).accepted {
             return Ok(());
@@ -45,7 +46,11 @@ impl CollectionCopy<'_> {
             .without_count_checks();
         let policy = self.session.context().policy;
         self.target
-            .ensure_replicas_have_all_written_objects(Keys::of(&policy, &source))
+            .check_replicas_of_written(
+                Keys::of(&policy, &source),
+                progress.based_on(&"listed")?,
+                true,
+            )
             .await
     }
 

@@ -22,7 +22,7 @@ impl Target<'_> {
     ) -> Result<StageProgress> {
         let is_short = !self.is_resumed && is_short_stage(&self.session.tuning, objects, tenants);
         // The checks of all targets together permit the switch of any alias.
-        if is_short || AliasSwitch::is_any_planned(&self.folder.state()?) {
+        if is_short || AliasSwitch::is_any_planned(&*self.folder.shared_state()?) {
             return Ok(StageProgress::unrecorded());
         }
         let uptime = self.session.server_handle(&self.client).uptime().await?;

@@ -13,7 +13,7 @@ const DRILL: &str = "backups drill --from out --same-cluster";
 const RECIPIENT: &str = "age1r6drar03zxfz2rrar9tm05lyx2c770tfxcuhfkfarzenuvpd04aqwwguea";
 
 /// So many that the start of an attempt and one window are cheap beside a tenth of a job.
-const TENANTS: usize = 240;
+const TENANTS: usize = 800;
 /// With pages of [`SHORT_PAGE`] objects, these need enough requests for the same.
 const OBJECTS: usize = 8_000;
 const SHORT_PAGE: usize = 10;
@@ -174,7 +174,7 @@ fn a_differential_backup_ends_and_keeps_what_it_has_found() {
         2,
         |_, _| {},
     );
-    let sentence = "0 objects stored, 2 deleted, 478 unchanged";
+    let sentence = "0 objects stored, 2 deleted, 1,598 unchanged";
     assert!(
         ended.last.with(0).stderr.contains(sentence),
         "{}",

@@ -27,18 +27,9 @@ impl Target<'_> {
         self.client.checks_replicas(&self.name)
     }
 
-    /// Makes sure that every replica of the target has all `written` objects, whose keys may come in any order. Waits
-    /// for a node that is down.
-    pub async fn ensure_replicas_have_all_written_objects(
-        &self,
-        written: impl KeyStream<Error = Error>,
-    ) -> Result<()> {
-        self.check_replicas_of_written(written, StageProgress::unrecorded(), true)
-            .await
-    }
-
-    /// Like [`Target::ensure_replicas_have_all_written_objects`], from where the `progress` of an earlier attempt
-    /// ends; the keys must be sorted if it is recorded. Inactive tenants are left out unless `with_inactive`.
+    /// Makes sure that every replica of the target has all `written` objects, from where the `progress` of an earlier
+    /// attempt ends; the keys must be sorted if it is recorded. Inactive tenants are left out unless `with_inactive`.
+    /// Waits for a node that is down.
     pub async fn check_replicas_of_written(
         &self,
         written: impl KeyStream<Error = Error>,
