@@ -19,16 +19,17 @@ pub(super) const HINT: &str = "; hint: ";
 /// A duration: `15m`, `90s`, `1h 30m`, and `0`.
 pub fn duration(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text.trim()).map_err(|_| {
-        "not a duration; hint: use a number with a unit, such as 90s, 15m or 26h".to_owned()
+        "not a duration; hint: use a number with a unit, such as 90s, 15m, 26h or 7d".to_owned()
     })
 }
 
 /// A duration above zero.
 pub fn positive_duration(text: &str) -> Result<Duration, String> {
     match duration(text)? {
-        Duration::ZERO => {
-            Err("the duration must be above 0; hint: leave the flag out for the default".to_owned())
-        }
+        Duration::ZERO => Err(
+            "the duration must be above 0; hint: give a longer one, or leave the flag out"
+                .to_owned(),
+        ),
         time => Ok(time),
     }
 }

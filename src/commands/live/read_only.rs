@@ -9,7 +9,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use crate::error::Result;
 use crate::model::Definition;
-use crate::weaviate::{Client, ShardStatus};
+use crate::weaviate::{Client, ShardStatus, TenantStatus};
 
 /// The number of collections whose shard states are requested at the same time.
 const CONCURRENT_COLLECTIONS: usize = 8;
@@ -48,6 +48,13 @@ async fn read_only_shards_of_collection(
     definition: &Definition,
 ) -> Result<Vec<(String, String)>> {
     let name = definition.name()?;
+    // The server takes seconds to list the shards of inactive tenants, and none of these can be read-only.
+    if definition.has_tenants()?
+        && let Ok(tenants) = client.tenants(&name).await
+        && tenants.iter().all(|it| it.status != TenantStatus::Hot)
+    {
+        return Ok(Vec::new());
+    }
     let mut shards = match client.shard_states(&name).await {
         Err(error) if error.unloaded().is_some() => Vec::new(),
         shards => shards?,

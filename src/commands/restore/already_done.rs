@@ -70,6 +70,7 @@ pub(super) async fn answer_again(
     if Box::pin(warn_of_missing_tenants(
         session,
         &Vec::from_iter(group.iter().filter(lacks_tenants)),
+        &|_| false,
     ))
     .await?
     {

@@ -72,19 +72,20 @@ impl ArchivePlan {
 }
 
 impl CollectionRestore<'_> {
-    /// Records which tenants this restore has brought back, and which it has left missing.
-    pub(super) async fn update_awaited_tenants(&self) -> Result<()> {
+    /// Records which tenants this restore has brought back, and which it has left missing. Returns those of the latter
+    /// that exist, but have lost half of their objects or more.
+    pub(super) async fn update_awaited_tenants(&self) -> Result<BTreeSet<String>> {
         let (request, archive) = (&self.request, &self.archive);
         if !request.returns_tenants(archive, &self.target.name) {
-            return Ok(());
+            return Ok(BTreeSet::new());
         }
         let address = self.target.client.address();
-        let mut missing = BTreeSet::new();
+        let (mut missing, mut dwindled) = (BTreeSet::new(), BTreeSet::new());
         if !request.is_copy(archive, address) {
             missing = self.missing_tenants().await?;
-            missing.extend(Box::pin(self.dwindled_tenants()).await?);
+            dwindled.extend(Box::pin(self.dwindled_tenants()).await?);
         }
-        let missing = hashes(missing.iter().map(String::as_str));
+        let missing = hashes(missing.union(&dwindled).map(String::as_str));
         let restored = archived_tenants(archive, &self.selection)?;
         let restored = hashes(restored.iter().map(Tenant::as_str));
         if let Err(error) = note_restored_tenants(archive, address, &restored, &missing)
@@ -95,7 +96,7 @@ impl CollectionRestore<'_> {
                  after the next backup: {error}"
             ));
         }
-        Ok(())
+        Ok(dwindled)
     }
 
     /// The tenants that the server lacks after this restore, although an archive may hold them.

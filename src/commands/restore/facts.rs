@@ -53,6 +53,9 @@ pub(super) struct MemberFacts {
     /// Whether `--switch-alias` has moved the alias; `None` until that is decided.
     #[serde(default)]
     pub is_switched: Option<bool>,
+    /// The tenants that a merge has left alone, and that have half of the objects of their holders or fewer.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub dwindled: BTreeSet<String>,
 }
 
 /// What has become of the objects that `--replace` was to delete.

@@ -14,13 +14,16 @@ use crate::error::Result;
 use crate::job::ConflictPolicy;
 use crate::weaviate::TenantStatus;
 
-/// The greatest number of inactive tenants that `--all` activates to count them, if the server seems healthy.
+/// The greatest number of inactive tenants that a recovery activates to count them, if most tenants still exist.
 const MOST_COUNTED: usize = 1_000;
 
 /// The left-out tenants of an archive that the target has, and that the user has not named.
 #[derive(Default)]
 pub(super) struct ExistingTenants {
     pub states: BTreeMap<String, TenantStatus>,
+    /// After a loss: the inactive tenants that no backup has read since. They are only counted, and make the merge
+    /// incomplete only if they turn out to be part of the loss.
+    unread: Vec<String>,
     /// The address of the server.
     pub address: String,
     /// True if whole tenants return to their collection, and no object that is newer than its archive is changed.
@@ -42,6 +45,7 @@ impl ExistingTenants {
     ) -> Self {
         let policy = Some(request.on_conflict).filter(|_| is_return && !request.replace);
         ExistingTenants {
+            unread: Vec::new(),
             address: String::new(),
             keeps_newer: matches!(policy, Some(ConflictPolicy::Skip | ConflictPolicy::Newer)),
             adds_to_all: policy == Some(ConflictPolicy::Skip) && request.tenants.is_empty(),
@@ -53,7 +57,7 @@ impl ExistingTenants {
 
     /// Removes and returns the tenants that are merged although they exist. `place` is the index of the restored
     /// archive in `stock`. If that archive is the last one before a loss, the inactive tenants that no later backup has
-    /// read are removed without being returned, because they are no part of the loss.
+    /// read are removed without being returned, because nothing shows yet that they are part of the loss.
     pub fn take_merged(
         &mut self,
         session: &Session,
@@ -88,10 +92,13 @@ impl ExistingTenants {
                 line.and_then(|it| it.holder())
                     .is_some_and(|it| !it.is_newer_than(entry))
             };
-            let all = std::mem::take(&mut self.states).into_iter();
-            let changed =
-                all.filter(|(name, status)| *status == TenantStatus::Hot || !is_unread(name));
-            merged.extend(changed.map(|it| it.0));
+            for (name, status) in std::mem::take(&mut self.states) {
+                if status == TenantStatus::Hot || !is_unread(&name) {
+                    merged.insert(name);
+                } else if status == TenantStatus::Cold {
+                    self.unread.push(name);
+                }
+            }
         }
         Ok(merged)
     }
@@ -103,6 +110,8 @@ impl ExistingTenants {
             TenantStatus::Cold => self.counts_inactive,
             _ => false,
         });
-        counted.map(|it| it.0)
+        let counts_unread = self.counts_inactive || self.unread.len() <= MOST_COUNTED;
+        let unread = self.unread.iter().filter(move |_| counts_unread);
+        counted.map(|it| it.0).chain(unread)
     }
 }

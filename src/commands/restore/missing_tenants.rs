@@ -149,6 +149,32 @@ impl CollectionRestore<'_> {
         Ok(Verdict::Incomplete)
     }
 
+    /// Names the `dwindled` tenants, which the merge has left alone although they have lost half of their objects or
+    /// more, together with the command that adds the archived ones.
+    pub(super) fn judge_dwindled(
+        &self,
+        dwindled: &BTreeSet<String>,
+        group: &[CollectionRestore<'_>],
+        notes: &mut Vec<String>,
+    ) -> Result<Verdict> {
+        if dwindled.is_empty() {
+            return Ok(Verdict::Complete);
+        }
+        notes.push(format!(
+            "these tenants exist and are left alone, but have at most half of their archived objects: {}",
+            some_names(dwindled)
+        ));
+        // The note about the gap has a command for the others.
+        let unreported = dwindled - &self.in_gaps(|cause| *cause == GapCause::OnServer);
+        let own = |it: &CollectionRestore<'_>| match it.number == self.number {
+            true => unreported.clone(),
+            false => BTreeSet::new(),
+        };
+        let adding = self.command(group, own, &TenantRestore::adding())?;
+        notes.extend(adding.map(|command| format!("to add their archived objects, run {command}")));
+        Ok(Verdict::Incomplete)
+    }
+
     /// The command that restores the `tenants` of this collection, unless an earlier one of the `group` prints it.
     fn command<'m>(
         &self,
@@ -176,10 +202,12 @@ impl CollectionRestore<'_> {
 }
 
 /// For a repeated restore: warns of the inactive tenants that the existing collections of `group` still lack, with the
-/// commands that add them. Returns true if there are any.
+/// commands that add them. Returns true if there are any. `is_refused` is true for a collection that no known job has
+/// restored. It may lack more than these tenants, so the merge in the hint of its refusal is the command to run.
 pub(super) async fn warn_of_missing_tenants(
     session: &Session,
     group: &[&ArchivePlan],
+    is_refused: &(dyn Fn(&ArchivePlan) -> bool + Sync),
 ) -> Result<bool> {
     let mut lacking = Vec::new();
     for planned in group {
@@ -205,6 +233,7 @@ pub(super) async fn warn_of_missing_tenants(
             archive: archive.clone(),
             target: target.name.clone(),
             absent,
+            is_refused: is_refused(planned),
         });
     }
     let Some(first) = group.first().filter(|_| !lacking.is_empty()) else {
@@ -225,6 +254,8 @@ struct LackingCollection {
     target: CollectionName,
     /// The tenants that the archive has left out and that the collection does not have.
     absent: BTreeSet<String>,
+    /// True if the restore has refused the collection, because it holds objects of unknown origin.
+    is_refused: bool,
 }
 
 /// Reads the destination of the first archive, and blocks meanwhile.
@@ -262,6 +293,19 @@ fn warnings_of(
             )
         });
         warnings.extend(gaps.map(|gap| format!("`{}`: {}", it.target, gap.sentence())));
+        if it.is_refused {
+            let mut names = Vec::from_iter(sources.supplied());
+            let is_awaited = |name| awaited.iter().any(|it| it.tenants.contains(&name));
+            names.retain(|it| !is_awaited(TenantHash::from_name(it)));
+            warnings.extend((!names.is_empty()).then(|| {
+                format!(
+                    "`{}` lacks tenants that older archives hold: {}; the merge that is suggested for it adds them",
+                    it.target,
+                    some_of(&names)
+                )
+            }));
+            continue;
+        }
         let tenants =
             BTreeSet::from_iter(sources.supplied().into_iter().map(TenantHash::from_name));
         let place = stock.place_of(&it.archive).filter(|_| !tenants.is_empty());

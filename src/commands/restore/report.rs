@@ -94,7 +94,9 @@ impl CollectionRestore<'_> {
                 .verdict_from_verify_and_deleted_tenants(self.is_to_be_verified()?, notes)?,
         );
         verdict = verdict.max(self.judge_switch(facts, notes)?);
-        let with_tenants = verdict.max(self.judge_inactive_tenants(group, notes)?);
+        let with_tenants = verdict
+            .max(self.judge_inactive_tenants(group, notes)?)
+            .max(self.judge_dwindled(&facts.dwindled, group, notes)?);
         self.note_own_verdict(verdict, with_tenants)?;
         Ok(with_tenants)
     }

@@ -229,7 +229,10 @@ impl RestoreOperation<'_> {
             }
             existing.push(planned);
         }
-        if warn_of_missing_tenants(self.session, &existing).await? {
+        let refused = results.iter().map(|it| matches!(it, Triage::Held(_)));
+        let refused = Vec::from_iter(refused);
+        let is_refused = |it: &ArchivePlan| refused[it.target.member as usize];
+        if warn_of_missing_tenants(self.session, &existing, &is_refused).await? {
             return Ok(true);
         }
         recorded_gaps.iter().for_each(|it| self.session.warn(it));

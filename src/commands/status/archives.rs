@@ -258,7 +258,9 @@ impl StatusContext<'_> {
             }
             None if !held.is_empty() => Finding::neutral_note(
                 "destination",
-                format!("a restore of everything from `{place}` would stop for each collection"),
+                format!(
+                    "`{place}` has archives, but each collection needs a decision before it is restored"
+                ),
             ),
             None if self.request.is_narrowed => Finding::neutral_note(
                 "destination",

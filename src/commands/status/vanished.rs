@@ -3,13 +3,14 @@
 //! Applications delete tenants routinely, so that is no problem unless half of the collection is gone. But whoever
 //! misses a customer should find the command that brings the tenant back.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::StatusContext;
 use super::finding::{Finding, join_first_names_and_count_rest};
 use crate::catalog::{CollectionChoice, TenantHash};
 use crate::commands::inventory::points::{AwaitedTenants, MAX_PRINTED_TENANTS, TenantRestore};
 use crate::count::counted;
+use crate::printed::{Flag, PrintedCommand, Verb};
 
 impl StatusContext<'_> {
     /// The tenants of the restore point of the archive `place` that its collection lacks on the server. An archive that
@@ -52,6 +53,20 @@ impl StatusContext<'_> {
         all
     }
 
+    /// The restore of one of the `vanished` tenants, for archives that hide their names. The operator fills the name in.
+    fn restore_of_unnamed(&self, vanished: &[AwaitedTenants], flags: Vec<Flag>) -> PrintedCommand {
+        let entries = vanished.iter().rev();
+        let entries = entries.map(|it| self.catalog_entry_of_archive_at(it.place));
+        let newest =
+            BTreeMap::from_iter(entries.map(|it| (it.collection.clone(), it.file.clone())));
+        PrintedCommand::new(Verb::Restore)
+            .with([Flag::Latest(newest.keys().cloned().collect())])
+            .with(self.request.remedy_flags.from.clone())
+            .with(newest.into_values().map(Flag::UseArchive))
+            .with([Flag::Open("tenant", "NAME")])
+            .with(flags)
+    }
+
     /// The note, if there is one, about the tenants that have vanished since the backup before the last one. Collections
     /// that one of the `problems` is about are left out.
     pub fn vanished_tenants_note(&self, problems: &[Finding]) -> Option<Finding> {
@@ -90,15 +105,18 @@ impl StatusContext<'_> {
             counted(all.len() as u64, "tenant"),
             join_first_names_and_count_rest(&collections)
         );
-        let mut remedy =
-            "run `status` with the key of the archives for the command that brings them back"
-                .to_owned();
-        if !names.is_empty() {
-            let mut flags = TenantRestore::adding();
-            flags.extend(
-                self.recovery
-                    .flags_for_suggested_restore_of(collections.iter().copied()),
-            );
+        let mut flags = TenantRestore::adding();
+        flags.extend(
+            self.recovery
+                .flags_for_suggested_restore_of(collections.iter().copied()),
+        );
+        let remedy = if names.is_empty() {
+            let restore = self.restore_of_unnamed(&vanished, flags);
+            format!(
+                "only if that was not intended, bring one back with `{restore}` and the key of the \
+                 archives (--decrypt-with or --passphrase-file)"
+            )
+        } else {
             let commands = TenantRestore::commands(&restores, &flags).into_iter();
             let commands = Vec::from_iter(commands.map(|it| it.1)).join(" and ");
             let which = if names.len() < all.len() {
@@ -107,8 +125,8 @@ impl StatusContext<'_> {
                 "them"
             };
             message += &format!(": {}", join_first_names_and_count_rest(&names));
-            remedy = format!("only if that was not intended, bring {which} back with {commands}");
-        }
+            format!("only if that was not intended, bring {which} back with {commands}")
+        };
         let note = Finding {
             remedy: Some(remedy),
             ..Finding::neutral_note("tenants", message)

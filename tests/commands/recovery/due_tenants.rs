@@ -2,13 +2,15 @@
 
 use std::path::Path;
 
-use elysiactl::sandbox::Activity::Cold;
+use elysiactl::sandbox::Activity::{Cold, Hot};
+use elysiactl::sandbox::sample_definition;
 use support::budget;
 use support::program::{Moment, World};
 
 use super::points::{ALL, night, objects_in, write};
 use super::shop::{
-    archives, assert_says, contents, fix, new_machine, newest, problems, tenanted, write_profiles,
+    archives, assert_says, contents, fix, follow, new_machine, newest, problems, tenanted,
+    write_profiles,
 };
 
 const EVERY_WEEK: &str = "activate_every = '7d'\nformat = 'jsonl'";
@@ -196,4 +198,49 @@ fn the_summary_file_of_a_large_archive_hides_no_damage() {
     std::fs::write(&summary, stored).unwrap();
     std::fs::write(archive.join("manifest.json"), "{").unwrap();
     assert!(listing().contains("damaged"), "{}", listing());
+}
+
+/// The collection is lost after two nights, and an application creates it again with one object in the tenant `c`.
+/// Also returns the number of objects before the loss.
+fn created_again() -> (World, usize) {
+    let world = site(&["a", "b", "c", "d", "e", "f"], EVERY_WEEK);
+    (0..2).for_each(|_| night(&world, "ab"));
+    let store = world.store();
+    let (before, model) = (store.count("Doc"), store.dump("Doc").pop().unwrap());
+    let object = store.object("Doc", &model.tenant, model.id).unwrap();
+    let mut definition = sample_definition("Doc");
+    definition["multiTenancyConfig"] = serde_json::json!({"enabled": true});
+    world.run("col rm Doc --force").with(0);
+    store.create(&definition).unwrap();
+    store.add_tenant("Doc", "c", Hot);
+    store.put(
+        "Doc",
+        "c",
+        uuid::Uuid::from_u128(1),
+        Some((*object).clone()),
+    );
+    (world, before)
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_merge_after_a_loss_names_a_tenant_that_was_created_again_while_it_rested() {
+    let (world, before) = created_again();
+    night(&world, "");
+    let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
+    let merged = follow(&world, &remedy, 0, "--force").with(3);
+    assert_says(&merged, "at most half of their archived objects: c");
+    follow(&world, &merged.stderr, 0, "--force").with(0);
+    assert_eq!(world.store().count("Doc"), before + 1);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_refused_recovery_prints_no_command_that_brings_back_only_a_part() {
+    let (world, before) = created_again();
+    let refused = world.run(ALL).with(7);
+    assert_says(&refused, "lacks tenants that older archives hold: d, e, f;");
+    follow(&world, &refused.stderr, 0, "--force").with(3);
+    fix(&world, "--force");
+    assert_eq!(world.store().count("Doc"), before + 1);
 }
