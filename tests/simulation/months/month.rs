@@ -110,7 +110,7 @@ impl Month {
         let (verb, rest) = line.split_once(' ').unwrap_or((&line, ""));
         match verb {
             "night" => {
-                self.site.pass(self.site.setup.period);
+                self.wait(self.site.setup.period);
                 self.back_up(rest)
             }
             "backup" => self.back_up(rest),
@@ -166,7 +166,7 @@ impl Month {
             ["lose-archive", name, age] => self.lose_archive(name, number(age) as usize),
             ["move"] => self.site.move_server(),
             ["kill", changes, messages] => self.kill = Some([changes, messages].map(number)),
-            ["hours", hours] => self.site.pass(i64::from(number(hours)) * HOUR),
+            ["hours", hours] => self.wait(i64::from(number(hours)) * HOUR),
             ["moment", name] => {
                 self.site.pass(60);
                 let (time, contents) = (self.site.now(), self.ledger.contents());
@@ -179,6 +179,15 @@ impl Month {
                 self.site.write_profile();
             }
             _ => panic!("unknown step: {words:?}"),
+        }
+    }
+
+    /// Lets time pass. The clock of a real server stays behind, so all its objects then look newer than a killed job,
+    /// and the tenants that the job has activated rightly stay active.
+    fn wait(&mut self, seconds: i64) {
+        self.site.pass(seconds);
+        if self.site.home.store.is_none() {
+            self.sleeping.clear();
         }
     }
 

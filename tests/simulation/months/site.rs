@@ -47,6 +47,8 @@ pub struct Site {
     pub transcript: String,
     /// How far the clock of the program is ahead of the real one, in seconds.
     ahead: i64,
+    /// True if the last command was killed.
+    was_killed: bool,
     faketime: PathBuf,
     trap: Arc<Trap>,
     address: Address,
@@ -110,6 +112,7 @@ impl Site {
             label: None,
             transcript: String::new(),
             ahead: 0,
+            was_killed: false,
             faketime: find_faketime(),
             setup,
             home,
@@ -215,7 +218,10 @@ impl Site {
 
     /// Runs the program a minute from now. `kill` has the numbers of changes and of further messages until its SIGKILL.
     pub fn run(&mut self, seat: Seat, words: &[String], kill: Option<[u32; 2]>) -> Ended {
-        self.pass(60);
+        // The clock of a real server does not follow, so a jump would make its objects look newer than the killed job.
+        if !(self.was_killed && self.home.store.is_none()) {
+            self.pass(60);
+        }
         // The operator hands out the keys of an earlier recovery, and deletes their file.
         let _ = std::fs::remove_file(self.world.at("keys.json"));
         let launch = || start(self.command(seat, words));
@@ -244,6 +250,7 @@ impl Site {
             }
         }
         let ended = running.wait();
+        self.was_killed = ended.code.is_none();
         let end = ended
             .code
             .map_or("killed".to_owned(), |code| format!("exit {code}"));
