@@ -176,8 +176,22 @@ impl Versions {
 
     /// A reader of the versions that are recorded now, for the keys `after` one and up to `until`.
     pub fn between(&self, after: Option<Key>, until: Option<Key>) -> VersionReader<'_> {
-        let mut waiting = self.runs.lock().clone();
-        waiting.retain(|run| after.as_ref().is_none_or(|after| run.last > *after));
+        self.reader(after, until, |_| true)
+    }
+
+    /// A reader for the keys `after` one and up to `until`, which opens only the runs that are wanted.
+    fn reader(
+        &self,
+        after: Option<Key>,
+        until: Option<Key>,
+        is_wanted: impl Fn(&Run) -> bool,
+    ) -> VersionReader<'_> {
+        let is_within = |run: &&Run| {
+            after.as_ref().is_none_or(|after| run.last > *after)
+                && until.as_ref().is_none_or(|until| run.first <= *until)
+                && is_wanted(run)
+        };
+        let mut waiting = Vec::from_iter(self.runs.lock().iter().filter(is_within).cloned());
         waiting.sort_by(|one, two| two.first.cmp(&one.first));
         VersionReader {
             versions: self,
@@ -191,12 +205,8 @@ impl Versions {
 
     /// A reader to ask for the versions of these keys, which must be sorted.
     pub fn around(&self, keys: &[Key]) -> VersionReader<'_> {
-        let mut reader = self.between(None, keys.last().cloned());
-        let first = keys.first();
-        reader
-            .waiting
-            .retain(|run| first.is_some_and(|first| run.last >= *first));
-        reader
+        let is_wanted = |run: &Run| keys.first().is_some_and(|first| run.last >= *first);
+        self.reader(None, keys.last().cloned(), is_wanted)
     }
 
     /// Those of the `keys` that have a recorded version. They may be given in any order.

@@ -53,18 +53,13 @@ pub(super) async fn find_dangling(
             {
                 read.remove(&Tenant::named(older));
             }
-            whole.insert(&target.name, (archive, read));
+            let listed = BTreeSet::from_iter(archive.tenants().iter().map(|it| it.name.as_str()));
+            whole.insert(&target.name, (archive, listed, read));
         }
     }
     let is_whole = |name: &CollectionName, tenant: &Tenant| {
-        whole.get(name).is_some_and(|(archive, read)| {
-            let may_exist = || {
-                archive.other_tenants() > 0
-                    || archive
-                        .tenants()
-                        .iter()
-                        .any(|it| it.name == tenant.as_str())
-            };
+        whole.get(name).is_some_and(|(archive, listed, read)| {
+            let may_exist = || archive.other_tenants() > 0 || listed.contains(tenant.as_str());
             read.contains(tenant) || !may_exist()
         })
     };

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use elysiactl::archive::Archive;
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
 use serde_json::json;
 use support::program::World;
@@ -253,4 +254,55 @@ fn one_tenant_is_brought_back_with_one_listing() {
         .with(0);
     assert_eq!(listings(&world) - earlier, 1);
     assert!((world.store().dump(NAME), world.store().tenants(NAME)) == before);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn no_command_lists_all_tenants_for_each_window() {
+    let listings_with = |count: usize| {
+        let world = world_with(count, 0);
+        world.store().set_activity(NAME, &tenant(0), Activity::Hot);
+        let restore = "col restore --from b --latest Article --name Back --verify --force";
+        [
+            BACKUP,
+            &format!("{restore} --transport rest"),
+            &format!("{restore} --replace"),
+            "col copy Article Standby --activate-tenants --sync --verify",
+            "col copy Article Standby --activate-tenants --sync --verify",
+            "backups drill --from b --same-cluster",
+            "col clear Back --activate-tenants --force",
+        ]
+        .map(|words| {
+            world.run(words).with(0);
+            listings(&world)
+        })
+    };
+    assert_eq!(listings_with(17), listings_with(41));
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_training_of_more_than_a_thousand_activated_tenants_is_recorded() {
+    let world = World::new(Settings::default());
+    let (store, mut definition) = (world.store(), sample_definition(NAME));
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    definition["vectorIndexConfig"] = json!({"sq": {"enabled": true}});
+    store.create(&definition).unwrap();
+    let tenants = Vec::from_iter((0..1_100).map(tenant));
+    tenants
+        .iter()
+        .for_each(|it| store.add_tenant(NAME, it, Activity::Hot));
+    store.fill(NAME, tenants.len(), 2, 1);
+    store.train(NAME);
+    store.advance_clock(Duration::from_mins(10));
+    tenants
+        .iter()
+        .for_each(|it| store.set_activity(NAME, it, Activity::Cold));
+    let ended = world
+        .run("col backup Article -o b --activate-tenants")
+        .with(0);
+    let archive = Archive::open(&world.path().join(ended.path())).unwrap();
+    let mut notes = archive.trailer().unwrap().notes.clone();
+    notes.retain(|it| it.starts_with("quantizer"));
+    assert_eq!(notes, ["quantizer: trained"]);
 }

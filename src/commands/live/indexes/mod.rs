@@ -35,6 +35,7 @@ pub(crate) use interrupted::{
     DOUBTS, has_nudged_vectors_to_undo, open_mender, read_writes_with_unknown_outcome, undo_nudges,
     warn_of_unindexed_objects,
 };
+pub(crate) use queue::NoQueueSighting;
 pub(crate) use training::{CompressionTrainer, FillProgress};
 pub(crate) use training_sink::{SourceTraining, TrainingDuringWrites, TrainingSink};
 
@@ -177,9 +178,8 @@ pub(crate) struct IndexCheck<'a> {
     /// For each of the tenants that were examined last and each of its small graph indexes, the ids that the graph
     /// leads to.
     reached: Mutex<BTreeMap<Tenant, Vec<HashSet<ObjectId>>>>,
-    /// Whether the server has ruled out an indexing queue, with the job's number of retries at that time. The answer
-    /// holds until the next retry, which may follow a restart with other settings.
-    has_no_queue: Mutex<Option<(bool, u64)>>,
+    /// Several checks of one collection may share this, so that only the first asks the server.
+    pub no_queue: NoQueueSighting,
     /// The pairs of server address and index for which searches are refused or keep failing, and are no longer tried.
     given_up: Mutex<BTreeSet<(String, Index)>>,
     /// For each tenant and index, the cached size of its largest group of equal vectors; 0 if that group is harmless.
@@ -207,7 +207,7 @@ impl<'a> IndexCheck<'a> {
             limit: AtomicUsize::new(MAX_RESULTS),
             reached: Mutex::default(),
             probes: Mutex::default(),
-            has_no_queue: Mutex::default(),
+            no_queue: NoQueueSighting::default(),
             given_up: Mutex::default(),
             gaps: Mutex::default(),
             duplicates: Mutex::default(),

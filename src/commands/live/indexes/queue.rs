@@ -5,12 +5,14 @@
 //! `--retry-for`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::commands::live::indexes::{IndexCheck, map_concurrently};
 use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::Tenant;
+use crate::sync::Mutex;
 use crate::weaviate::ShardIndexes;
 
 /// The time between two progress messages while the job waits for the server's indexing queue.
@@ -24,6 +26,11 @@ const UNSEEN_QUEUE_PATIENCE_FACTOR: u32 = 100;
 pub(super) fn poll_interval(began: Instant) -> Duration {
     (began.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_secs(2))
 }
+
+/// Remembers whether a server has ruled out an indexing queue, with the job's number of retries at that time. The answer
+/// holds until the next retry, which may follow a restart with other settings. Clones share the memory.
+#[derive(Clone, Default)]
+pub(crate) struct NoQueueSighting(Arc<Mutex<Option<(bool, u64)>>>);
 
 /// Tracks how many of the vectors that were in the server's indexing queues at the start are still waiting, by node and
 /// shard. Applications may keep a queue from ever being empty, but the server works it off in order, by at least as
@@ -90,12 +97,12 @@ impl IndexCheck<'_> {
             return Ok(false);
         }
         let retries = self.live.policy.progress.retries();
-        let known = self.has_no_queue.lock().filter(|it| it.1 == retries);
+        let known = self.no_queue.0.lock().filter(|it| it.1 == retries);
         if let Some((answer, _)) = known {
             return Ok(answer);
         }
         let answer = self.live.server_handle().rules_out_queues().await?;
-        *self.has_no_queue.lock() = Some((answer, retries));
+        *self.no_queue.0.lock() = Some((answer, retries));
         Ok(answer)
     }
 

@@ -6,8 +6,8 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::{CollectionHandle, Fields};
@@ -15,7 +15,7 @@ use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::tenants::presence::{TenantObstacle, TenantStateTracker};
 use crate::commands::live::tenants::visits::WindowVisitor;
 use crate::commands::live::tenants::window::TenantWindow;
-use crate::commands::live::tenants::window_size::WindowSize;
+use crate::commands::live::tenants::window_size::MAX_WINDOW_TENANTS;
 use crate::error::Result;
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId, Receipt};
 use crate::journal::{Flag, JobFolder, Note};
@@ -119,8 +119,6 @@ pub(crate) struct ActivatingSource<S = CollectionSource> {
     pages: Option<AtomicU64>,
     /// For each lane, the inactive tenants that it has activated and is reading.
     windows: tokio::sync::Mutex<HashMap<LaneId, TenantWindow>>,
-    /// The rule for the size of these windows. It is set when the first one is opened.
-    window_size: OnceLock<WindowSize>,
     visitor: Option<WindowVisitor>,
     /// The guard that checks before each page that the collection was not replaced, and collects witnesses from the
     /// pages.
@@ -179,7 +177,6 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             if_unreadable: IfUnreadable::Fail,
             pages: None,
             windows: tokio::sync::Mutex::default(),
-            window_size: OnceLock::new(),
             visitor: None,
             guard: None,
             is_counting: true,
@@ -316,11 +313,6 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     /// If applications may use the tenants, the window covers only as many tenants as fill about one page. While the
     /// job keeps a tenant active, nobody can tell that an application has activated it too.
     fn next_window(&self, ahead: &[Tenant], page: u32) -> TenantWindow {
-        let own_size = || WindowSize::among(self.presence.count_inactive());
-        let size = match &self.visitor {
-            Some(visitor) => &*visitor.size,
-            None => self.window_size.get_or_init(own_size),
-        };
         let reach = if self.is_following {
             let numbers = self.numbers.lock();
             (u64::from(page) * numbers.read.len() as u64 / numbers.total.max(1)).max(1) as usize
@@ -332,13 +324,16 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             .take(reach)
             .take_while(|it| !self.presence.is_deleted_or_unreadable(it));
         let inactive = reached.filter(|it| self.needs_activation(it));
-        let tenants = Vec::from_iter(inactive.take(size.most_tenants()).cloned());
+        let tenants = Vec::from_iter(inactive.take(MAX_WINDOW_TENANTS).cloned());
         let enough_objects = if self.is_following {
             u64::from(page)
         } else {
             u64::MAX
         };
-        let size = size.limited_to(&tenants);
+        let size = match &self.visitor {
+            Some(visitor) => visitor.size.limited_to(&tenants),
+            None => self.presence.with_window_size(|it| it.limited_to(&tenants)),
+        };
         TenantWindow::growing(tenants, size, enough_objects)
     }
 
@@ -444,6 +439,8 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         window
             .activate_tenants_and_check_replicas(&self.live, &self.folder, self.visitor.as_ref())
             .await?;
+        self.presence
+            .with_window_size(|it| it.learn(&window.counts));
         Ok(window.tenants.clone())
     }
 

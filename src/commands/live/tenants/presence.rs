@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::commands::live::handle::CollectionHandle;
+use crate::commands::live::tenants::window_size::WindowSize;
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Tenant};
 use crate::sync::Mutex;
@@ -130,6 +131,8 @@ struct KnownTenants {
     obstacles: BTreeMap<Tenant, TenantObstacle>,
     /// How many changes of a tenant's state have been seen.
     changes: u64,
+    /// The rule for the size of windows; `None` until the first one is opened.
+    window_size: Option<WindowSize>,
 }
 
 impl TenantStateTracker {
@@ -147,6 +150,7 @@ impl TenantStateTracker {
                 .map(|it| (it.clone(), TenantObstacle::Inactive))
                 .collect(),
             changes: 0,
+            window_size: None,
         };
         let presence = TenantStateTracker {
             live: live.clone(),
@@ -215,13 +219,20 @@ impl TenantStateTracker {
             .is_some_and(|it| it != TenantObstacle::Inactive)
     }
 
-    /// The number of tenants that are inactive, so that the job must activate them to read them.
-    pub fn count_inactive(&self) -> usize {
-        let known = self.known.lock();
-        let obstacles = known.obstacles.values();
-        obstacles
-            .filter(|it| **it == TenantObstacle::Inactive)
-            .count()
+    /// Lets `visit` read or change the rule for the size of windows. All passes of the job share that rule, so a later
+    /// one knows which tenants an earlier one has found small.
+    pub(super) fn with_window_size<T>(&self, visit: impl FnOnce(&mut WindowSize) -> T) -> T {
+        let KnownTenants {
+            obstacles,
+            window_size,
+            ..
+        } = &mut *self.known.lock();
+        visit(window_size.get_or_insert_with(|| {
+            let inactive = obstacles
+                .values()
+                .filter(|it| **it == TenantObstacle::Inactive);
+            WindowSize::among(inactive.count())
+        }))
     }
 
     /// True if at least one tenant is inactive, so that the job must activate it to read it.

@@ -18,6 +18,7 @@ use crate::commands::live::indexes::{
     FillProgress, Findings, IndexCheck, MAX_MENDS, Miss, RepairRounds, UNREACHED_BY_SEARCH,
     UNSTABLE_INDEX_MESSAGE, keys_of_misses,
 };
+use crate::commands::live::lookup;
 use crate::commands::live::tenants::paused;
 use crate::commands::live::tenants::visits::WindowVisitor;
 use crate::commands::receiver::Target;
@@ -155,7 +156,8 @@ impl Target<'_> {
         };
         let definition = policy.run("check the collection", look).await?;
         self.indexing.mender.follow(&definition)?;
-        let check = IndexCheck::new(self.session, self.client.clone(), definition)?;
+        let mut check = IndexCheck::new(self.session, self.client.clone(), definition)?;
+        check.no_queue = self.indexing.no_queue.clone();
         if recent.is_some() {
             // The writes of applications may be blocked by now, so the check ignores the rate limit.
             check.live.rate.lift();
@@ -429,10 +431,14 @@ impl<'a> MakeSearchableStage<'a> {
         let target = self.target;
         let written = self.keys_to_check().await?;
         if !target.client.has_grpc() {
-            let policy = target.session.context().policy;
-            policy
-                .run("check gRPC", || target.confirm_grpc_reaches_same_server())
-                .await?;
+            let active = Vec::from_iter(tenants.iter().cloned());
+            lookup::check_grpc_is_same_server_among_tenants(
+                target.session,
+                &target.client,
+                &target.name,
+                &active,
+            )
+            .await?;
         }
         let mut keys = WrittenKeysToSearchFor::new(written, tenants);
         let mut is_changed = false;

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::commands::compare::verify::stage;
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::indexes::open_mender;
+use crate::commands::live::indexes::{NoQueueSighting, open_mender};
 use crate::commands::receiver::indexes::windows::EarlyResults;
 use crate::commands::receiver::{CreatedCollection, Target};
 use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT};
@@ -32,6 +32,7 @@ pub(in crate::commands) struct IndexingState {
     pub(super) recent: Mutex<Option<RecentWrites>>,
     /// What that stage has found for the later ones.
     pub(super) early: Mutex<EarlyResults>,
+    pub(super) no_queue: NoQueueSighting,
 }
 
 /// The tenants and keys of the objects that a job has written since the stage `MakeSearchable` last ran. The next run
@@ -54,6 +55,7 @@ impl IndexingState {
             uptime: OnceLock::new(),
             recent: Mutex::default(),
             early: Mutex::default(),
+            no_queue: NoQueueSighting::default(),
         })
     }
 }
