@@ -35,7 +35,7 @@ SOURCE, TARGET = "Source", "Target"
 OBJECTS_PER_TENANT = 10
 FAR = 0.02
 # The most that our jobs may take, in multiples of the script's time, by the length of a round trip.
-AIMS = {0: {"backup": 2, "restore": 2.5}, FAR: {"backup": 1, "restore": 3}}
+AIMS: dict[float, dict[str, float]] = {0: {"backup": 2, "restore": 2.5}, FAR: {"backup": 1, "restore": 3}}
 MOST_GROWTH, MOST_MEGABYTES = 12, 250
 
 
