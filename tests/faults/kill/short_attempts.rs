@@ -15,38 +15,40 @@ const RECIPIENT: &str = "age1r6drar03zxfz2rrar9tm05lyx2c770tfxcuhfkfarzenuvpd04a
 /// So many that the start of an attempt and one window are cheap beside a tenth of a job.
 const TENANTS: usize = 800;
 /// With pages of [`SHORT_PAGE`] objects, these need enough requests for the same.
-const OBJECTS: usize = 8_000;
+const OBJECTS: usize = 12_000;
 const SHORT_PAGE: usize = 10;
 
 /// The collection `Article` on a server.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Data {
     InactiveTenants,
-    /// Inactive and active tenants in turn, on three nodes.
-    ReplicatedTenants,
+    /// Twice as many, for a job that needs few requests for each.
+    MoreTenants,
     NoTenants,
+    /// No tenants, on three nodes.
+    Replicas,
 }
 
 impl Data {
     /// A server with these data, on which `prepare` has run.
     fn world(self, prepare: &[&str]) -> World {
         let (mut store, mut definition) = (Store::new(), sample_definition("Article"));
-        definition["multiTenancyConfig"] = json!({"enabled": self != Data::NoTenants});
-        if self == Data::ReplicatedTenants {
+        let tenants = match self {
+            Data::InactiveTenants => TENANTS,
+            Data::MoreTenants => 2 * TENANTS,
+            Data::NoTenants | Data::Replicas => 0,
+        };
+        definition["multiTenancyConfig"] = json!({"enabled": tenants > 0});
+        if self == Data::Replicas {
             store = Store::cluster(3);
             definition["replicationConfig"] = json!({"factor": 3});
         }
         store.create(&definition).unwrap();
-        if self == Data::NoTenants {
-            store.fill("Article", OBJECTS, 2, 1);
-        } else {
-            for number in 0..TENANTS {
-                let is_active = self == Data::ReplicatedTenants && number % 2 == 0;
-                let activity = [Activity::Cold, Activity::Hot][usize::from(is_active)];
-                store.add_tenant("Article", &format!("t{number:04}"), activity);
-            }
-            store.fill("Article", 2 * TENANTS, 2, 1);
+        for number in 0..tenants {
+            store.add_tenant("Article", &format!("t{number:04}"), Activity::Cold);
         }
+        let objects = if tenants > 0 { 2 * tenants } else { OBJECTS };
+        store.fill("Article", objects, 2, 1);
         store.advance_clock(std::time::Duration::from_hours(1));
         let world = World::over(Settings::default(), store);
         for words in prepare {
@@ -56,7 +58,7 @@ impl Data {
     }
 
     fn shorten_pages(self, world: &World) {
-        if self == Data::NoTenants {
+        if matches!(self, Data::NoTenants | Data::Replicas) {
             let fault = Fault::ShortPage(SHORT_PAGE);
             world.sandbox.faults().add(Rule::any(When::Always, fault));
         }
@@ -69,6 +71,8 @@ struct Attempts {
     last: Ended,
     /// What all attempts have printed to standard error.
     said: String,
+    /// What an undisturbed run has reported about `--verify`.
+    expected: Value,
 }
 
 /// Runs `words` in attempts that are each killed after a tenth of the requests of an undisturbed run. `between` gets the
@@ -85,7 +89,7 @@ fn run_in_tenths(
     let before = requests(&world);
     data.shorten_pages(&world);
     world.run(words).with(0);
-    let undisturbed = requests(&world) - before;
+    let (undisturbed, expected) = (requests(&world) - before, verification(&world));
     let (world, words) = (data.world(prepare), format!("{words} --resume"));
     let (before, mut said) = (requests(&world), String::new());
     for number in 1.. {
@@ -100,17 +104,24 @@ fn run_in_tenths(
         );
         if last.signal.is_none() {
             println!("{data:?}, `{words}`: {made} of {undisturbed} requests, {number} attempts");
-            return Attempts { world, last, said };
+            return Attempts {
+                world,
+                last,
+                said,
+                expected,
+            };
         }
         between(&world, number);
     }
     unreachable!()
 }
 
-/// Requires that the job succeeds in tenths, and leaves the tenants of the source as they were.
+/// Requires that the job succeeds in tenths with the same counts and digests, and leaves the source's tenants as they were.
 fn succeeds_in_tenths(data: Data, prepare: &[&str], words: &str) -> World {
-    let Attempts { world, last, .. } = run_in_tenths(data, prepare, words, 2, |_, _| {});
-    last.with(0);
+    let ended = run_in_tenths(data, prepare, words, 2, |_, _| {});
+    ended.last.with(0);
+    let world = ended.world;
+    assert_eq!(verification(&world), ended.expected);
     let untouched = data.world(&[]).store().tenants("Article");
     assert_eq!(world.store().tenants("Article"), untouched);
     world
@@ -141,61 +152,57 @@ fn spoil_first_object(world: &World, name: &str) -> bool {
 
 #[test]
 #[ignore = "thorough"]
-fn a_verified_backup_ends_with_the_result_of_an_undisturbed_one() {
-    for data in [Data::InactiveTenants, Data::NoTenants] {
-        let world = succeeds_in_tenths(data, &[], BACKUP);
-        assert_eq!(verification(&world), verification(&data.world(&[BACKUP])));
-    }
+fn a_verified_backup_of_inactive_tenants_ends() {
+    succeeds_in_tenths(Data::InactiveTenants, &[], BACKUP);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_verified_backup_without_tenants_ends() {
+    succeeds_in_tenths(Data::NoTenants, &[], BACKUP);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_verified_backup_of_replicas_ends() {
-    succeeds_in_tenths(Data::ReplicatedTenants, &[], BACKUP);
+    succeeds_in_tenths(Data::Replicas, &[], BACKUP);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn an_encrypted_backup_ends() {
     let words = format!("{BACKUP} --encrypt-to {RECIPIENT}");
-    let world = succeeds_in_tenths(Data::InactiveTenants, &[], &words);
-    assert_eq!(verification(&world)["objects"], 2 * TENANTS);
+    succeeds_in_tenths(Data::NoTenants, &[], &words);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_differential_backup_ends_and_keeps_what_it_has_found() {
     let words = format!("{BACKUP} --differential");
-    let delete = "col clear Article --tenant t0000 --activate-tenants --method by-id --force";
-    let ended = run_in_tenths(
-        Data::InactiveTenants,
-        &[&words, delete],
-        &words,
-        2,
-        |_, _| {},
-    );
-    let sentence = "0 objects stored, 2 deleted, 1,598 unchanged";
-    assert!(
-        ended.last.with(0).stderr.contains(sentence),
-        "{}",
-        ended.said
-    );
+    let first = Data::NoTenants.world(&[]).store().dump("Article")[0].id;
+    let delete = format!("col clear Article --ids {first} --force");
+    let ended = run_in_tenths(Data::NoTenants, &[&words, &delete], &words, 2, |_, _| {});
+    let last = ended.last.with(0);
+    let sentence = "0 objects stored, 1 deleted, 11,999 unchanged";
+    assert!(last.stderr.contains(sentence), "{last:#?}");
 }
 
 #[test]
 #[ignore = "thorough"]
-fn a_verified_restore_ends() {
-    for data in [Data::InactiveTenants, Data::NoTenants] {
-        succeeds_in_tenths(data, &[BACKUP], RESTORE).assert_equal("Article", "Copy");
-    }
+fn a_verified_restore_of_inactive_tenants_ends() {
+    succeeds_in_tenths(Data::InactiveTenants, &[BACKUP], RESTORE).assert_equal("Article", "Copy");
 }
 
 #[test]
 #[ignore = "thorough"]
-fn a_verified_copy_ends() {
-    for data in [Data::InactiveTenants, Data::NoTenants] {
-        succeeds_in_tenths(data, &[], COPY).assert_equal("Article", "Copy");
-    }
+fn a_verified_restore_without_tenants_ends() {
+    succeeds_in_tenths(Data::NoTenants, &[BACKUP], RESTORE).assert_equal("Article", "Copy");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_verified_copy_of_inactive_tenants_ends() {
+    succeeds_in_tenths(Data::InactiveTenants, &[], COPY).assert_equal("Article", "Copy");
 }
 
 #[test]
@@ -210,11 +217,11 @@ fn a_drill_ends() {
 fn a_clear_ends() {
     for (data, objects, method) in [
         (
-            Data::InactiveTenants,
-            2 * TENANTS,
+            Data::MoreTenants,
+            4 * TENANTS,
             "recreate --activate-tenants",
         ),
-        (Data::NoTenants, OBJECTS, "by-id"),
+        (Data::NoTenants, OBJECTS, "by-id --workers 1"),
     ] {
         let words = format!("col clear Article --force --method {method}");
         let world = succeeds_in_tenths(data, &[], &words);
@@ -226,18 +233,16 @@ fn a_clear_ends() {
 #[test]
 #[ignore = "thorough"]
 fn a_difference_in_the_target_outlasts_the_attempt_that_has_found_it() {
-    for (prepare, words) in [(&[BACKUP][..], RESTORE), (&[], COPY)] {
-        let mut is_spoilt = false;
-        let spoil = |world: &World, number| {
-            // By the third attempt, the batch of the first object is committed and is not written again.
-            is_spoilt = is_spoilt || number >= 3 && spoil_first_object(world, "Copy");
-        };
-        let ended = run_in_tenths(Data::InactiveTenants, prepare, words, 2, spoil);
-        assert!(
-            ended.last.with(13).stderr.contains("spoilt"),
-            "{}",
-            ended.said
-        );
+    for (data, prepare, words) in [
+        (Data::InactiveTenants, &[BACKUP][..], RESTORE),
+        (Data::NoTenants, &[], COPY),
+    ] {
+        // After the second attempt, the batch of the first object is committed, and the comparison has not begun.
+        let spoil =
+            |world: &World, number| assert!(number != 2 || spoil_first_object(world, "Copy"));
+        let ended = run_in_tenths(data, prepare, words, 2, spoil);
+        let last = ended.last.with(13);
+        assert!(last.stderr.contains(": `title`"), "{last:#?}");
         assert_eq!(verification(&ended.world)["different"], 1);
     }
 }
@@ -247,8 +252,8 @@ fn a_difference_in_the_target_outlasts_the_attempt_that_has_found_it() {
 fn a_difference_in_the_archive_outlasts_the_attempt_that_has_found_it() {
     let spoil =
         |world: &World, number| assert!(number != 4 || spoil_first_object(world, "Article"));
-    // The job that finds the difference is followed by one that reads everything again.
-    let ended = run_in_tenths(Data::InactiveTenants, &[], BACKUP, 6, spoil);
+    // The job that finds the difference is followed by one that lists and reads everything again.
+    let ended = run_in_tenths(Data::NoTenants, &[], BACKUP, 6, spoil);
     ended.last.with(0);
     let sentence = "the archive differs from the collection";
     assert!(ended.said.contains(sentence), "{}", ended.said);
