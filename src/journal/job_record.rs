@@ -2,7 +2,7 @@
 //!
 //! The module that owns a record declares it once, as a [`JobRecord`] constant: its file, its type, whether a job that
 //! starts over inherits it, and what damage to the file means. This module reads, locks and writes all of them alike.
-//! Every write replaces the whole file and is durable on return. `docs/reference/journal.md` lists the records, and a
+//! Every write replaces the whole file and is durable on return. `format.md` beside this file lists the records, and a
 //! test in `tests/project` compares that list with the declarations.
 
 use serde::Serialize;

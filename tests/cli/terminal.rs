@@ -73,9 +73,11 @@ fn a_drilled_archive_fits_into_80_columns() {
         .arg(env!("CARGO_BIN_EXE_elysiactl"))
         .stdin(pty.end())
         .stdout(pty.end());
-    let running = start(shell);
+    let mut child = shell.spawn().unwrap();
+    // The command keeps an end of the terminal open, too.
+    drop(shell);
     let shown = pty.shows();
-    running.wait().with(0);
+    assert!(child.wait().unwrap().success(), "{shown}");
     let rows: Vec<&str> = shown.lines().collect();
     assert!(rows.len() == 2 && rows[1].ends_with("drilled"), "{shown}");
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use crate::layers::product;
 
-const PAGE: &str = include_str!("../../docs/reference/journal.md");
+const PAGE: &str = include_str!("../../src/journal/format.md");
 
 /// One `JobRecord` constant, with its file and its rules in the words of the page.
 struct Declaration {

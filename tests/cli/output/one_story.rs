@@ -365,6 +365,7 @@ fn latest_is_in_the_usual_folder_for_every_command_that_takes_only_archives() {
 
 #[test]
 fn words_of_other_programs_get_a_hint() {
+    support::budget::raise_to(14);
     let world = World::with(1);
     for (words, hint) in [
         ("col ls -o json", "pass --json"),

@@ -23,10 +23,6 @@ key_file() {
   echo token > ~/key
 }
 
-new_collection() {
-  elysiactl col copy Article Author
-}
-
 bad_import() {
   elysiactl col copy Article Shop --tenant-for-all north
   write good Shop --tenant-for-all north
