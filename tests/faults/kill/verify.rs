@@ -310,12 +310,23 @@ fn world_of_sleepers() -> World {
 #[test]
 #[ignore = "thorough"]
 fn tenants_activated_for_a_comparison_are_always_deactivated_again() {
+    const READ: (&str, &str) = ("GET", "/v1/objects?class=Article");
     let words = format!("{BACKUP} --activate-tenants");
+    let undisturbed = world_of_sleepers();
+    let earlier = undisturbed.sandbox.requests().len();
+    undisturbed.run(&words).with(0);
+    let mut requests = undisturbed.sandbox.requests().split_off(earlier);
+    // The last two changes of tenants open and close the last window of the comparison.
+    for _ in 0..2 {
+        let is_change = |it: &RequestInfo| it.matches("PUT", "/v1/schema/Article/tenants");
+        let change = requests.iter().rposition(is_change).unwrap();
+        requests.truncate(change);
+    }
+    requests.retain(|it| it.matches(READ.0, READ.1));
     for cut in CUTS {
         let world = world_of_sleepers();
         let before = world.store().tenants("Article");
-        // The first page has the active tenants.
-        cut_short(&world, cut, &words, COMPARED);
+        cut_short_at(&world, cut, &words, READ, requests.len() as u64 + 1);
         let is_put_back = world.store().tenants("Article") == before;
         // A killed run cannot deactivate the tenants, so the next run does it first.
         assert_eq!(is_put_back, !matches!(cut, Cut::Killed(_)), "{cut:?}");
