@@ -82,13 +82,13 @@ class Site:
         self.write(self.tenants)
         self.set_status(self.tenants, "COLD")
 
-    def night(self, number: int, waking: int) -> Usage:
+    def night(self, number: int, waking: int, flags: str = "") -> Usage:
         """Wakes and changes the next tenants, deactivates those of the night before, and makes the backup."""
-        start = (number - 1) * waking
+        start = number * waking
         self.set_status(self.tenants[max(start - waking, 0) : start], "COLD")
         self.set_status(self.tenants[start : start + waking], "HOT")
         self.write(self.tenants[start : start + waking])
-        return self.run("col backup")
+        return self.run(f"col backup {flags}")
 
     def measure(self, backup: Usage) -> dict[str, Usage]:
         """Runs the other four commands. The tenant that returns has the first archive as its holder."""
@@ -130,7 +130,7 @@ def main() -> int:
         inactive = "skip_inactive = true" if arguments.skip_inactive else 'activate_every = "7d"'
         profile.write_text(PROFILE.format(host=HOST, ports=ports, folder=folder, inactive=inactive))
         site.fill()
-        first = site.run("col backup --activate-tenants")
+        first = site.night(0, arguments.due // 2, "--activate-tenants")
         print(f"the first backup reads every tenant: {first.megabytes:.0f} MB, {first.seconds:.1f} s", flush=True)
         for night in range(1, arguments.archives):
             backup = site.night(night, arguments.due // 2)
