@@ -311,6 +311,30 @@ impl BackupOperation<'_> {
         Lineage::decide(self.session, (self.request, &self.storage), &origin)
     }
 
+    /// The guard that stops the `claimed` job if its collection is replaced. The plan has just checked the collection.
+    fn identity_guard(&self, claimed: &ClaimedJob) -> Result<IdentityGuard> {
+        let (client, name) = (self.client.clone(), self.request.collection.clone());
+        let guard = IdentityGuard::new(client, name, claimed.folder.clone(), &claimed.state)?;
+        let renewal = second_attempt::renewal(self.request, &claimed.state, self.is_before_clear);
+        let guard = guard.with_witness_renewal(renewal);
+        guard.mark_as_just_checked()?;
+        Ok(guard)
+    }
+
+    /// Writes the report, the catalogue entry and the files beside the archive of the finished `backup`.
+    fn complete_backup(&self, backup: &Backup<'_>, summary: &Summary) -> Result<()> {
+        let finished = FinishedBackup {
+            session: self.session,
+            storage: &self.storage,
+            folder: &backup.folder,
+            stream: backup.stream.get(),
+            opened: backup.published.get(),
+            new_archives: self.new_archives,
+            is_catalogued_by_run: self.is_catalogued_by_run,
+        };
+        finished.complete(summary)
+    }
+
     /// Removes the records that a finished job no longer needs, from its folder and from the destination. A failure
     /// costs only space, or a false alarm that names its fix.
     fn tidy_up(&self, folder: &JobFolder, summary: &Summary, had_marks: bool) {
@@ -577,15 +601,7 @@ impl Operation for BackupOperation<'_> {
         let before = claimed.state.clone();
         let is_followed = claimed.is_resumed && self.follow.is_due(session, &before)?;
         let (claimed, lease) = take_lease(session, storage, request, claimed).await?;
-        let (client, name) = (self.client.clone(), request.collection.clone());
-        let guard =
-            IdentityGuard::new(client.clone(), name, claimed.folder.clone(), &claimed.state)?;
-        let guard = guard.with_witness_renewal(second_attempt::renewal(
-            request,
-            &claimed.state,
-            self.is_before_clear,
-        ));
-        guard.mark_as_just_checked()?;
+        let guard = self.identity_guard(&claimed)?;
         let base = plan.lineage.base.iter().map(|base| base.name.as_str());
         let mut in_use = ArchivesInUse::of_backup(&self.identity, storage, base);
         let had_marks = plan
@@ -603,7 +619,7 @@ impl Operation for BackupOperation<'_> {
             state: claimed.state.clone(),
             resumed: RESUME_COUNT.of(&claimed.state)?.unwrap_or(0),
             request: request.clone(),
-            client,
+            client: self.client.clone(),
             seen: plan.seen,
             selection: plan.selection,
             unselected: Arc::default(),
@@ -620,16 +636,7 @@ impl Operation for BackupOperation<'_> {
         in_use.is_kept = !is_done;
         let put_back = verb.put_tenants_back(&outcome).await;
         if let Ok(Some(summary)) = &outcome {
-            let finished = FinishedBackup {
-                session,
-                storage,
-                folder: &verb.folder,
-                stream: verb.stream.get(),
-                opened: verb.published.get(),
-                new_archives: self.new_archives,
-                is_catalogued_by_run: self.is_catalogued_by_run,
-            };
-            finished.complete(summary)?;
+            self.complete_backup(&verb, summary)?;
         }
         let Backup {
             lease,

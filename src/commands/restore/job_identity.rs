@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use crate::archive::{Archive, ColumnOptions, Selection};
+use crate::archive::{Archive, ColumnOptions, Reading, Selection};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{WantedSchema, check_all_distance_metrics, incompatible_error};
@@ -197,28 +197,14 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
     } = request;
     let mut sources = Vec::new();
     let mut hashes = Vec::new();
-    let mut definitions = Vec::new();
     for (request, part) in requests.iter().zip(parts) {
         sources.push(lookup::absolute_path(&request.archive)?);
         hashes.push(part.archive.hash());
-        definitions.push(part.wanted.definition.text());
     }
     let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
-    let is_reshaped = requests.iter().any(|request| !request.reshape.is_empty());
-    let hash = || blake3::hash(definitions.concat().as_bytes()).to_hex()[..16].to_owned();
     let archived = parts.iter().map(|part| &part.archive.header().collection);
-    let mut settings = Vec::new();
-    if is_reshaped {
-        settings.push((DEFINITION.to_owned(), hash()));
-    }
-    if !reading.is_plain() {
-        let reading = serde_json::to_string(reading)
-            .map_err(|cause| Error::new(Kind::Failed, "cannot record the job").with_cause(cause))?;
-        settings.push((READING.to_owned(), reading));
-    }
-    if *columns != ColumnOptions::default() {
-        settings.push((COLUMNS.to_owned(), json!(columns).to_string()));
-    }
+    let mut settings = Vec::from_iter(reshape_setting(requests, parts));
+    settings.extend(reading_settings(reading, columns)?);
     if *skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
     }
@@ -263,6 +249,30 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
         collections: archived.map(CollectionName::to_string).collect(),
         ..Identity::of(JobKind::Restore, &sources.join(", "), &names.join(", "))
     }))
+}
+
+/// The setting with a hash of the schemas of all targets, if the user has changed any of them.
+fn reshape_setting(requests: &[RestoreOptions], parts: &[Part]) -> Option<(String, String)> {
+    if requests.iter().all(|request| request.reshape.is_empty()) {
+        return None;
+    }
+    let schemas = String::from_iter(parts.iter().map(|part| part.wanted.definition.text()));
+    let hash = blake3::hash(schemas.as_bytes()).to_hex()[..16].to_owned();
+    Some((DEFINITION.to_owned(), hash))
+}
+
+/// The settings that say how files of other programs are read. Options at their defaults have none.
+fn reading_settings(reading: &Reading, columns: &ColumnOptions) -> Result<Vec<(String, String)>> {
+    let mut settings = Vec::new();
+    if !reading.is_plain() {
+        let reading = serde_json::to_string(reading)
+            .map_err(|cause| Error::new(Kind::Failed, "cannot record the job").with_cause(cause))?;
+        settings.push((READING.to_owned(), reading));
+    }
+    if *columns != ColumnOptions::default() {
+        settings.push((COLUMNS.to_owned(), json!(columns).to_string()));
+    }
+    Ok(settings)
 }
 
 /// Turns on `--verify` in `request` if any attempt of the job with this `state` has asked for it.

@@ -28,6 +28,47 @@ pub(super) fn check_fit(
     archive: &Archive,
     there: Option<&Definition>,
 ) -> Result<()> {
+    let mut misfits = describe_mismatches(contents, request, archive)?;
+    // A value that cannot get its new type causes only its own object to be rejected.
+    let is_only_types = misfits.is_empty();
+    if is_only_types && contents.misfit_objects < contents.count.max(1) {
+        return Ok(());
+    }
+    for (what, (some, reason)) in &contents.misfits {
+        misfits.push(format!(
+            "values have the wrong type for {what}: {}; {reason}",
+            some.words()
+        ));
+    }
+    let (options, hint) = choose_hint(contents, request, archive, there, is_only_types);
+    let mut omitted = Vec::from_iter(contents.strange_properties.keys().cloned());
+    let archived = archive.last_definition().properties()?;
+    omitted.retain(|path| {
+        archived
+            .iter()
+            .any(|it| path.split('.').next() == Some(&it.name))
+    });
+    let for_list = request
+        .reshape
+        .hint_to_patch_properties_by_name(archive.last_definition(), &omitted);
+    let message = format!(
+        "the objects do not match the schema: {}",
+        misfits.join("; ")
+    );
+    Err(match for_list {
+        // Only a restore that changes the schema gets this hint, so it takes the advised option.
+        Some(hint) => incompatible_error(message, hint),
+        None => incompatible_error(message, hint).advising(options),
+    })
+}
+
+/// One phrase for each property, type and vector in which the objects do not match the schema. Each of these refuses
+/// the whole restore.
+fn describe_mismatches(
+    contents: &Contents,
+    request: &RestoreOptions,
+    archive: &Archive,
+) -> Result<Vec<String>> {
     let is_reshaped = !request.reshape.is_empty();
     let mut misfits: Vec<String> = Vec::new();
     let strange = &contents.strange_properties;
@@ -45,7 +86,7 @@ pub(super) fn check_fit(
             some.words()
         ));
     }
-    let columns = archive.columns().filter(|_| !misfits.is_empty());
+    let columns = archive.columns().filter(|_| !strange.is_empty());
     if let Some(name) = columns.and_then(|it| it.unstored_keys.as_ref()) {
         misfits.push(format!(
             "the schema also lacks `{name}`, from which the ids are derived"
@@ -73,17 +114,22 @@ pub(super) fn check_fit(
             some.words()
         ));
     }
-    // A value that cannot get its new type causes only its own object to be rejected.
-    let is_only_types = misfits.is_empty();
-    if is_only_types && contents.misfit_objects < contents.count.max(1) {
-        return Ok(());
-    }
-    for (what, (some, reason)) in &contents.misfits {
-        misfits.push(format!(
-            "values have the wrong type for {what}: {}; {reason}",
-            some.words()
-        ));
-    }
+    Ok(misfits)
+}
+
+/// The hint for objects that do not match the schema, after the options that it advises. `there` is the schema of the
+/// collection to merge into. `is_only_types` is true if the only mismatches are values that cannot get their new types.
+fn choose_hint(
+    contents: &Contents,
+    request: &RestoreOptions,
+    archive: &Archive,
+    there: Option<&Definition>,
+    is_only_types: bool,
+) -> (&'static [AdvisedOption], String) {
+    let strange = &contents.strange_properties;
+    let columns = archive.columns().filter(|_| !strange.is_empty());
+    let is_reshaped = !request.reshape.is_empty();
+    let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
     let can_add =
         columns.is_some_and(|it| strange.keys().all(|name| it.undeclared.contains_key(name)));
     const SCHEMA: &[AdvisedOption] = &[AdvisedOption::Schema];
@@ -121,7 +167,7 @@ pub(super) fn check_fit(
         path.split('.')
             .all(|it| PropertyType::is_valid_name(it, true))
     };
-    let (options, hint) = match columns.and_then(|it| it.advice.hint()) {
+    match columns.and_then(|it| it.advice.hint()) {
         Some(advice) if !strange.keys().any(is_valid) => (
             &[][..],
             format!("{advice}; the name of a property has only letters, digits and `_`"),
@@ -129,24 +175,5 @@ pub(super) fn check_fit(
         Some(advice) => (options, format!("{advice}; or {hint}")),
         None if is_only_types => (&[][..], HINT_FOR_TYPES.to_owned()),
         None => (options, hint.to_owned()),
-    };
-    let mut omitted = Vec::from_iter(contents.strange_properties.keys().cloned());
-    let archived = archive.last_definition().properties()?;
-    omitted.retain(|path| {
-        archived
-            .iter()
-            .any(|it| path.split('.').next() == Some(&it.name))
-    });
-    let for_list = request
-        .reshape
-        .hint_to_patch_properties_by_name(archive.last_definition(), &omitted);
-    let message = format!(
-        "the objects do not match the schema: {}",
-        misfits.join("; ")
-    );
-    Err(match for_list {
-        // Only a restore that changes the schema gets this hint, so it takes the advised option.
-        Some(hint) => incompatible_error(message, hint),
-        None => incompatible_error(message, hint).advising(options),
-    })
+    }
 }
