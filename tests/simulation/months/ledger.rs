@@ -122,12 +122,19 @@ impl Ledger {
         let spans = places
             .map(|place| (place.1, self.span_of(*place, attempt)))
             .collect();
+        // A tenant that only a killed backup had activated is inactive again afterwards, and was not found active.
+        let mut activities = attempt.before.clone();
+        for (place, activity) in &mut activities {
+            if *activity == Activity::Hot {
+                *activity = attempt.after.get(place).copied().unwrap_or(Activity::Hot);
+            }
+        }
         self.points.push(Point {
             collection,
             time: attempt.time,
             is_finished: attempt.is_finished,
             spans,
-            activities: attempt.before.clone(),
+            activities,
         });
     }
 
