@@ -86,7 +86,9 @@ struct Args {
     /// Seconds to wait after loading, until the server has written its memory to segments (it does after 60)
     #[arg(long, default_value_t = 65)]
     settle: u64,
-    /// What to measure: read, backups, formats, restores, copies, codecs, ids, load, index, searches, replace, references, replicas, catch-up, nights, long-night, partitions, partitioned-restores, shares, shards (comma-separated)
+    /// What to measure: read, backups, formats, restores, copies, codecs, ids, load, index, searches, replace,
+    /// references, replicas, catch-up, nights, long-night, partitions, partitioned-restores, shares, shards
+    /// (comma-separated)
     #[arg(
         long,
         value_delimiter = ',',

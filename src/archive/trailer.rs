@@ -392,7 +392,9 @@ pub(super) fn broken_seal() -> Error {
         "the checksum is wrong: the archive is damaged or was edited",
     )
     .with_salvage_hint(
-        "use an undamaged copy, or save what is intact with `elysiactl col verify <ARCHIVE> --salvage <DEST>`; if you edited it on purpose, run `elysiactl col verify <ARCHIVE> --reseal`",
+        "use an undamaged copy, or save what is intact with \
+         `elysiactl col verify <ARCHIVE> --salvage <DEST>`; if you edited it on purpose, run \
+         `elysiactl col verify <ARCHIVE> --reseal`",
     )
 }
 

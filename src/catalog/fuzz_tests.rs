@@ -25,10 +25,22 @@ fn files() -> [String; 4] {
     let entries = [entry("A", "x", 1), entry("A", "", 90_000)];
     [
         serde_json::json!({"version": 1, "archives": entries}).to_string(),
-        r#"{"version":1,"collection":"A","cluster":"x","archive":"a","seal":"s","time":"2026-02-01T10:30:00Z","exit_code":0,"recall":0.5,"is_good":true}"#.to_owned(),
+        concat!(
+            r#"{"version":1,"collection":"A","cluster":"x","archive":"a","seal":"s","#,
+            r#""time":"2026-02-01T10:30:00Z","exit_code":0,"recall":0.5,"is_good":true}"#,
+        )
+        .to_owned(),
         r#"{"version":1,"reader":"a restore","until":"2026-02-01T10:30:00Z"}"#.to_owned(),
-        r#"{"version":1,"id":"7f3c9a1b","started":"2026-02-01T10:30:00Z","cluster":"x","selector":{"names":["A*"],"all":false,"exclude":["B?"],"with_references":false},
-        "is_partial":false,"collections":[{"name":"A","exit_code":0,"archive":{"file":"a","seal":"s","objects":1}}],"end":null,"attachments":{"access":{"file":"b","blake3":"0"}}}"#.to_owned(),
+        concat!(
+            r#"{"version":1,"id":"7f3c9a1b","started":"2026-02-01T10:30:00Z","cluster":"x","#,
+            r#""selector":{"names":["A*"],"all":false,"exclude":["B?"],"#,
+            r#""with_references":false},"#,
+            "\n",
+            r#"        "is_partial":false,"collections":[{"name":"A","exit_code":0,"#,
+            r#""archive":{"file":"a","seal":"s","objects":1}}],"end":null,"#,
+            r#""attachments":{"access":{"file":"b","blake3":"0"}}}"#,
+        )
+        .to_owned(),
     ]
 }
 

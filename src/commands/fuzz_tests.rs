@@ -8,7 +8,11 @@ use super::request::{
 use crate::fuzz::fuzz;
 use crate::model::{CollectionName, Definition};
 
-const DEFINITION: &str = r#"{"class":"A","replicationConfig":{"factor":1},"shardingConfig":{"desiredCount":1,"actualCount":1},"multiTenancyConfig":{"enabled":false},"properties":[{"name":"t","dataType":["text"]}]}"#;
+const DEFINITION: &str = concat!(
+    r#"{"class":"A","replicationConfig":{"factor":1},"shardingConfig":{"desiredCount":1,"#,
+    r#""actualCount":1},"multiTenancyConfig":{"enabled":false},"properties":[{"name":"t","#,
+    r#""dataType":["text"]}]}"#,
+);
 const KEPT: &str = r#"{"version":1,"definition":{"class":"A"},"tenants":[{"name":"a","status":"HOT"}],"incarnation":{"shards":["x"]},"witnesses":[]}"#;
 const PATCH: &str =
     r#"{"replicationConfig":{"factor":3},"vectorizer":null,"multiTenancyConfig":{"enabled":true}}"#;

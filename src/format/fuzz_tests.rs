@@ -8,7 +8,14 @@ use crate::model::Definition;
 use crate::pipe::Walk;
 
 const LINES: [&str; 4] = [
-    r#"{"id":"00000000-0000-0000-0000-000000000001","class":"A","tenant":"t","creationTimeUnix":1,"lastUpdateTimeUnix":2,"properties":{"i":-9223372036854775808,"d":"2020-01-01T00:00:00+00:00","g":{"latitude":1.5,"longitude":-2},"p":{"input":"1","defaultCountry":"DE"},"r":[{"beacon":"weaviate://localhost/A/00000000-0000-0000-0000-000000000001"}],"o":[{"n":1,"m":[null,true]}]},"vector":[1.5,-2e-3]}"#,
+    concat!(
+        r#"{"id":"00000000-0000-0000-0000-000000000001","class":"A","tenant":"t","#,
+        r#""creationTimeUnix":1,"lastUpdateTimeUnix":2,"#,
+        r#""properties":{"i":-9223372036854775808,"d":"2020-01-01T00:00:00+00:00","#,
+        r#""g":{"latitude":1.5,"longitude":-2},"p":{"input":"1","defaultCountry":"DE"},"#,
+        r#""r":[{"beacon":"weaviate://localhost/A/00000000-0000-0000-0000-000000000001"}],"#,
+        r#""o":[{"n":1,"m":[null,true]}]},"vector":[1.5,-2e-3]}"#,
+    ),
     r#"{"id":"urn:uuid:00000000-0000-0000-0000-000000000002","vectors":{"a":[[1,2],[3,4]],"b":{"f32":"AACAPwAAAEA=","dimensions":2}},"vector":"AACAPw=="}"#,
     r#"{"id":"{00000000-0000-0000-0000-000000000003}","vector":{"f32":"AACAPw=="},"properties":{"t":"\ud83c\udf89\u0000"}}"#,
     r#",{"id":"00000000000000000000000000000004","vector":null,"properties":null},"#,

@@ -24,8 +24,14 @@ use crate::weaviate::write::outcomes::{of_grpc, of_rest};
 use crate::weaviate::write::reasons::reason_of;
 use crate::weaviate::write::request::{Language, Request, RequestWriter, Requirements};
 
-const LIST: &str = r#"{"objects":[{"class":"A","creationTimeUnix":1,"id":"00000000-0000-0000-0000-000000000007","lastUpdateTimeUnix":2,
-"properties":{"a":1e+308,"i":-9223372036854776000,"l":["a"],"n":[1,2],"b":[true],"e":[],"o":{"x":[{"y":null}]},"p":{"input":"1","valid":true},"t":"\u0000é"},"vector":[1e-45,-0],"vectors":{"n":[[1],[2]]}}],"totalResults":1}"#;
+const LIST: &str = concat!(
+    r#"{"objects":[{"class":"A","creationTimeUnix":1,"#,
+    r#""id":"00000000-0000-0000-0000-000000000007","lastUpdateTimeUnix":2,"#,
+    "\n",
+    r#""properties":{"a":1e+308,"i":-9223372036854776000,"l":["a"],"n":[1,2],"b":[true],"#,
+    r#""e":[],"o":{"x":[{"y":null}]},"p":{"input":"1","valid":true},"t":"\u0000é"},"#,
+    r#""vector":[1e-45,-0],"vectors":{"n":[[1],[2]]}}],"totalResults":1}"#,
+);
 
 fn definition() -> Definition {
     Definition::parse(
@@ -163,11 +169,25 @@ fn read_message(input: &[u8]) -> bool {
 
 fuzz!(messages_over_grpc, messages(), read_message);
 
-const SCHEMA: &str = r#"{"class":"Article","description":"d","invertedIndexConfig":{"bm25":{"b":0.75,"k1":1.2},"usingBlockMaxWAND":true},"moduleConfig":{"text2vec-x":{}},
-"multiTenancyConfig":{"enabled":true,"autoTenantCreation":true,"autoTenantActivation":false},"objectTtlConfig":{"enabled":true},
-"properties":[{"name":"t","dataType":["text"],"tokenization":"word","moduleConfig":{}},{"name":"r","dataType":["Article","B"]},{"name":"o","dataType":["object"],"nestedProperties":[{"name":"x","dataType":["int"]}]}],
-"replicationConfig":{"asyncEnabled":true,"factor":1},"shardingConfig":{"actualCount":1,"desiredCount":1},"vectorIndexType":"hnsw","vectorIndexConfig":{"rq":{"enabled":false},"hnsw":{"pq":{"enabled":false}}},
-"vectorConfig":{"a":{"vectorizer":{"none":{}},"vectorIndexType":"flat","vectorIndexConfig":{"bq":{"enabled":true},"rq":{"enabled":false},"multivector":{"enabled":true}}}}}"#;
+const SCHEMA: &str = concat!(
+    r#"{"class":"Article","description":"d","invertedIndexConfig":{"bm25":{"b":0.75,"#,
+    r#""k1":1.2},"usingBlockMaxWAND":true},"moduleConfig":{"text2vec-x":{}},"#,
+    "\n",
+    r#""multiTenancyConfig":{"enabled":true,"autoTenantCreation":true,"#,
+    r#""autoTenantActivation":false},"objectTtlConfig":{"enabled":true},"#,
+    "\n",
+    r#""properties":[{"name":"t","dataType":["text"],"tokenization":"word","#,
+    r#""moduleConfig":{}},{"name":"r","dataType":["Article","B"]},{"name":"o","#,
+    r#""dataType":["object"],"nestedProperties":[{"name":"x","dataType":["int"]}]}],"#,
+    "\n",
+    r#""replicationConfig":{"asyncEnabled":true,"factor":1},"#,
+    r#""shardingConfig":{"actualCount":1,"desiredCount":1},"vectorIndexType":"hnsw","#,
+    r#""vectorIndexConfig":{"rq":{"enabled":false},"hnsw":{"pq":{"enabled":false}}},"#,
+    "\n",
+    r#""vectorConfig":{"a":{"vectorizer":{"none":{}},"vectorIndexType":"flat","#,
+    r#""vectorIndexConfig":{"bq":{"enabled":true},"rq":{"enabled":false},"#,
+    r#""multivector":{"enabled":true}}}}}"#,
+);
 
 fn schemas() -> Vec<Vec<u8>> {
     let mut corpus = vec![SCHEMA.as_bytes().to_vec()];

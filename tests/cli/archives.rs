@@ -141,8 +141,9 @@ fn a_file_that_is_not_an_archive_and_a_missing_file_have_different_errors() {
             (
                 "notes.txt",
                 14,
-                "error: `notes.txt`: this is not an archive\n  \
-                 hint: an archive is a JSON document, plain or compressed, or a folder with a `manifest.json`; files of other programs may be JSON, `.csv` or Parquet\n",
+                "error: `notes.txt`: this is not an archive\n  hint: an archive is a JSON \
+                 document, plain or compressed, or a folder with a `manifest.json`; files of \
+                 other programs may be JSON, `.csv` or Parquet\n",
             ),
             (
                 "empty",
@@ -193,8 +194,10 @@ fn an_edited_document_is_refused_until_it_is_resealed() {
     assert_eq!(
         named(&world, &ended.stderr),
         format!(
-            "error: `{}`: the checksum is wrong: the archive is damaged or was edited\n  \
-             hint: use an undamaged copy, or save what is intact with `elysiactl col verify <ARCHIVE> --salvage <DEST>`; if you edited it on purpose, run `elysiactl col verify <ARCHIVE> --reseal`\n",
+            "error: `{}`: the checksum is wrong: the archive is damaged or was edited\n  hint: \
+             use an undamaged copy, or save what is intact with \
+             `elysiactl col verify <ARCHIVE> --salvage <DEST>`; if you edited it on purpose, run \
+             `elysiactl col verify <ARCHIVE> --reseal`\n",
             named(&world, &path.to_string())
         )
     );

@@ -11,11 +11,22 @@ use crate::archive::reseal::reseal_in;
 use crate::archive::trailer::{hex, seal};
 use crate::fuzz::{fuzz, test_data};
 
-const FOREIGN: &str = r#"{"metadata":{"version":"1.0","timestamp":"2026-02-01T10:30:00","collection":"Article","type":"full","object_count":2},
-"schema":{"class":"Article","properties":[{"name":"count","dataType":["int"]},{"name":"nested","dataType":["object"],"nestedProperties":[{"name":"a","dataType":["number[]"]}]}],"vectorConfig":{}},
-"tenants":[{"name":"a","status":"HOT"}],"aliases":["B"],"notes":["n"],
-"objects":[{"id":"00000000-0000-0000-0000-000000000001","class":"Article","properties":{"count":1,"nested":{"a":[1.5]}},"vector":[1,2]},
-{"id":"00000000-0000-0000-0000-000000000002","tenant":"a","class":"article","vectors":{"x":[[1],[2]]},"creationTimeUnix":5}],"object_count":2}"#;
+const FOREIGN: &str = concat!(
+    r#"{"metadata":{"version":"1.0","timestamp":"2026-02-01T10:30:00","collection":"Article","#,
+    r#""type":"full","object_count":2},"#,
+    "\n",
+    r#""schema":{"class":"Article","properties":[{"name":"count","dataType":["int"]},"#,
+    r#"{"name":"nested","dataType":["object"],"nestedProperties":[{"name":"a","#,
+    r#""dataType":["number[]"]}]}],"vectorConfig":{}},"#,
+    "\n",
+    r#""tenants":[{"name":"a","status":"HOT"}],"aliases":["B"],"notes":["n"],"#,
+    "\n",
+    r#""objects":[{"id":"00000000-0000-0000-0000-000000000001","class":"Article","#,
+    r#""properties":{"count":1,"nested":{"a":[1.5]}},"vector":[1,2]},"#,
+    "\n",
+    r#"{"id":"00000000-0000-0000-0000-000000000002","tenant":"a","class":"article","#,
+    r#""vectors":{"x":[[1],[2]]},"creationTimeUnix":5}],"object_count":2}"#,
+);
 
 /// A storage with one file.
 pub(in crate::archive) fn holding(key: &str, bytes: &[u8]) -> Arc<dyn Storage> {

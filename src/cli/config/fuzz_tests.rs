@@ -5,8 +5,18 @@ use super::secrets::{Credential, Header};
 use super::{profile, weaviate_cli};
 use crate::fuzz::fuzz;
 
-const PROFILES: &str = "[profile.prod]\nurl = \"https://weaviate.example.com:443/path\"\ngrpc_url = \"grpcs://grpc.example.com\"\napi_key_file = \"~/key\"\nprotect = [\"Live*\"]\naccess = \"read\"\n[profile.prod.headers]\nX-Openai-Api-Key = \"@key\"\n";
-const WEAVIATE_CLI: &str = r#"{"host":"localhost","http_port":"8080","grpc_host":"localhost","grpc_port":50051,"auth":{"type":"api_key","api_key":"k"},"headers":{"X-A":"b"}}"#;
+const PROFILES: &str = "[profile.prod]\n\
+                        url = \"https://weaviate.example.com:443/path\"\n\
+                        grpc_url = \"grpcs://grpc.example.com\"\n\
+                        api_key_file = \"~/key\"\n\
+                        protect = [\"Live*\"]\n\
+                        access = \"read\"\n\
+                        [profile.prod.headers]\n\
+                        X-Openai-Api-Key = \"@key\"\n";
+const WEAVIATE_CLI: &str = concat!(
+    r#"{"host":"localhost","http_port":"8080","grpc_host":"localhost","grpc_port":50051,"#,
+    r#""auth":{"type":"api_key","api_key":"k"},"headers":{"X-A":"b"}}"#,
+);
 
 fn files() -> Vec<Vec<u8>> {
     let addresses = [

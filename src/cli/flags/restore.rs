@@ -292,7 +292,11 @@ pub(crate) fn check_renames(names: &[String], archives: usize) -> Result<()> {
             Kind::Usage,
             "one new name cannot be given to several collections",
         )
-        .with_hint("write --name OLD=NEW for each of them, or --name-suffix <S>; to put several files into one collection, restore them one after another, from the second one on with --merge"));
+        .with_hint(
+            "write --name OLD=NEW for each of them, or --name-suffix <S>; to put several files \
+             into one collection, restore them one after another, from the second one on with \
+             --merge",
+        ));
     }
     Ok(())
 }

@@ -229,8 +229,9 @@ fn a_restore_renames_one_or_several() {
     assert!(args.write.merge);
     assert_eq!(
         error_of(typed("col restore a.json b.json --name New")),
-        "error: one new name cannot be given to several collections\n  \
-         hint: write --name OLD=NEW for each of them, or --name-suffix <S>; to put several files into one collection, restore them one after another, from the second one on with --merge"
+        "error: one new name cannot be given to several collections\n  hint: write --name \
+         OLD=NEW for each of them, or --name-suffix <S>; to put several files into one \
+         collection, restore them one after another, from the second one on with --merge"
     );
 }
 

@@ -99,7 +99,11 @@ pub fn render(facts: &Facts<'_>) -> String {
                     (warnings(history))
                 }
                 footer {
-                    p { "Job " code { (state.job.as_str()) } ", written by elysiactl " (env!("CARGO_PKG_VERSION")) " at " (tables::time(facts.now)) ". All times are in UTC." }
+                    p {
+                        "Job " code { (state.job.as_str()) }
+                        ", written by elysiactl " (env!("CARGO_PKG_VERSION"))
+                        " at " (tables::time(facts.now)) ". All times are in UTC."
+                    }
                     p { "All details: " code { (clean(&facts.folder.display().to_string())) } }
                 }
             }

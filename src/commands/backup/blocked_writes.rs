@@ -140,12 +140,18 @@ impl Backup<'_> {
         let tenants = self.seen.chosen.iter().filter_map(Tenant::name);
         let lost = tenants.filter(|tenant| !blocked.contains(tenant));
         let earlier = UNBLOCKED.of(&self.folder.state()?)?;
-        Ok(ready.chain(lost).chain(earlier.as_deref()).next().map(|shard| {
-            format!(
-                "the archive is not an exact point in time: shard `{shard}` of `{}` may have accepted writes while it was read, for example because the server was restarted or the tenant is new",
-                self.request.collection
-            )
-        }))
+        Ok(ready
+            .chain(lost)
+            .chain(earlier.as_deref())
+            .next()
+            .map(|shard| {
+                format!(
+                    "the archive is not an exact point in time: shard `{shard}` of `{}` may have \
+                     accepted writes while it was read, for example because the server was \
+                     restarted or the tenant is new",
+                    self.request.collection
+                )
+            }))
     }
 }
 
@@ -191,7 +197,8 @@ pub(super) async fn describe(
     }
     if !reports_refused_batches(version) {
         let message = format!(
-            "--block-writes needs Weaviate 1.40, or 1.38 from 1.38.10 on: {version} reports only the first object of a refused batch, so applications would lose the others"
+            "--block-writes needs Weaviate 1.40, or 1.38 from 1.38.10 on: {version} reports only \
+             the first object of a refused batch, so applications would lose the others"
         );
         return Err(Error::new(Kind::Incompatible, message)
             .with_kept("nothing was changed")

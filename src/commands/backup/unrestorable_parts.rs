@@ -200,7 +200,9 @@ fn undeclared_warning(definition: &Definition, members: &[&str]) -> Result<Strin
         None => format!("`{member}`"),
     };
     Ok(format!(
-        "objects of `{}` have members that its schema does not declare: {}; the archive holds them, but a restore leaves them out and exits with 3; add them to the schema, or remove them from the objects",
+        "objects of `{}` have members that its schema does not declare: {}; the archive holds \
+         them, but a restore leaves them out and exits with 3; add them to the schema, or remove \
+         them from the objects",
         definition.name()?,
         Vec::from_iter(members.iter().map(words)).join(", ")
     ))

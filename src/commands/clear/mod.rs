@@ -54,10 +54,12 @@ const LAST_UPDATE: Note<i64> = Note::named("last update to delete");
 fn see_new_plan(delete_schema: bool) -> &'static str {
     match delete_schema {
         true => {
-            "run the command again to see and confirm the new plan; if applications write to the collection all the time, pass --with-new to delete new objects, too"
+            "run the command again to see and confirm the new plan; if applications write to the \
+             collection all the time, pass --with-new to delete new objects, too"
         }
         false => {
-            "run the command again to see and confirm the new plan; if applications write to the collection all the time, pass --method by-id, which keeps new objects"
+            "run the command again to see and confirm the new plan; if applications write to the \
+             collection all the time, pass --method by-id, which keeps new objects"
         }
     }
 }
@@ -214,7 +216,9 @@ impl Operation for ClearOperation<'_> {
                 self.session.show_plan(&plan.plan);
                 if plan.clears_inactive_tenants {
                     self.session.warn(&format!(
-                        "backups with --skip-inactive do not see that inactive tenants of `{}` are empty, so a restore brings their objects back until a backup with --activate-tenants has read them",
+                        "backups with --skip-inactive do not see that inactive tenants of `{}` \
+                         are empty, so a restore brings their objects back until a backup with \
+                         --activate-tenants has read them",
                         self.request.collection
                     ));
                 }

@@ -75,9 +75,14 @@ async fn check_still_blocked(
         .shard_states(&planned.request.collection)
         .await?;
     match shards.iter().any(|shard| shard.status.accepts_writes()) {
-true => Err(changed(planned, state, "the source accepts writes again").with_hint("if applications do not use the target yet, pass --merge to copy the changes and block the source again")),
-false => Ok(()),
-}
+        true => Err(
+            changed(planned, state, "the source accepts writes again").with_hint(
+                "if applications do not use the target yet, pass --merge to copy the changes and \
+                 block the source again",
+            ),
+        ),
+        false => Ok(()),
+    }
 }
 
 /// Compares the source with the target of a finished copy, and returns the number of objects that differ.

@@ -132,7 +132,9 @@ impl Earlier {
         );
         let hint = match (&self.state.reached, &session.reached) {
             (Some(there), Some(here)) if there.url != here.url => format!(
-                "that job belongs to {}, and this command connects to {}; run `elysiactl jobs resume {job}` or `elysiactl jobs cancel {job}` first, or use another --state-dir for each server",
+                "that job belongs to {}, and this command connects to {}; run \
+                 `elysiactl jobs resume {job}` or `elysiactl jobs cancel {job}` first, or use \
+                 another --state-dir for each server",
                 there.url, here.url
             ),
             _ => "pass --resume to continue, or --restart to start over".to_owned(),

@@ -313,7 +313,9 @@ impl Stock {
         let others = BTreeSet::from_iter(clusters.filter(|it| !["", own].contains(it)));
         let first = quoted(others.first()?);
         Some(format!(
-            "the archives of other clusters are neither counted nor deleted: {}; if this server has taken the place of one, adopt its archives with `--cluster-label {first}`, or with `cluster_label` in the profile",
+            "the archives of other clusters are neither counted nor deleted: {}; if this server \
+             has taken the place of one, adopt its archives with `--cluster-label {first}`, or \
+             with `cluster_label` in the profile",
             some_of(&Vec::from_iter(others))
         ))
     }

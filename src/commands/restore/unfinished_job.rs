@@ -129,6 +129,11 @@ impl RestoreOperation<'_> {
             "job {id} is unfinished and restores `{}` from `{}`, and this command would take `{}`",
             other.target, other.source, wanted.source
         );
-        Err(Error::new(Kind::Mismatch, message).with_kept("nothing was changed").with_hint(format!("to finish it, run `elysiactl jobs resume {id}`; to take the other archive, first run `elysiactl jobs cancel {id}`")))
+        Err(Error::new(Kind::Mismatch, message)
+            .with_kept("nothing was changed")
+            .with_hint(format!(
+                "to finish it, run `elysiactl jobs resume {id}`; to take the other archive, \
+                 first run `elysiactl jobs cancel {id}`"
+            )))
     }
 }

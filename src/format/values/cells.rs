@@ -263,7 +263,11 @@ impl ValueConversion {
 
     fn number(self, text: &str, data_type: &DataType) -> Converted {
         if self.origin == Origin::Text(b';') && may_have_thousands(text) {
-            return Err("is ambiguous in a table with semicolons: the point may separate thousands; write it without the point, or with another number of decimals".to_owned());
+            return Err(
+                "is ambiguous in a table with semicolons: the point may separate \
+                 thousands; write it without the point, or with another number of decimals"
+                    .to_owned(),
+            );
         }
         // Typographers and some locales have a minus sign of their own.
         let text = match text.strip_prefix('\u{2212}') {

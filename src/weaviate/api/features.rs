@@ -326,7 +326,12 @@ mod tests {
         fit_to(&Definition::parse(text.to_owned()).unwrap(), version).unwrap()
     }
 
-    const PLAIN: &str = r#"{"class":"A","invertedIndexConfig":{"usingBlockMaxWAND":true},"vectorIndexType":"hnsw","vectorIndexConfig":{"ef":-1,"rq":{"enabled":false,"bits":8},"multivector":{"enabled":false,"muvera":{"enabled":false}},"skipDefaultQuantization":false}}"#;
+    const PLAIN: &str = concat!(
+        r#"{"class":"A","invertedIndexConfig":{"usingBlockMaxWAND":true},"#,
+        r#""vectorIndexType":"hnsw","vectorIndexConfig":{"ef":-1,"rq":{"enabled":false,"#,
+        r#""bits":8},"multivector":{"enabled":false,"muvera":{"enabled":false}},"#,
+        r#""skipDefaultQuantization":false}}"#,
+    );
 
     #[test]
     fn settings_without_effect_are_removed_for_an_older_server() {
@@ -340,7 +345,11 @@ mod tests {
 
     #[test]
     fn missing_features_are_reported_with_their_owner_and_loss() {
-        let text = r#"{"class":"A","objectTtlConfig":{"enabled":true},"vectorConfig":{"rows":{"vectorIndexConfig":{"multivector":{"enabled":true},"rq":{"enabled":true,"bits":1}}}}}"#;
+        let text = concat!(
+            r#"{"class":"A","objectTtlConfig":{"enabled":true},"#,
+            r#""vectorConfig":{"rows":{"vectorIndexConfig":{"multivector":{"enabled":true},"#,
+            r#""rq":{"enabled":true,"bits":1}}}}}"#,
+        );
         let lacks = fitted(text, (1, 27)).lacks;
         let (losses, words): (Vec<Loss>, Vec<String>) = lacks.into_iter().unzip();
         assert_eq!(

@@ -227,10 +227,14 @@ mod tests {
 
     #[test]
     fn a_page_is_visited_with_unchanged_values() {
-        let page = parse(
-            r#"{"deprecations":[],"objects":[{"class":"A","creationTimeUnix":1,"id":"00000000-0000-0000-0000-000000000007",
-            "lastUpdateTimeUnix":2,"properties":{"a":1e+308,"b\n":"\u0000"},"vector":[1e-45,-0],"vectors":{"n":[[1],[2]]},"vectorWeights":null}],"totalResults":1}"#,
-        )
+        let page = parse(concat!(
+            r#"{"deprecations":[],"objects":[{"class":"A","creationTimeUnix":1,"#,
+            r#""id":"00000000-0000-0000-0000-000000000007","#,
+            "\n",
+            r#"            "lastUpdateTimeUnix":2,"properties":{"a":1e+308,"#,
+            r#""b\n":"\u0000"},"vector":[1e-45,-0],"vectors":{"n":[[1],[2]]},"#,
+            r#""vectorWeights":null}],"totalResults":1}"#,
+        ))
         .unwrap();
         let mut recorder = Recorder(Vec::new());
         page.walk(&mut recorder).unwrap();

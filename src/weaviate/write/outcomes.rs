@@ -105,7 +105,9 @@ fn refuse_missing_key(reason: &str) -> Option<Error> {
     let header = words.find(|it| it.starts_with("X-")).unwrap_or("<NAME>");
     let message = format!("the vectorizer of the target has no API key: {reason}");
     Some(Error::new(Kind::Incompatible, message).with_hint(format!(
-        "write the key into a file, and run the command again with --resume --header {header}=@<FILE>; a copy that names its target by --target-url or a profile takes --target-header instead"
+        "write the key into a file, and run the command again with --resume --header \
+         {header}=@<FILE>; a copy that names its target by --target-url or a profile takes \
+         --target-header instead"
     )))
 }
 

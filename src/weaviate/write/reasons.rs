@@ -19,7 +19,9 @@ pub struct Reason {
 const OF_DEFINITION: [(&str, &str); 7] = [
     (
         "failed with status: 401",
-        "the service of the vectorizer refuses its API key; pass the right one with --header <NAME>=@<FILE>, or with --target-header if a copy names its target by --target-url or a profile",
+        "the service of the vectorizer refuses its API key; pass the right one with --header \
+         <NAME>=@<FILE>, or with --target-header if a copy names its target by --target-url or a \
+         profile",
     ),
     (
         "RFC3339",
@@ -46,7 +48,9 @@ const TYPES: &str = "give the property the type of its values with --schema-patc
 /// The server's text for a vector of another length than the first one of its index, with the hint.
 const OF_DIMENSIONS: (&str, &str) = (
     "Existing nodes have vectors with length",
-    "an index keeps the length of its first vector, even after a clear by id; if it is empty, deactivate and activate its tenant, or without tenants run `elysiactl col clear` with --method recreate",
+    "an index keeps the length of its first vector, even after a clear by id; if it is empty, \
+     deactivate and activate its tenant, or without tenants run `elysiactl col clear` with \
+     --method recreate",
 );
 
 /// Determines the cause from the text for one object.

@@ -186,7 +186,10 @@ async fn values_that_no_definition_declares_are_refused_with_their_names_and_cou
         scene.sandbox.stop().await;
     }
     // The archive declares the member, but an existing property cannot get new members.
-    let wider = json!({"name": "meta", "dataType": ["object"], "nestedProperties": [{"name": "known", "dataType": ["text"]}, {"name": "other", "dataType": ["int"]}]});
+    let wider = json!({"name": "meta", "dataType": ["object"], "nestedProperties": [
+        {"name": "known", "dataType": ["text"]},
+        {"name": "other", "dataType": ["int"]},
+    ]});
     let values = json!({"meta": {"known": "a", "other": 1}});
     let scene = Scene::of(json!([object]), json!([wider]), values).await;
     let before = scene.definition();

@@ -12,18 +12,27 @@ const MESSAGES: &str = "
 HealthCheckResponse: status 1 ServingStatus
 SearchReply: took 1 float; results 2 rep SearchResult; generative_grouped_result 3 opt string
 SearchResult: properties 1 PropertiesResult; metadata 2 MetadataResult
-MetadataResult: id 1 string; vector 2 rep float; creation_time_unix 3 int64; creation_time_unix_present 4 bool; last_update_time_unix 5 int64; last_update_time_unix_present 6 bool; distance 7 float; distance_present 8 bool; certainty 9 float; certainty_present 10 bool; score 11 float; score_present 12 bool; explain_score 13 string; explain_score_present 14 bool; is_consistent 15 opt bool; is_consistent_present 18 bool; vector_bytes 19 bytes; id_as_bytes 20 bytes; vectors 23 rep Vectors
-PropertiesResult: ref_props 2 rep RefPropertiesResult; target_collection 3 string; metadata 4 MetadataResult; non_ref_props 11 Properties; ref_props_requested 12 bool
+MetadataResult: id 1 string; vector 2 rep float; creation_time_unix 3 int64; creation_time_unix_present 4 \
+    bool; last_update_time_unix 5 int64; last_update_time_unix_present 6 bool; distance 7 float; distance_present \
+    8 bool; certainty 9 float; certainty_present 10 bool; score 11 float; score_present 12 bool; explain_score 13 \
+    string; explain_score_present 14 bool; is_consistent 15 opt bool; is_consistent_present 18 bool; vector_bytes \
+    19 bytes; id_as_bytes 20 bytes; vectors 23 rep Vectors
+PropertiesResult: ref_props 2 rep RefPropertiesResult; target_collection 3 string; metadata 4 MetadataResult; \
+    non_ref_props 11 Properties; ref_props_requested 12 bool
 RefPropertiesResult: properties 1 rep PropertiesResult; prop_name 2 string
 Properties: fields 1 map Value
-Value: number_value 1 opt double; bool_value 3 opt bool; object_value 4 Properties; list_value 5 ListValue; date_value 6 opt string; uuid_value 7 opt string; int_value 8 opt int64; geo_value 9 GeoCoordinate; blob_value 10 opt string; phone_value 11 PhoneNumber; null_value 12 opt NullValue; text_value 13 opt string
-ListValue: number_values 2 PackedValues; bool_values 3 BoolValues; object_values 4 ObjectValues; date_values 5 TextValues; uuid_values 6 TextValues; int_values 7 PackedValues; text_values 8 TextValues
+Value: number_value 1 opt double; bool_value 3 opt bool; object_value 4 Properties; list_value 5 ListValue; \
+    date_value 6 opt string; uuid_value 7 opt string; int_value 8 opt int64; geo_value 9 GeoCoordinate; \
+    blob_value 10 opt string; phone_value 11 PhoneNumber; null_value 12 opt NullValue; text_value 13 opt string
+ListValue: number_values 2 PackedValues; bool_values 3 BoolValues; object_values 4 ObjectValues; date_values \
+    5 TextValues; uuid_values 6 TextValues; int_values 7 PackedValues; text_values 8 TextValues
 PackedValues: values 1 bytes
 BoolValues: values 1 rep bool
 ObjectValues: values 1 rep Properties
 TextValues: values 1 rep string
 GeoCoordinate: longitude 1 float; latitude 2 float
-PhoneNumber: country_code 1 uint64; default_country 2 string; input 3 string; international_formatted 4 string; national 5 uint64; national_formatted 6 string; valid 7 bool
+PhoneNumber: country_code 1 uint64; default_country 2 string; input 3 string; international_formatted 4 \
+    string; national 5 uint64; national_formatted 6 string; valid 7 bool
 Vectors: name 1 string; index 2 uint64; vector_bytes 3 bytes; type 4 VectorType
 BatchObjectsReply: took 1 float; errors 2 rep BatchError
 BatchReferencesReply: took 1 float; errors 2 rep BatchError
@@ -34,7 +43,8 @@ TenantsGetReply: took 1 float; tenants 2 rep Tenant
 Tenant: name 1 string; activity_status 2 TenantActivityStatus
 AggregateReply: took 1 float; single_result 2 AggregateSingle
 AggregateSingle: objects_count 1 opt int64
-BatchStreamReply: results 1 StreamResults; shutting_down 2 Empty; started 4 Empty; backoff 5 StreamBackoff; acks 6 StreamAcks
+BatchStreamReply: results 1 StreamResults; shutting_down 2 Empty; started 4 Empty; backoff 5 StreamBackoff; \
+    acks 6 StreamAcks
 StreamResults: errors 1 rep StreamError; successes 2 rep StreamSuccess
 StreamError: error 1 string; uuid 2 opt string; beacon 3 opt string
 StreamSuccess: uuid 2 opt string; beacon 3 opt string

@@ -71,7 +71,10 @@ fn a_wrong_reply_to_a_call_is_detected() {
     assert_eq!(check(r#"{"code":"OK","details":"","message":{}}"#), 1);
     let stream = |received: &str, code: &str| {
         wrong(&format!(
-            r#"{{"seq":1,"note":"-","protocol":"grpc_stream","request":{{"method":"/weaviate.v1.Weaviate/BatchStream"}},"events":[{{"dir":"send","base64":"CgA="}}{received},{{"dir":"half_close"}}],"response":{{"code":"{code}","details":""}}}}"#
+            "{{\"seq\":1,\"note\":\"-\",\"protocol\":\"grpc_stream\",\"request\":{{\"method\":\
+             \"/weaviate.v1.Weaviate/BatchStream\"}},\"events\":[{{\"dir\":\"send\",\"base64\":\
+             \"CgA=\"}}{received},{{\"dir\":\"half_close\"}}],\"response\":{{\"code\":\"{code}\",\
+             \"details\":\"\"}}}}"
         ))
     };
     let started = r#",{"dir":"recv","message":{"started":{}}}"#;

@@ -236,6 +236,8 @@ fn unsealed() -> Error {
         "the archive has no checksum at its end: it is unfinished, truncated or was edited",
     )
     .with_salvage_hint(
-        "use an undamaged copy, or save what is intact with `elysiactl col verify <ARCHIVE> --salvage <DEST>`; if you edited it on purpose, run `elysiactl col verify <ARCHIVE> --reseal`",
+        "use an undamaged copy, or save what is intact with \
+         `elysiactl col verify <ARCHIVE> --salvage <DEST>`; if you edited it on purpose, run \
+         `elysiactl col verify <ARCHIVE> --reseal`",
     )
 }

@@ -357,7 +357,9 @@ impl Columns {
         };
         if let Some((name, _)) = self.0.iter().find(|(_, column)| column.has_null_mark) {
             notes.push(format!(
-                "`{}` has `\\N`, the NULL of PostgreSQL and MySQL; in a text, `\\N` and escapes such as `\\n` are stored as they stand; to avoid that, export with `COPY … (FORMAT csv, HEADER)`",
+                "`{}` has `\\N`, the NULL of PostgreSQL and MySQL; in a text, `\\N` and escapes \
+                 such as `\\n` are stored as they stand; to avoid that, export with \
+                 `COPY … (FORMAT csv, HEADER)`",
                 beginning(name)
             ));
         }
@@ -441,7 +443,9 @@ impl Columns {
                 Target::Index => {
                     let name = typed(name);
                     let said = format!(
-                        "{shown} is left out, although it may hold keys, such as {}; --id-column {name} takes the ids from it, --column {name}=PROPERTY keeps it, and --column {name}= drops it",
+                        "{shown} is left out, although it may hold keys, such as {}; --id-column \
+                         {name} takes the ids from it, --column {name}=PROPERTY keeps it, and \
+                         --column {name}= drops it",
                         column.sample
                     );
                     // Without ids, nothing else tells which row an object was.

@@ -154,13 +154,22 @@ impl Source {
         match text.peek_token()? {
             Some(b'{' | b'[') => Ok(text),
             None if length == u64::MAX => Err(Error::new(Kind::Incompatible, "the file is empty")),
-            Some(b'`') => Err(Error::new(Kind::Incompatible, "the file starts with a Markdown fence")
-                .with_hint("remove the lines with ``` around the JSON")),
-            Some(b'/' | b'#') => Err(Error::new(Kind::Incompatible, "this is not an archive: it starts with a comment")
-                .with_hint("JSON has no comments; remove them")),
-            _ => Err(Error::new(Kind::Incompatible, "this is not an archive").with_hint(
-                "an archive is a JSON document, plain or compressed, or a folder with a `manifest.json`; files of other programs may be JSON, `.csv` or Parquet",
-            )),
+            Some(b'`') => Err(Error::new(
+                Kind::Incompatible,
+                "the file starts with a Markdown fence",
+            )
+            .with_hint("remove the lines with ``` around the JSON")),
+            Some(b'/' | b'#') => Err(Error::new(
+                Kind::Incompatible,
+                "this is not an archive: it starts with a comment",
+            )
+            .with_hint("JSON has no comments; remove them")),
+            _ => Err(
+                Error::new(Kind::Incompatible, "this is not an archive").with_hint(
+                    "an archive is a JSON document, plain or compressed, or a folder with a \
+                     `manifest.json`; files of other programs may be JSON, `.csv` or Parquet",
+                ),
+            ),
         }
     }
 

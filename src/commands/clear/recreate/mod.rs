@@ -355,12 +355,24 @@ impl Recreation {
         let path = self.folder.path().join("definition.json");
         Error::new(
             Kind::TargetRefused,
-            format!("another program created a new collection `{}` meanwhile", self.name),
+            format!(
+                "another program created a new collection `{}` meanwhile",
+                self.name
+            ),
         )
-        .with_kept(format!("the old schema is in `{}`; the new collection was not changed", path.display()))
+        .with_kept(format!(
+            "the old schema is in `{}`; the new collection was not changed",
+            path.display()
+        ))
         .with_hint(format!(
-            "stop the program that writes to it (auto-schema creates collections); delete the new collection: DELETE {}/v1/schema/{}; then run `elysiactl jobs resume {}` to re-create the old one; to keep the new collection instead, run `elysiactl jobs cancel {} --moved`",
-            self.client.address(), self.name, self.folder.id(), self.folder.id()
+            "stop the program that writes to it (auto-schema creates collections); delete the \
+             new collection: DELETE {}/v1/schema/{}; then run `elysiactl jobs resume {}` to \
+             re-create the old one; to keep the new collection instead, run \
+             `elysiactl jobs cancel {} --moved`",
+            self.client.address(),
+            self.name,
+            self.folder.id(),
+            self.folder.id()
         ))
     }
 

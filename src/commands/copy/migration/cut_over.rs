@@ -453,7 +453,9 @@ impl CollectionCopy<'_> {
             .await?;
         if let Some(shard) = ready.first() {
             self.session.warn(&format!(
-                "shard `{shard}` of `{}` accepted writes in the meantime, for example because the server was restarted; writes are blocked again and the last changes are copied once more",
+                "shard `{shard}` of `{}` accepted writes in the meantime, for example because \
+                 the server was restarted; writes are blocked again and the last changes are \
+                 copied once more",
                 self.request.collection
             ));
         }

@@ -218,7 +218,10 @@ pub(in crate::commands::copy) fn warn_of_failback(
             .and_then(|time| Timestamp::from_second(time).ok());
         let time = time.map(|time| format!(" ({time})")).unwrap_or_default();
         let (old, address) = (&about.settings.source, target.address());
-        session.warn(&format!("`{name}` was the standby of `{old}` at {address}; what was written there after the last complete sync{time} is not in this copy"));
+        session.warn(&format!(
+            "`{name}` was the standby of `{old}` at {address}; what was written there after the \
+             last complete sync{time} is not in this copy"
+        ));
     }
     Ok(())
 }

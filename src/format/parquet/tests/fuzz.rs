@@ -13,7 +13,9 @@ use crate::pipe::Walk as _;
 fn parts() -> Vec<Vec<u8>> {
     let part = |(data_type, json): (&str, &str)| {
         let text = format!(
-            r#"{{"class":"A","properties":[{{"name":"p","dataType":["{data_type}"]}}],"vectorConfig":{{"m":{{"vectorIndexConfig":{{"multivector":{{"enabled":true}}}}}}}}}}"#
+            "{{\"class\":\"A\",\"properties\":[{{\"name\":\"p\",\"dataType\":\
+             [\"{data_type}\"]}}],\"vectorConfig\":{{\"m\":{{\"vectorIndexConfig\":\
+             {{\"multivector\":{{\"enabled\":true}}}}}}}}}}"
         );
         let columns = Columns::of(&Definition::parse(text).unwrap(), Codec::None);
         let mut writer = PartWriter::new(columns.unwrap());
