@@ -111,32 +111,13 @@ pub(in crate::commands) async fn plan_clear(
     let policy = session.context().policy;
     let name = &request.collection;
     let server_time = session.server_handle(&client).server_time().await?;
-    let tenants = match found.definition.has_tenants()? {
-        true => {
-            lookup::check_api_key_sees_all_tenants(session, &client, name, &request.tenants)
-                .await?;
-            let list = session.server_handle(&client).tenants(name);
-            list.await.or_else(missing_is_empty)?
-        }
-        false => Vec::new(),
-    };
+    let tenants = list_tenants(session, &client, request, &found).await?;
     let inactive = inactive(request, &tenants)?;
     let (method, why) = choose_method(request, &inactive)?;
     if found.is_there {
         check_tenants(request, &tenants, &inactive, method)?;
     }
-    let is_by_id = method == ClearMethod::ById && !request.delete_schema;
-    let recreates = !is_by_id && !request.delete_schema;
-    let steps = [
-        is_by_id.then_some(StepNeedingPermission::DeleteObjects),
-        (!is_by_id && found.is_there).then_some(StepNeedingPermission::DeleteCollection),
-        recreates.then_some(StepNeedingPermission::CreateCollection),
-        (recreates && !tenants.is_empty()).then_some(StepNeedingPermission::CreateTenants),
-        request
-            .block_writes
-            .then_some(StepNeedingPermission::BlockWrites),
-    ];
-    permissions::check_api_key_has_permissions(session, &client, name.as_str(), &steps).await?;
+    check_permissions(session, &client, request, method, &found, &tenants).await?;
     let to_activate: BTreeSet<Tenant> = match (method, request.inactive) {
         (ClearMethod::ById, ClearInactive::Activate) if !request.delete_schema => {
             inactive.iter().map(|name| Tenant::named(name)).collect()
@@ -208,6 +189,47 @@ pub(in crate::commands) async fn plan_clear(
         plan.is_resumed = is_agreed_to(session, request, earlier, &plan).await?;
     }
     Ok(plan)
+}
+
+/// Lists all tenants of the collection; none if it has no tenants or no longer exists. Fails if the clear is to cover
+/// all tenants and the API key may not see them all.
+async fn list_tenants(
+    session: &Session,
+    client: &Client,
+    request: &ClearOptions,
+    found: &LiveCollection,
+) -> Result<Vec<TenantState>> {
+    if !found.definition.has_tenants()? {
+        return Ok(Vec::new());
+    }
+    let name = &request.collection;
+    lookup::check_api_key_sees_all_tenants(session, client, name, &request.tenants).await?;
+    let list = session.server_handle(client).tenants(name);
+    list.await.or_else(missing_is_empty)
+}
+
+/// Fails if the API key lacks a permission that a clear with this `method` needs.
+async fn check_permissions(
+    session: &Session,
+    client: &Client,
+    request: &ClearOptions,
+    method: ClearMethod,
+    found: &LiveCollection,
+    tenants: &[TenantState],
+) -> Result<()> {
+    let is_by_id = method == ClearMethod::ById && !request.delete_schema;
+    let recreates = !is_by_id && !request.delete_schema;
+    let steps = [
+        is_by_id.then_some(StepNeedingPermission::DeleteObjects),
+        (!is_by_id && found.is_there).then_some(StepNeedingPermission::DeleteCollection),
+        recreates.then_some(StepNeedingPermission::CreateCollection),
+        (recreates && !tenants.is_empty()).then_some(StepNeedingPermission::CreateTenants),
+        request
+            .block_writes
+            .then_some(StepNeedingPermission::BlockWrites),
+    ];
+    permissions::check_api_key_has_permissions(session, client, request.collection.as_str(), &steps)
+        .await
 }
 
 /// The estimated milliseconds that each tenant adds to the re-creation of a collection. A 1.40 server needs 5.6 s of

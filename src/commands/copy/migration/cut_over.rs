@@ -136,20 +136,7 @@ async fn copy_last_changes(
     let Some(first) = members.first() else {
         return Ok(Vec::new());
     };
-    rounds.until_small().await?;
-    let caught_up = Instant::now();
-    rounds.make_searchable(job).await?;
-    if rounds.took > at_most || caught_up.elapsed() > at_most / 2 {
-        // The first round compares more than later ones, and applications write while the index is built.
-        rounds.run(false).await?;
-        rounds.make_searchable(job).await?;
-    }
-    if rounds.took > at_most {
-        return Err(too_slow(&format!(
-            "a pass over the changes takes {}",
-            words(rounds.took)
-        )));
-    }
+    catch_up_before_block(job, &mut rounds, at_most).await?;
     let mut is_incomplete = false;
     for passes in &rounds.members {
         is_incomplete |= !passes.member.target.has_passed_search_check()?;
@@ -222,19 +209,49 @@ async fn copy_last_changes(
         });
     }
     if results.iter().all(CutOver::is_complete) {
-        for member in &members {
+        prepare_alias_switch(&rounds, at_most).await?;
+        drain::record_pending_drain_time(&first.target.folder, drain_time)?;
+    }
+
+    /// Copies the sources' changes until few are left, and waits until searches find them. Fails if a pass over the changes
+    /// takes longer than writes may be blocked.
+    async fn catch_up_before_block(
+        job: &Job,
+        rounds: &mut Rounds<'_>,
+        at_most: Duration,
+    ) -> Result<()> {
+        rounds.until_small().await?;
+        let caught_up = Instant::now();
+        rounds.make_searchable(job).await?;
+        if rounds.took > at_most || caught_up.elapsed() > at_most / 2 {
+            // The first round compares more than later ones, and applications write while the index is built.
+            rounds.run(false).await?;
+            rounds.make_searchable(job).await?;
+        }
+        if rounds.took > at_most {
+            return Err(too_slow(&format!(
+                "a pass over the changes takes {}",
+                words(rounds.took)
+            )));
+        }
+        Ok(())
+    }
+
+    /// Fails if another program has pointed an alias elsewhere, and records the tenants that must be deactivated if the job
+    /// is cancelled after the switch.
+    async fn prepare_alias_switch(rounds: &Rounds<'_>, at_most: Duration) -> Result<()> {
+        for CatchUp { member, .. } in &rounds.members {
             member
                 .target
                 .is_alias_switched(&member.policy_for(at_most))
                 .await?;
         }
-        for passes in &rounds.members {
-            passes
-                .member
-                .record_inactive_tenants(passes.facts, &passes.member.policy_for(at_most))
+        for CatchUp { member, facts, .. } in &rounds.members {
+            member
+                .record_inactive_tenants(facts, &member.policy_for(at_most))
                 .await?;
         }
-        drain::record_pending_drain_time(&first.target.folder, drain_time)?;
+        Ok(())
     }
     switch_if_complete(&members, &mut results, at_most).await?;
     let blocked_ms = millis(began.elapsed());

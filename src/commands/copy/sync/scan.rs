@@ -10,7 +10,7 @@ use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::activation::{Activated, Window, windows};
 use crate::commands::copy::sync::foreign_changes::OwnObjects;
 use crate::commands::copy::sync::losses::Losses;
-use crate::commands::copy::sync::record::Appender;
+use crate::commands::copy::sync::record::{Appender, Record};
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
@@ -69,6 +69,19 @@ struct ToRead {
     /// re-created.
     with_old_objects: BTreeSet<Tenant>,
     deleted: Versions,
+}
+
+impl ToRead {
+    /// Creates empty lists, whose files lie in the folder of the standby's `record`.
+    fn new(record: &Record) -> Result<Self> {
+        Ok(ToRead {
+            sample: Vec::new(),
+            contested: record.scratch()?,
+            rewritten: record.scratch()?,
+            with_old_objects: BTreeSet::new(),
+            deleted: record.scratch()?,
+        })
+    }
 }
 
 impl Standby<'_> {
@@ -179,13 +192,7 @@ impl Standby<'_> {
         scan: &mut Scan,
     ) -> Result<(Counts, ToRead)> {
         let (record, mut counts) = (&self.record, scan.counts.clone());
-        let mut to_read = ToRead {
-            sample: Vec::new(),
-            contested: record.scratch()?,
-            rewritten: record.scratch()?,
-            with_old_objects: BTreeSet::new(),
-            deleted: record.scratch()?,
-        };
+        let mut to_read = ToRead::new(record)?;
         let size = source.source.keys.keys_at_once();
         let mut keys = KeyMerge::new(
             Keys::of(&source.policy, &source.source.keys).at_once(size),
@@ -219,17 +226,9 @@ impl Standby<'_> {
             losses.all += u64::from(version.is_some());
             let is_unsynced = record.is_adopted && sent_back.of(&key)? != version;
             let Some(times) = times else {
-                match self.tenants.get(&key.tenant).map(|it| it.treatment) {
-                    Some(Treatment::Delete) => losses.in_deleted_tenants += 1,
-                    Some(Treatment::Follow) => {
-                        losses.deleted += 1;
-                        scan.tenants.insert(key.tenant.clone());
-                        deleted.push(key.clone(), Version::Uncertain)?;
-                    }
-                    _ => continue,
-                }
-                if is_unsynced {
-                    losses.unsynced.get_or_insert(key);
+                if self.count_standby_object(&key, is_unsynced, losses) {
+                    scan.tenants.insert(key.tenant.clone());
+                    deleted.push(key, Version::Uncertain)?;
                 }
                 continue;
             };
@@ -282,6 +281,21 @@ impl Standby<'_> {
         }
         files.into_iter().try_for_each(Appender::finish)?;
         Ok((counts, to_read))
+    }
+
+    /// Counts an object that only the standby has among the `losses`, unless the sync leaves its tenant alone. Returns
+    /// true if the object must be deleted by its id, because its tenant stays.
+    fn count_standby_object(&self, key: &Key, is_unsynced: bool, losses: &mut Losses) -> bool {
+        let treatment = self.tenants.get(&key.tenant).map(|it| it.treatment);
+        match treatment {
+            Some(Treatment::Delete) => losses.in_deleted_tenants += 1,
+            Some(Treatment::Follow) => losses.deleted += 1,
+            _ => return false,
+        }
+        if is_unsynced {
+            losses.unsynced.get_or_insert_with(|| key.clone());
+        }
+        treatment == Some(Treatment::Follow)
     }
 
     /// Reads the objects in `to_read`, and adds to `counts` how many would be overwritten or have expired. Also adds

@@ -200,12 +200,7 @@ impl ConflictResolver {
         is_repeated: bool,
     ) -> Result<BatchDecisions> {
         let equal = self.keys_found_equal_and_unchanged_since(pages).await?;
-        let ours = if equal.is_empty() {
-            self.existing.hash_source_objects(pages)?
-        } else {
-            let others = pages.iter().map(|it| it.only(|key| !equal.contains(key)));
-            self.existing.hash_source_objects(&Vec::from_iter(others))?
-        };
+        let ours = self.hash_objects_except(pages, &equal)?;
         let keys = Vec::from_iter(ours.keys().cloned());
         let began = Instant::now();
         let is_unread = self.scope == PassScope::Missing && !is_repeated;
@@ -232,23 +227,14 @@ impl ConflictResolver {
         };
         let mut absent = keys;
         absent.retain(|key| !stored.contains_key(key));
-        let mut decided = self.rejections_for_keys_in_deleted_tenants(&absent);
-        // The first pass, an earlier attempt or the comparison of `--replace` may have seen the absent objects.
-        let were_seen = self.scope == PassScope::Existing;
-        if let Some(seen) = &self.seen
-            && !absent.is_empty()
-        {
-            let mut seen = seen.around(&absent);
-            for key in &absent {
-                if were_seen || seen.of(key)?.is_some() {
-                    self.is_contended.store(true, Ordering::Relaxed);
-                    decided.insert(key.clone(), ConflictDecision::Reject(STAYS_DELETED));
-                }
-            }
-        }
+        let mut decided = self.reject_deleted_objects(&absent)?;
         absent.retain(|key| !decided.contains_key(key));
         let mut written = Vec::from_iter(absent.iter().map(|key| (key, &ours[key])));
         let mut doubted = Vec::new();
+        let of_equal = match self.scope {
+            PassScope::Missing => ConflictDecision::DeferToSecondPass,
+            PassScope::All | PassScope::Existing => ConflictDecision::AlreadyEqual,
+        };
         let since = self.failed_since.or(is_repeated.then_some(self.began));
         for ((key, theirs), history) in stored
             .iter()
@@ -276,21 +262,9 @@ impl ConflictResolver {
             {
                 doubted.push(key.clone());
             }
-            let is_later =
-                self.scope == PassScope::Missing && decision == ConflictDecision::AlreadyEqual;
-            decided.insert(
-                key.clone(),
-                if is_later {
-                    ConflictDecision::DeferToSecondPass
-                } else {
-                    decision
-                },
-            );
+            let is_equal = decision == ConflictDecision::AlreadyEqual;
+            decided.insert(key.clone(), if is_equal { of_equal } else { decision });
         }
-        let of_equal = match self.scope {
-            PassScope::Missing => ConflictDecision::DeferToSecondPass,
-            PassScope::All | PassScope::Existing => ConflictDecision::AlreadyEqual,
-        };
         decided.extend(equal.into_iter().map(|key| (key, of_equal)));
         if let Some(ages) = &self.ages {
             ages.record_for_objects_to_write(&written)?;
@@ -314,6 +288,39 @@ impl ConflictResolver {
             ours,
             doubted,
         })
+    }
+
+    /// Hashes the source's objects in these pages, except those that are known to be `equal` in the target.
+    fn hash_objects_except(
+        &self,
+        pages: &[Page],
+        equal: &BTreeSet<Key>,
+    ) -> Result<BTreeMap<Key, HashedContent>> {
+        if equal.is_empty() {
+            return self.existing.hash_source_objects(pages);
+        }
+        let others = pages.iter().map(|it| it.only(|key| !equal.contains(key)));
+        self.existing.hash_source_objects(&Vec::from_iter(others))
+    }
+
+    /// Returns a rejection for each object that is `absent` from the target because an application has deleted it or
+    /// its tenant during the job.
+    fn reject_deleted_objects(&self, absent: &[Key]) -> Result<BTreeMap<Key, ConflictDecision>> {
+        let mut decided = self.rejections_for_keys_in_deleted_tenants(absent);
+        // The first pass, an earlier attempt or the comparison of `--replace` may have seen the absent objects.
+        let were_seen = self.scope == PassScope::Existing;
+        if let Some(seen) = &self.seen
+            && !absent.is_empty()
+        {
+            let mut seen = seen.around(absent);
+            for key in absent {
+                if were_seen || seen.of(key)?.is_some() {
+                    self.is_contended.store(true, Ordering::Relaxed);
+                    decided.insert(key.clone(), ConflictDecision::Reject(STAYS_DELETED));
+                }
+            }
+        }
+        Ok(decided)
     }
 
     /// Looks up each existing object in the records of earlier merges and in the comparison of `--replace`. The result

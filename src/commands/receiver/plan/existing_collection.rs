@@ -315,19 +315,7 @@ impl TargetPlan {
                 .await?
         };
 
-        let has_committed = match &same {
-            // A share (one task of a partitioned job) begins without witnesses.
-            IsSameCollection::Unknown(IdentityDoubt::NoMarks(_)) if PLANNED.is_in(state) => false,
-
-            // The job whose rejects are sent again has written to the collection.
-            IsSameCollection::Unknown(_) if self.rules.retried_since.is_some() => true,
-            // A merge is planned again as a whole.
-            IsSameCollection::Unknown(_) if self.rules.merge => earlier.has_committed()?,
-            IsSameCollection::Unknown(_) => {
-                folder.open_store()?.job.tally_of(self.member).batches > 0
-            }
-            _ => true,
-        };
+        let has_committed = self.has_committed_batches(earlier, &same)?;
         let of_others = || {
             let why = format!("collection `{name}` holds objects that do not belong to the job");
             let verb = self.rules.words.verb;
@@ -385,5 +373,23 @@ impl TargetPlan {
                 Ok(Fate::Continues)
             }
         }
+    }
+
+    /// True if the `earlier` job must be treated as having written to the target. That matters only if the target's
+    /// identity, `same`, is unknown; otherwise the answer is always true.
+    fn has_committed_batches(&self, earlier: &Earlier, same: &IsSameCollection) -> Result<bool> {
+        let (folder, state) = earlier.job();
+        Ok(match same {
+            // A share (one task of a partitioned job) begins without witnesses.
+            IsSameCollection::Unknown(IdentityDoubt::NoMarks(_)) if PLANNED.is_in(state) => false,
+            // The job whose rejects are sent again has written to the collection.
+            IsSameCollection::Unknown(_) if self.rules.retried_since.is_some() => true,
+            // A merge is planned again as a whole.
+            IsSameCollection::Unknown(_) if self.rules.merge => earlier.has_committed()?,
+            IsSameCollection::Unknown(_) => {
+                folder.open_store()?.job.tally_of(self.member).batches > 0
+            }
+            _ => true,
+        })
     }
 }
