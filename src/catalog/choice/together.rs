@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::{Choice, CollectionChoice, MAX_FALLBACK_SECONDS};
+use crate::catalog::holdings::Holdings;
 
 impl<'a> Choice<'a> {
     /// The other collections that the collection `name` refers to, according to its chosen archive.
@@ -115,7 +116,27 @@ impl<'a> Choice<'a> {
     /// The usable archive just before the collection's newest one, if it is recent enough to be restored instead for
     /// the sake of consistent references.
     fn second_newest_archive_if_recent(&self, chosen: &CollectionChoice<'_>) -> Option<usize> {
-        self.recent_archives_before_newest(chosen).pop()
+        let (newest, previous) = (
+            chosen.newest?,
+            self.recent_archives_before_newest(chosen).pop()?,
+        );
+        (!self.corrects_point(newest, previous)).then_some(previous)
+    }
+
+    /// True if the restore point of the archive `newer` must not be given up for that of the `older` one, even for the
+    /// sake of references. That holds if it knows of a restore that has changed tenants, or if a backup of its own has
+    /// made it to read inactive tenants.
+    fn corrects_point(&self, newer: usize, older: usize) -> bool {
+        let Holdings {
+            archives, timeline, ..
+        } = self.holdings;
+        let older = &archives[older];
+        archives[newer].summary.as_ref().is_some_and(|summary| {
+            let was_due =
+                summary.backup.activate_every.is_some() || older.entry.has_left_out_tenants();
+            summary.seen_marks.iter().any(|it| !older.has_seen_mark(it))
+                || was_due && timeline.run_that_made_archive(newer).is_none()
+        })
     }
 
     /// The usable archive just before the collection's newest one, if deleting it would let the choice fall back to the

@@ -15,8 +15,10 @@ use crate::commands::inventory::point_summary;
 use crate::commands::inventory::points::note_restored_tenants;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::scope::TenantScope;
+use crate::commands::receiver::MergeOutcomeCounts;
 use crate::commands::request::RestoreOptions;
 use crate::error::{Kind, Result};
+use crate::job::Job;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::TenantStatus;
 
@@ -50,7 +52,7 @@ impl RestoreOptions {
 }
 
 impl ArchivePlan {
-    /// Marks the tenants that the job is about to create from holders as awaited, in case it never ends.
+    /// Marks the tenants of a restore point that the job is about to create as awaited, in case it never ends.
     pub(super) fn mark_tenants_as_awaited(&self) {
         let (request, address) = (&self.request, self.target.client.address());
         let Some(sources) = &request.tenant_sources else {
@@ -64,7 +66,11 @@ impl ArchivePlan {
         // A tenant that is named for a merge may exist already, so it is not marked as awaited.
         let named = request.tenants.iter().filter(|_| request.merge);
         let existing = named.chain(&sources.merged).map(String::as_str);
-        let awaited = &hashes(sources.supplied()) - &hashes(existing);
+        let mut awaited = &hashes(sources.supplied()) - &hashes(existing);
+        if !request.merge || request.fills {
+            let all = archived_tenants(&self.archive, &self.selection).unwrap_or_default();
+            awaited.extend(hashes(all.iter().map(Tenant::as_str)));
+        }
         // Many restores have no write access to the destination, so a failure is ignored here. Such a job warns if it
         // ends with missing tenants.
         let _ = note_restored_tenants(&self.archive, address, &BTreeSet::new(), &awaited);
@@ -74,7 +80,7 @@ impl ArchivePlan {
 impl CollectionRestore<'_> {
     /// Records which tenants this restore has brought back, and which it has left missing. Returns those of the latter
     /// that exist, but have lost half of their objects or more.
-    pub(super) async fn update_awaited_tenants(&self) -> Result<BTreeSet<String>> {
+    pub(super) async fn update_awaited_tenants(&self, job: &Job) -> Result<BTreeSet<String>> {
         let (request, archive) = (&self.request, &self.archive);
         if !request.returns_tenants(archive, &self.target.name) {
             return Ok(BTreeSet::new());
@@ -83,7 +89,7 @@ impl CollectionRestore<'_> {
         let (mut missing, mut dwindled) = (BTreeSet::new(), BTreeSet::new());
         if !request.is_copy(archive, address) {
             missing = self.missing_tenants().await?;
-            dwindled.extend(Box::pin(self.dwindled_tenants()).await?);
+            dwindled.extend(Box::pin(self.dwindled_tenants(job)).await?);
         }
         let missing = hashes(missing.union(&dwindled).map(String::as_str));
         let restored = archived_tenants(archive, &self.selection)?;
@@ -117,7 +123,12 @@ impl CollectionRestore<'_> {
 
     /// The existing tenants that the restore has left unchanged, and that have at most half as many objects as their
     /// holders. An application has probably created them again.
-    async fn dwindled_tenants(&self) -> Result<Vec<String>> {
+    ///
+    /// Counting activates an inactive tenant, so that is done only in a recovery: if the plan has found a loss, or if the
+    /// server lacked half of the merged objects.
+    async fn dwindled_tenants(&self, job: &Job) -> Result<Vec<String>> {
+        let is_recovery = self.request.tenant_sources.iter().any(|it| it.is_recovery)
+            || MergeOutcomeCounts::from_receipts(job, self.number).has_added_half();
         let sources = self.request.tenant_sources.iter();
         let held = BTreeMap::from_iter(sources.flat_map(|it| &it.left_alone));
         let names = BTreeSet::from_iter(held.keys().map(|it| (*it).clone()));
@@ -126,7 +137,7 @@ impl CollectionRestore<'_> {
         for state in existing_tenants(&server, &self.target.name, &names).await? {
             match state.status {
                 TenantStatus::Hot => active.push(state.name),
-                TenantStatus::Cold => inactive.push(state.name),
+                TenantStatus::Cold if is_recovery => inactive.push(state.name),
                 _ => {}
             }
         }

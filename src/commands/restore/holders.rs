@@ -261,6 +261,7 @@ impl PendingSearch {
         let (mut sources, parts) =
             holder_search(session, stock, &self.archive, self.check).run(&wanted)?;
         sources.merged = merged;
+        sources.is_recovery = self.existing.is_recovery();
         let counted = BTreeMap::from_iter(self.existing.to_count().map(by_hash));
         if !counted.is_empty() {
             let search = holder_search(session, stock, &self.archive, HolderCheck::Outline);

@@ -30,8 +30,10 @@ pub(super) struct ExistingTenants {
     keeps_newer: bool,
     /// True if the merge only adds objects, and is not limited to some tenants.
     adds_to_all: bool,
-    /// True if inactive tenants are worth counting, because the collection may have been lost and created again.
-    counts_inactive: bool,
+    /// True if the server lacks half of the tenants of the restore point, or more.
+    lacks_half: bool,
+    /// True if the user restores all collections.
+    is_of_everything: bool,
 }
 
 impl ExistingTenants {
@@ -49,8 +51,8 @@ impl ExistingTenants {
             address: String::new(),
             keeps_newer: matches!(policy, Some(ConflictPolicy::Skip | ConflictPolicy::Newer)),
             adds_to_all: policy == Some(ConflictPolicy::Skip) && request.tenants.is_empty(),
-            counts_inactive: is_half_or_more_lost(listed, present)
-                || request.everything.is_some() && states.len() <= MOST_COUNTED,
+            lacks_half: is_half_or_more_lost(listed, present),
+            is_of_everything: request.everything.is_some(),
             states,
         }
     }
@@ -103,15 +105,21 @@ impl ExistingTenants {
         Ok(merged)
     }
 
-    /// The tenants whose objects the job counts at its end, to see whether they are awaited.
+    /// True if the collection may have been lost and created again.
+    pub fn is_recovery(&self) -> bool {
+        self.lacks_half || self.is_of_everything || !self.unread.is_empty()
+    }
+
+    /// The tenants whose objects the job may count at its end, to see whether they are awaited.
     pub fn to_count(&self) -> impl Iterator<Item = &String> {
-        let counted = self.states.iter().filter(|(_, status)| match status {
+        let with_inactive =
+            self.lacks_half || self.states.len() + self.unread.len() <= MOST_COUNTED;
+        let counted = self.states.iter().filter(move |(_, status)| match status {
             TenantStatus::Hot => true,
-            TenantStatus::Cold => self.counts_inactive,
+            TenantStatus::Cold => with_inactive,
             _ => false,
         });
-        let counts_unread = self.counts_inactive || self.unread.len() <= MOST_COUNTED;
-        let unread = self.unread.iter().filter(move |_| counts_unread);
+        let unread = self.unread.iter().filter(move |_| with_inactive);
         counted.map(|it| it.0).chain(unread)
     }
 }

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::inventory::points::{GapCause, TenantSources, restore_of_archive};
+use crate::commands::inventory::points::{
+    GapCause, TenantSources, restore_of_archive, restore_of_points,
+};
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::read_first_objects_as_witnesses;
 use crate::commands::receiver::{
@@ -54,7 +56,7 @@ impl RestoreOperation<'_> {
         let finished = self.finished_jobs()?;
         for planned in &group {
             all.push(
-                match Box::pin(self.judge(planned, restarted, &finished)).await {
+                match Box::pin(self.judge(planned, &group, restarted, &finished)).await {
                     Err(error) if is_decision(&error) => Triage::Held(error),
                     Err(error) if error.unloaded().is_some() => {
                         Triage::Held(self.offer_removal(error))
@@ -119,6 +121,7 @@ impl RestoreOperation<'_> {
     async fn judge(
         &self,
         planned: &ArchivePlan,
+        group: &[ArchivePlan],
         restarted: Option<&EarlierRestore>,
         finished: &[State],
     ) -> Result<Triage> {
@@ -183,7 +186,7 @@ impl RestoreOperation<'_> {
             "`{}`",
             PrintedCommand::same().with([Flag::Exclude(archived)])
         );
-        let merge = restore_of_archive(&planned.stored, &planned.request.archive)
+        let merge = restore_with_linked(planned, group)?
             .with([Flag::Merge, Flag::on_conflict("newer"), Flag::Verify])
             .with(planned.request.flags_of_part());
         let removal = PrintedCommand::of(Verb::Remove, name);
@@ -331,6 +334,42 @@ pub(super) fn possible_cost(planned: &ArchivePlan) -> Result<Option<String>> {
         .target
         .schemas_for_vector_computation(archive.last_definition())
         .describe_vectors_server_will_compute("would compute", objects)
+}
+
+/// The restore of the `planned` archive, together with those of the `group` that references tie to it. A reference can be
+/// written only if its target exists, so such collections return with one command.
+fn restore_with_linked(planned: &ArchivePlan, group: &[ArchivePlan]) -> Result<PrintedCommand> {
+    let refers_to = |one: &ArchivePlan, other: &ArchivePlan| {
+        let targets = one.stored.last_definition().referred_collections()?;
+        Ok::<_, Error>(targets.contains(&other.stored.header().collection))
+    };
+    let (mut linked, mut next) = (vec![planned], 0);
+    while let Some(&own) = linked.get(next) {
+        for other in group {
+            if linked
+                .iter()
+                .all(|it| it.target.member != other.target.member)
+                && (refers_to(own, other)? || refers_to(other, own)?)
+            {
+                linked.push(other);
+            }
+        }
+        next += 1;
+    }
+    if linked.len() == 1 {
+        return Ok(restore_of_archive(
+            &planned.stored,
+            &planned.request.archive,
+        ));
+    }
+    linked.sort_by_key(|it| it.target.member);
+    let archives = linked.iter().map(|it| {
+        (
+            it.stored.header().collection.as_str(),
+            it.request.archive.as_path(),
+        )
+    });
+    Ok(restore_of_points(&Vec::from_iter(archives)))
 }
 
 /// The first collection that the schema refers to and that `is_missing`.

@@ -484,7 +484,7 @@ impl Supplier for CollectionRestore<'_> {
                 }
                 Stage::Settle => {
                     Box::pin(self.mark_after_writing(job)).await;
-                    facts.dwindled = Box::pin(self.update_awaited_tenants()).await?;
+                    facts.dwindled = Box::pin(self.update_awaited_tenants(job)).await?;
                     let aliases = request.created_aliases(&self.archive);
                     facts.aliases = Some(target.create_missing_aliases(&aliases).await?);
                 }

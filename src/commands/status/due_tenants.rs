@@ -32,11 +32,12 @@ impl StatusContext<'_> {
             .with(self.request.activate_every.is_none().then_some(flag))
     }
 
-    /// The `col backup` command, between backticks, that reads the tenants of the collection `name` that are due.
-    pub fn due_backup_command(&self, name: &str) -> String {
+    /// The `col backup` command, between backticks, that reads the tenants that are due. It saves all collections in one
+    /// run, so that the archives of those that refer to each other fit together.
+    pub fn due_backup_command(&self) -> String {
         format!(
             "`{}`",
-            self.reading_due_tenants(self.suggested_backup_command_for(&[name]))
+            self.reading_due_tenants(self.suggested_backup_command())
         )
     }
 
@@ -59,7 +60,7 @@ impl StatusContext<'_> {
             own.extend(lost.map(|why| {
                 let message =
                     format!("a restore of `{name}` will exit with 3, because the later {why}");
-                Finding::problem("backups", message, self.due_backup_command(name))
+                Finding::problem("backups", message, self.due_backup_command())
             }));
             findings.extend(own.into_iter().map(|it| it.with_collections(&[name])));
         }
@@ -95,7 +96,7 @@ impl StatusContext<'_> {
         let overdue: u64 = old.map(|it| it.tenants.saturating_sub(it.offloaded)).sum();
         let name = &newest.entry.collection;
         let time = humantime::format_duration(every).to_string();
-        let backup = self.activating_every(self.suggested_backup_command_for(&[name]), &time);
+        let backup = self.activating_every(self.suggested_backup_command(), &time);
         (overdue > 0).then(|| {
             let message = format!(
                 "no backup has read {} of `{name}` in the last {}",
@@ -125,7 +126,7 @@ impl StatusContext<'_> {
             findings.push(Finding::problem(
                 "backups",
                 message,
-                self.due_backup_command(name),
+                self.due_backup_command(),
             ));
         }
         let counts = |mark: &&RestoreMark| {
@@ -141,7 +142,7 @@ impl StatusContext<'_> {
                 "a restore has changed tenants of `{name}` at {}",
                 other.address
             );
-            let backup = self.due_backup_command(name);
+            let backup = self.due_backup_command();
             findings.push(Finding {
                 remedy: Some(format!(
                     "only if that is another address of this server, run {backup}"

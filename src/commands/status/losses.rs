@@ -154,7 +154,7 @@ impl<'a> StatusContext<'a> {
         };
         let mut findings = Vec::new();
         if !wanted.is_empty() {
-            let restore = self.recovery.suggested_restore_command_for(&wanted);
+            let restore = self.return_of_missing(&wanted);
             let otherwise = match wanted.iter().any(|it| named.contains(*it)) {
                 true => "take it out of the backups".to_owned(),
                 false => format!("`{}`", self.backup_after_merge()),
@@ -382,7 +382,7 @@ impl<'a> StatusContext<'a> {
                 // The collections are back or are being restored, which the next backup will record.
                 continue;
             }
-            let restore = self.recovery.suggested_restore_command_for(&gone);
+            let restore = self.return_of_missing(&gone);
             let accept = accept_command(storage, [self.catalog_entry_of_archive_at(last)]);
             let message = format!(
                 "half of the server's objects or more were lost with {}",

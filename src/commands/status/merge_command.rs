@@ -4,7 +4,7 @@
 //! have all lost something, return with one command.
 
 use super::context::StatusContext;
-use crate::catalog::Entry;
+use crate::catalog::{Absence, Entry};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::definitions_match;
 
@@ -41,6 +41,29 @@ impl StatusContext<'_> {
         format!("`{merge}`")
     }
 
+    /// The commands, between backticks, that bring back the collections with these `names`, which the server lacks. One
+    /// that is tied by references to a collection that has shrunk returns with the merge of that collection.
+    pub fn return_of_missing(&self, names: &[&str]) -> String {
+        let (mut alone, mut commands) = (names.to_vec(), Vec::new());
+        let present = self.server.iter().flat_map(|it| &it.collections);
+        for place in present.filter_map(|it| self.archive_before_halving(it)) {
+            let merged = self.archives_merged_together(place);
+            let is_merged = |name: &mut &str| {
+                let mut entries = merged
+                    .iter()
+                    .map(|at| self.catalog_entry_of_archive_at(*at));
+                entries.any(|it| it.collection == *name)
+            };
+            if alone.extract_if(.., is_merged).count() > 0 {
+                commands.push(self.suggested_restore_command_with_merge(place));
+            }
+        }
+        if !alone.is_empty() {
+            commands.push(self.recovery.suggested_restore_command_for(&alone));
+        }
+        commands.join(" and ")
+    }
+
     /// The archive `place`, followed by the archives of the collections that must be merged together with it.
     fn archives_merged_together(&self, place: usize) -> Vec<usize> {
         let collection_at = |at: &usize| self.catalog_entry_of_archive_at(*at).collection.as_str();
@@ -58,25 +81,42 @@ impl StatusContext<'_> {
         places
     }
 
-    /// True if the collection `name` on the server has a reference property for the collection `target`, which exists.
+    /// True if the collection `name` has a reference property for `target`, on the server or in its newest archive. An
+    /// encrypted archive hides its references, so it is taken to have one if the server has lost the collection.
     fn refers_to(&self, name: &str, target: &str) -> bool {
-        let schemas = self
-            .server
-            .map(|it| &it.schemas)
-            .filter(|it| it.contains_key(target));
-        let targets = schemas.and_then(|it| it.get(name)?.referred_collections().ok());
+        let live = self.server.and_then(|it| it.schemas.get(name));
+        let targets = live.and_then(|it| it.referred_collections().ok());
+        let newest = self.choice.collections.get(name).and_then(|it| it.newest);
+        let is_archived = |at: usize| {
+            let archive = &self.choice.holdings.archives[at];
+            archive.references().any(|it| it == target) || archive.links.is_none() && live.is_none()
+        };
         targets.is_some_and(|all| all.iter().any(|it| it.as_str() == target))
+            || newest.is_some_and(is_archived)
     }
 
-    /// The archive that has what the collection `name` has lost, if it has lost half of its objects, or tenants that it
-    /// had at the time of the archive `beside`.
+    /// The archive that has what the collection `name` has lost, if the server has half of its objects or fewer, or had
+    /// so in a backup whose loss nobody has accepted.
+    fn archive_before_halving(&self, name: &str) -> Option<usize> {
+        let chosen = self.choice.collections.get(name)?;
+        let is_halved = self.server?.halvings.contains_key(name);
+        let before = self.choice.last_archive_before_loss(chosen);
+        before.or(chosen.newest.filter(|_| is_halved))
+    }
+
+    /// The archive that has what the collection `name` has lost, if it is gone, has lost half of its objects, or has
+    /// lost tenants that it had at the time of the archive `beside`.
     fn archive_with_lost_objects(&self, name: &str, beside: usize) -> Option<usize> {
         let (chosen, holdings) = (self.choice.collections.get(name)?, self.choice.holdings);
-        if let Some(before) = self.choice.last_archive_before_loss(chosen) {
+        if let Some(before) = self.archive_before_halving(name) {
             return Some(before);
         }
-        if self.server?.halvings.contains_key(name) {
-            return chosen.newest;
+        if !self.server?.has_collection_or_alias(name) {
+            let is_lost = matches!(
+                chosen.absence,
+                None | Some(Absence::Deleted { is_loss: true, .. })
+            );
+            return chosen.newest.filter(|_| is_lost);
         }
         let run = holdings.timeline.run_that_made_archive(beside)?;
         let same_run = chosen.archives.iter().copied().rfind(|at| {

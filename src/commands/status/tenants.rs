@@ -49,10 +49,7 @@ impl StatusContext<'_> {
                 counted(point.sources.unconfirmed, "inactive tenant")
             );
             findings.push(Finding {
-                remedy: Some(format!(
-                    "to save them, run {}",
-                    self.due_backup_command(name)
-                )),
+                remedy: Some(format!("to save them, run {}", self.due_backup_command())),
                 is_always_shown: true,
                 ..Finding::neutral_note("destination", message)
             });
@@ -78,7 +75,7 @@ impl StatusContext<'_> {
                 }
             };
             let message = format!("a restore of `{name}` will exit with 3: {fate}");
-            let backup = self.due_backup_command(name);
+            let backup = self.due_backup_command();
             findings.push(match cause {
                 GapCause::NoCopy if !self.should_backups_have_saved_any_tenant(name, tenants) => {
                     Finding {

@@ -9,8 +9,8 @@ use support::program::{Moment, World};
 
 use super::points::{ALL, night, objects_in, write};
 use super::shop::{
-    archives, assert_says, contents, fix, follow, new_machine, newest, problems, tenanted,
-    write_profiles,
+    archives, assert_says, contents, fix, follow, new_machine, newest, problems, saved, shop,
+    tenanted, write_profiles,
 };
 
 const EVERY_WEEK: &str = "activate_every = '7d'\nformat = 'jsonl'";
@@ -243,4 +243,83 @@ fn a_refused_recovery_prints_no_command_that_brings_back_only_a_part() {
     follow(&world, &refused.stderr, 0, "--force").with(3);
     fix(&world, "--force");
     assert_eq!(world.store().count("Doc"), before + 1);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn tenants_that_were_all_created_again_are_awaited_after_the_merge_of_the_runbook() {
+    let (world, before) = created_again();
+    for tenant in ["a", "b", "d", "e", "f"] {
+        world.store().add_tenant("Doc", tenant, Hot);
+    }
+    for tenant in ["c", "d", "e", "f"] {
+        world.store().set_activity("Doc", tenant, Cold);
+    }
+    follow(&world, &world.run(ALL).with(7).stderr, 0, "--force").with(3);
+    fix(&world, "--force");
+    assert_eq!(world.store().count("Doc"), before + 1);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_recovery_that_is_given_up_leaves_all_its_tenants_awaited() {
+    let world = site(&["a", "b", "c"], EVERY_WEEK);
+    (0..2).for_each(|_| night(&world, "ab"));
+    let before = world.store().dump("Doc");
+    world.run("col rm Doc --force").with(0);
+    let (slow, writes) = ("--batch-size 4 --workers 1", ("POST", "/v1/batch/objects"));
+    world.run_killed(&format!("{ALL} {slow}"), 2, writes, Moment::After);
+    std::fs::remove_dir_all(world.state_dir()).unwrap();
+    fix(&world, "--force");
+    assert_eq!(world.store().dump("Doc"), before);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_lost_collection_returns_together_with_the_shrunk_one_that_it_refers_to() {
+    for asks_status in [true, false] {
+        let world = saved(shop(), EVERY_WEEK);
+        let store = world.store();
+        let (before, customer) = (store.dump("Order"), store.dump("Customer").remove(0));
+        let object = store.object("Customer", &customer.tenant, customer.id);
+        world.run("col rm Order --force").with(0);
+        for tenant in ["east", "west"] {
+            store.remove_tenant("Customer", tenant);
+        }
+        store.add_tenant("Customer", &customer.tenant, Hot);
+        let object = (*object.unwrap()).clone();
+        store.put("Customer", &customer.tenant, customer.id, Some(object));
+        if asks_status {
+            fix(&world, "--force");
+        } else {
+            let refused = world.run(&format!("{ALL} --exclude Note"));
+            follow(&world, &refused.stderr, 0, "--force").with(0);
+        }
+        assert_eq!(store.dump("Order"), before, "{asks_status}");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn backups_of_single_collections_after_a_restore_are_not_given_up_for_the_run_before() {
+    let world = saved(shop(), EVERY_WEEK);
+    let (good, before) = (newest(&world, "Customer"), world.store().dump("Customer"));
+    let spoiled = (*world
+        .store()
+        .object("Customer", &before[0].tenant, before[0].id)
+        .unwrap())
+    .clone();
+    world
+        .store()
+        .put("Customer", "east", uuid::Uuid::from_u128(1), Some(spoiled));
+    world.run("col backup").with(0);
+    world
+        .run(&format!("col restore {} --replace --force", good.display()))
+        .with(0);
+    for name in ["Customer", "Order"] {
+        world.run(&format!("col backup {name}")).with(0);
+    }
+    let new = new_machine(&world);
+    new.run(ALL).with(0);
+    assert_eq!(new.store().dump("Customer"), before);
 }

@@ -40,6 +40,10 @@ pub(crate) struct TenantSources {
     /// holder. A tenant with half of them or fewer is then awaited.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(in crate::commands) left_alone: BTreeMap<String, u64>,
+    /// True if the collection seemed lost and created again when the job was planned, so that the inactive tenants in
+    /// `left_alone` are worth activating to count them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(in crate::commands) is_recovery: bool,
     /// The existing tenants that are merged although the user has not named them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(in crate::commands) merged: BTreeSet<String>,

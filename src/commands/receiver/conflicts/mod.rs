@@ -215,6 +215,11 @@ pub(in crate::commands) struct MergeOutcomeCounts {
 }
 
 impl MergeOutcomeCounts {
+    /// True if the target lacked at least half of the merged objects, and also if there were none.
+    pub fn has_added_half(&self) -> bool {
+        self.added >= self.equal + self.overwritten + self.kept
+    }
+
     /// Sums the counts of one target collection from the receipts in the job's journal.
     pub fn from_receipts(job: &Job, member: Member) -> Self {
         let is_its = |receipt: &&Receipt| {
