@@ -21,9 +21,15 @@ fn tenant(number: usize) -> String {
 
 /// A server whose collection has `count` inactive tenants with two objects each. The first `large` have 201 more.
 fn world_with(count: usize, large: usize) -> World {
+    world_with_automation(count, large, true)
+}
+
+/// Like `world_with`, with or without `autoTenantActivation`.
+fn world_with_automation(count: usize, large: usize, is_automatic: bool) -> World {
     let world = World::new(Settings::default());
     let (store, mut definition) = (world.store(), sample_definition(NAME));
-    definition["multiTenancyConfig"] = json!({"enabled": true, "autoTenantActivation": true});
+    definition["multiTenancyConfig"] =
+        json!({"enabled": true, "autoTenantActivation": is_automatic});
     store.create(&definition).unwrap();
     for (tenants, objects) in [(0..large, 201 * large), (large..count, 2 * count)] {
         let seed = tenants.end as u64;
@@ -260,7 +266,8 @@ fn one_tenant_is_brought_back_with_one_listing() {
 #[ignore = "thorough"]
 fn no_command_lists_all_tenants_for_each_window() {
     let listings_with = |count: usize| {
-        let world = world_with(count, 0);
+        // With automatic activation, a short list is read before each page.
+        let world = world_with_automation(count, 0, false);
         world.store().set_activity(NAME, &tenant(0), Activity::Hot);
         let restore = "col restore --from b --latest Article --name Back --verify --force";
         [
