@@ -67,9 +67,6 @@ pub(super) use tenants::{
     left_out, note_of_left_out, notes_of_point, point_summary, shows_names, unread,
 };
 
-/// Stands for the server of the running command, where an address may name another one.
-pub(crate) const SAME_SERVER: &str = "";
-
 /// Which archives at a destination are meant.
 #[derive(Clone, Debug, Default)]
 pub struct Scope {

@@ -127,7 +127,7 @@ impl RestoreOperation<'_> {
     ) -> Result<Triage> {
         let (session, name) = (self.session, &planned.target.name);
         for alias in planned.request.created_aliases(&planned.archive) {
-            refuse_collection_named_like_alias(session, &self.client, &alias, name, "").await?;
+            refuse_collection_named_like_alias(session, &self.client, &alias, name, None).await?;
         }
         let mut there = &planned.target.current_collection;
         if let Some(earlier) = restarted {

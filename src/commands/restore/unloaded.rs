@@ -25,7 +25,6 @@ fn is_divisible(requests: &[RestoreOptions]) -> bool {
 
 impl RestoreOperation<'_> {
     /// Runs a restore. Returns its result, and the collections that it has left out because they are not loaded.
-    #[allow(dead_code)]
     pub(in crate::commands) async fn restore_what_loads(
         driver: &Driver<'_>,
         server: &Server,

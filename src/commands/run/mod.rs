@@ -134,7 +134,14 @@ impl Caller {
         };
         let mut outcome = match &request.work {
             Work::Restore(all) if all.is_empty() && !request.left_out.is_empty() => return Ok(()),
-            Work::Restore(all) => restore::restore(driver, server, all).await?,
+            Work::Restore(all) => {
+                let restored = restore::RestoreOperation::restore_what_loads(driver, server, all);
+                let (outcome, left_out) = Box::pin(restored).await;
+                for part in &left_out {
+                    outcomes.leave_out(&*session.reporter, part);
+                }
+                outcome?
+            }
             Work::Copy(all) => {
                 let (source, mut target) =
                     (limited(self.servers.source_of_copy()?)?, server.clone());

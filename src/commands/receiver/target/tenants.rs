@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::inventory::SAME_SERVER;
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::inactive::TENANTS_CREATED_AT_ONCE;
 use crate::commands::live::tenants::{change, presence};
@@ -18,6 +17,7 @@ use crate::commands::session::{self, Session};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Tenant};
+use crate::printed::{PrintedCommand, Verb};
 use crate::weaviate::{
     Capability, Client, Collection, Incarnation, TenantState, TenantStatus, version_numbers,
 };
@@ -28,23 +28,27 @@ pub(in crate::commands) fn version_supports_aliases(version: &str) -> bool {
 }
 
 /// Fails if a collection has the name `alias`, which is meant to become an alias of the collection `name`. On an empty
-/// server, an application that uses the alias creates such a collection. `server` has the flags with which the command
-/// in the hint reaches the server.
+/// server, an application that uses the alias creates such a collection. `other_server` is the address of the
+/// server, if the connection flags of the running command lead to another one.
 pub(in crate::commands) async fn refuse_collection_named_like_alias(
     session: &Session,
     client: &Client,
     alias: &str,
     name: &CollectionName,
-    server: &str,
+    other_server: Option<&str>,
 ) -> Result<()> {
     let alias = CollectionName::parse(alias)?;
     let Collection::Found(_) = session.server_handle(client).collection(&alias).await? else {
         return Ok(());
     };
     let message = format!("a collection has the name of alias `{alias}` of `{name}`");
+    let removal = PrintedCommand::of(Verb::Remove, &alias);
+    let removal = other_server
+        .into_iter()
+        .fold(removal, PrintedCommand::on_other_server);
     let hint = format!(
         "if an application has created it and it holds nothing that you need, delete it with \
-         `elysiactl col rm {alias}{server}`, and run this command again"
+         `{removal}`, and run this command again"
     );
     Err(Error::new(Kind::TargetRefused, message).with_hint(hint))
 }
@@ -151,7 +155,7 @@ impl Target<'_> {
                     &self.client,
                     alias,
                     &self.name,
-                    &self.connection_flags_for_hints(),
+                    self.address_if_copy(),
                 )
                 .await?;
                 left.taken.push(alias.clone());
@@ -204,13 +208,10 @@ impl Target<'_> {
         self.forget_obligations_for_collection()
     }
 
-    /// The flags with which a command that is shown to the user reaches the target's server. A copy spells out `--url`,
-    /// because the connection flags that it was given lead to its source.
-    pub fn connection_flags_for_hints(&self) -> String {
-        if self.rules.words.verb == RestoreOrCopyWording::COPY.verb {
-            return format!(" --url {}", self.client.address());
-        }
-        SAME_SERVER.to_owned()
+    /// The address of the target's server for a printed command of a copy, whose connection flags lead to its source.
+    fn address_if_copy(&self) -> Option<&str> {
+        let is_copy = self.rules.words.verb == RestoreOrCopyWording::COPY.verb;
+        is_copy.then(|| self.client.address())
     }
 
     /// True if the target may have existing inactive tenants that the job must activate, as in a merge or a resumed
