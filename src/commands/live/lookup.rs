@@ -419,8 +419,13 @@ pub(crate) fn matching_tenants<'a>(
     collection: &str,
 ) -> Result<BTreeSet<String>> {
     let mut chosen = BTreeSet::new();
+    let all = BTreeSet::from_iter(names.clone());
     for pattern in patterns {
-        let matching = selected_by(pattern, names.clone());
+        // A printed command may name thousands of tenants, and each search by pattern reads all names.
+        let matching = match all.get(pattern.as_str()) {
+            Some(name) => vec![*name],
+            None => selected_by(pattern, names.clone()),
+        };
         if matching.is_empty() {
             return Err(Error::new(
                 Kind::NotFound,

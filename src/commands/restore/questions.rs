@@ -161,7 +161,15 @@ pub(super) fn check_flat(planned: &ArchivePlan) -> Result<()> {
         Some((hint, false)) => format!("{flat}; {hint}"),
         None => flat.to_owned(),
     };
-    Err(incompatible_error(objects, hint))
+    let member = planned
+        .archive
+        .columns()
+        .and_then(|it| it.first_flat.as_ref());
+    let others = member.map(|it| format!(", and with other members such as `{it}`"));
+    Err(incompatible_error(
+        objects + &others.unwrap_or_default(),
+        hint,
+    ))
 }
 
 impl RestoreOperation<'_> {

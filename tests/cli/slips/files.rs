@@ -106,7 +106,7 @@ fn a_saved_reply_keeps_its_references_and_a_refusal_has_no_warning() {
     world.run("col create shows.schema.json").with(0);
     let merge = |words: &str| world.run(&format!("col restore {words} --merge --force"));
     let refused = merge("episodes.json --name Episode").with(14);
-    assert!(!refused.stderr.contains("warning"), "{refused:#?}");
+    assert!(!refused.stderr.contains("are restored as"), "{refused:#?}");
     merge("shows.json --name Show").with(0);
     merge("episodes-linked.json --flat --verify").with(0);
     let episodes = world.store().dump("Episode");

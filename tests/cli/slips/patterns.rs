@@ -33,10 +33,10 @@ fn a_pattern_may_begin_with_a_small_letter() {
         "col backup lamp* order* -o n --verify",
         "col restore orders-later.json --merge --force",
         "col restore --all --from n --replace --force --exclude order*",
-        "col copy * --to : --name-suffix Copy --exclude order*",
         "status lamp* --from n",
         "backups check lamp* --from n",
         "backups prune lamp* --from n --dry-run",
+        "col copy * --to : --name-suffix Copy --exclude order*",
         "col verify latest:lamps --from n",
         "col restore --from n latest:lamps --name Back",
     ] {

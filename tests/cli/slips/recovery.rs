@@ -66,11 +66,16 @@ fn vanished_roles_are_reported_and_kept_until_they_are_back_or_given_up() {
         let world = replacement_of(&old);
         world.run("col restore --all --from n").with(0);
         says(world.run(STATUS), 13, "have vanished");
-        let first = world.archives("n").remove(0);
+        let is_kept_for_roles = || {
+            let plan = world.run("backups prune --from n --keep-last 1 --dry-run");
+            plan.with(0)
+                .stdout
+                .contains("roles and users that the server has lost")
+        };
         for _ in 0..2 {
             says(world.run(BACKUP), 0, "1 role, 1 user");
         }
-        assert!(world.archives("n").contains(&first));
+        assert!(is_kept_for_roles());
         let status = says(world.run(STATUS), 13, "have vanished");
         let command = printed(&status.stdout, fix);
         world.run(&format!("{command} --force")).with(0);
@@ -78,7 +83,7 @@ fn vanished_roles_are_reported_and_kept_until_they_are_back_or_given_up() {
         world.run(STATUS).with(0);
         let ended = world.run(BACKUP).with(0);
         assert!(!ended.stderr.contains("vanished"), "{ended:#?}");
-        assert!(!world.archives("n").contains(&first));
+        assert!(!is_kept_for_roles());
     }
 }
 

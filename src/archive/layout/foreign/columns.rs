@@ -22,6 +22,8 @@ pub(crate) struct ColumnPlan {
     pub undeclared: BTreeMap<String, String>,
     /// The column from which the ids are derived, if no property keeps its values.
     pub unstored_keys: Option<String>,
+    /// A member of the first object without `properties`.
+    pub first_flat: Option<String>,
     pub advice: Advice,
 }
 

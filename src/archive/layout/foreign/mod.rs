@@ -256,6 +256,7 @@ impl Survey {
         // The cells of a table are properties; nobody has to be asked.
         if findings.flat > 0 && !source.is_table() {
             foreign.flat = findings.flat;
+            columns.first_flat.clone_from(&findings.first_flat);
             // Without --flat, the restore asks or refuses.
             foreign
                 .notes
