@@ -42,7 +42,9 @@ class Orchard:
         env = {"HOME": str(self.cluster.folder), "WEAVIATE_URL": self.cluster.url(node)}
         env["WEAVIATE_GRPC_URL"] = self.cluster.grpc_url(node)
         command = [self.args.program, *shlex.split(words)]
-        ended = subprocess.run(command, check=False, env=env, cwd=self.cluster.folder, capture_output=True, text=True, timeout=300)
+        ended = subprocess.run(
+            command, check=False, env=env, cwd=self.cluster.folder, capture_output=True, text=True, timeout=300
+        )
         text = " ".join((ended.stdout + ended.stderr).split())
         print(f"$ {words}  # exits with {ended.returncode}", flush=True)
         if self.args.verbose:

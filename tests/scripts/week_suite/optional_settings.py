@@ -102,8 +102,16 @@ def schemas(version):
         multivector = {"enabled": True, "aggregation": "maxSim"}
         if version >= (1, 31):
             multivector["muvera"] = {"enabled": True, "ksim": 3, "dprojections": 8, "repetitions": 5}
-        named["tokens"] = {"vectorizer": {"none": {}}, "vectorIndexType": "hnsw", "vectorIndexConfig": {"multivector": multivector}}
-    sharded = common | {"class": "Sharded", "vectorConfig": named, "shardingConfig": {"desiredCount": 2, "virtualPerPhysical": 64}}
+        named["tokens"] = {
+            "vectorizer": {"none": {}},
+            "vectorIndexType": "hnsw",
+            "vectorIndexConfig": {"multivector": multivector},
+        }
+    sharded = common | {
+        "class": "Sharded",
+        "vectorConfig": named,
+        "shardingConfig": {"desiredCount": 2, "virtualPerPhysical": 64},
+    }
     if version >= (1, 35):
         sharded["objectTtlConfig"] = {"enabled": True, "deleteOn": "made", "defaultTtl": 86400, "filterExpiredObjects": True}
     automation = {"enabled": True, "autoTenantCreation": True, "autoTenantActivation": True}

@@ -85,7 +85,10 @@ def settings(options, folder):
                     assert path.endswith(DERIVED) or f"{path} was " in output, (name, path, output)
                 query = f"objects?class={name}&include=vector" + ("&tenant=east" if name == "Shared" else "")
                 old, new = (
-                    {it["id"]: (it["properties"], it.get("vector"), it.get("vectors")) for it in server.must("GET", query)["objects"]}
+                    {
+                        it["id"]: (it["properties"], it.get("vector"), it.get("vectors"))
+                        for it in server.must("GET", query)["objects"]
+                    }
                     for server in (source, target)
                 )
                 assert old == new and len(old) == 4, (old, new)
