@@ -75,14 +75,14 @@ struct Attempts {
     expected: Value,
 }
 
-/// Runs `words` in attempts that are each killed after a tenth of the requests of an undisturbed run. `between` gets the
-/// number of each killed attempt. Fails once all attempts together exceed `most` times these requests.
+/// Runs `words` in attempts that are each killed after a tenth of the requests of an undisturbed run. `before_attempt`
+/// gets the number of each. Fails once all attempts together exceed `most` times these requests.
 fn run_in_tenths(
     data: Data,
     prepare: &[&str],
     words: &str,
     most: usize,
-    mut between: impl FnMut(&World, usize),
+    mut before_attempt: impl FnMut(&World, usize),
 ) -> Attempts {
     let requests = |world: &World| world.sandbox.requests().len();
     let world = data.world(prepare);
@@ -93,6 +93,7 @@ fn run_in_tenths(
     let (world, words) = (data.world(prepare), format!("{words} --resume"));
     let (before, mut said) = (requests(&world), String::new());
     for number in 1.. {
+        before_attempt(&world, number);
         data.shorten_pages(&world);
         let tenth = undisturbed as u64 / 10;
         let last = world.run_killed(&words, tenth + 1, ANY_REQUEST, Moment::Before);
@@ -111,12 +112,11 @@ fn run_in_tenths(
                 expected,
             };
         }
-        between(&world, number);
     }
     unreachable!()
 }
 
-/// Requires that the job succeeds in tenths with the same counts and digests, and leaves the source's tenants as they were.
+/// Requires that the job succeeds in tenths with the same counts and digests, and leaves the source's tenants alone.
 fn succeeds_in_tenths(data: Data, prepare: &[&str], words: &str) -> World {
     let ended = run_in_tenths(data, prepare, words, 2, |_, _| {});
     ended.last.with(0);
@@ -135,19 +135,20 @@ fn verification(world: &World) -> Value {
     report["verification"].take()
 }
 
-/// Changes the first object of a collection and leaves its times. False if the collection has none yet.
-fn spoil_first_object(world: &World, name: &str) -> bool {
-    let store = world.store();
-    let first = &store.dump("Article")[0];
-    let Some(object) = store.object(name, &first.tenant, first.id) else {
-        return false;
-    };
-    let mut object = (*object).clone();
-    let mut properties: Value = serde_json::from_str(&object.properties).unwrap();
-    properties["title"] = "spoilt".into();
-    object.properties = properties.to_string().into();
-    store.put(name, &first.tenant, first.id, Some(object));
-    true
+/// From now on, the first object of a collection has another title with the same times, whenever it exists.
+fn spoil_first_object(world: &World, name: &'static str) {
+    let store = world.store().clone();
+    let first = store.dump("Article").swap_remove(0);
+    world.sandbox.on_request(move |_| {
+        let found = store.object(name, &first.tenant, first.id);
+        if let Some(object) = found.filter(|it| !it.properties.contains("spoilt")) {
+            let mut object = (*object).clone();
+            let mut properties: Value = serde_json::from_str(&object.properties).unwrap();
+            properties["title"] = "spoilt".into();
+            object.properties = properties.to_string().into();
+            store.put(name, &first.tenant, first.id, Some(object));
+        }
+    });
 }
 
 #[test]
@@ -237,9 +238,11 @@ fn a_difference_in_the_target_outlasts_the_attempt_that_has_found_it() {
         (Data::InactiveTenants, &[BACKUP][..], RESTORE),
         (Data::NoTenants, &[], COPY),
     ] {
-        // After the second attempt, the batch of the first object is committed, and the comparison has not begun.
-        let spoil =
-            |world: &World, number| assert!(number != 2 || spoil_first_object(world, "Copy"));
+        let spoil = |world: &World, number: usize| {
+            if number == 1 {
+                spoil_first_object(world, "Copy");
+            }
+        };
         let ended = run_in_tenths(data, prepare, words, 2, spoil);
         let last = ended.last.with(13);
         assert!(last.stderr.contains(": `title`"), "{last:#?}");
@@ -250,8 +253,12 @@ fn a_difference_in_the_target_outlasts_the_attempt_that_has_found_it() {
 #[test]
 #[ignore = "thorough"]
 fn a_difference_in_the_archive_outlasts_the_attempt_that_has_found_it() {
-    let spoil =
-        |world: &World, number| assert!(number != 4 || spoil_first_object(world, "Article"));
+    let spoil = |world: &World, number: usize| {
+        // By now the archive has the first object, and the comparison has not begun.
+        if number == 5 {
+            spoil_first_object(world, "Article");
+        }
+    };
     // The job that finds the difference is followed by one that lists and reads everything again.
     let ended = run_in_tenths(Data::NoTenants, &[], BACKUP, 6, spoil);
     ended.last.with(0);
