@@ -22,7 +22,7 @@ const SHORT_PAGE: usize = 10;
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Data {
     InactiveTenants,
-    /// Twice as many, for a job that needs few requests for each.
+    /// Twice as many, for a job whose start costs more beside its requests for each tenant.
     MoreTenants,
     NoTenants,
     /// No tenants, on three nodes.
@@ -154,7 +154,7 @@ fn spoil_first_object(world: &World, name: &'static str) {
 #[test]
 #[ignore = "thorough"]
 fn a_verified_backup_of_inactive_tenants_ends() {
-    succeeds_in_tenths(Data::InactiveTenants, &[], BACKUP);
+    succeeds_in_tenths(Data::MoreTenants, &[], BACKUP);
 }
 
 #[test]
