@@ -24,10 +24,10 @@ use crate::weaviate::{
     definition_holds, with_name,
 };
 
-/// A collection in the list.
+/// One collection in the list of `col ls`.
 #[derive(Clone, Debug)]
 pub struct CollectionRow {
-    /// The name.
+    /// The name of the collection.
     pub name: CollectionName,
     /// The number of objects, in active tenants only, because counting would activate the others. `None` if counting
     /// failed.
@@ -44,7 +44,7 @@ pub(crate) struct CollectionDetails {
     /// The number of tenants whose objects are not counted; `None` for a collection without tenants.
     pub inactive_tenants: Option<usize>,
     pub replicas: usize,
-    /// Each tenant is a shard. `None` if the server does not tell.
+    /// The number of shards, where each tenant is one; `None` if the server does not tell.
     pub shards: Option<u64>,
 }
 
@@ -159,7 +159,7 @@ async fn details(
     })
 }
 
-/// A collection that is not loaded has no count, and a warning says why.
+/// The `count` of a collection, or `None` with a warning if the server has not loaded the collection.
 fn unless_unloaded(session: &Session, count: Result<u64>) -> Result<Option<u64>> {
     match count {
         Err(error) if error.unloaded().is_some() => {
@@ -198,7 +198,8 @@ pub(crate) fn summarise(definition: &Definition) -> Result<Plan> {
     Ok(plan)
 }
 
-/// "index hnsw, distance cosine, vectorizer none". A named vector has its vectorizer as the only key of an object.
+/// The settings of a vector as a phrase such as "index hnsw, distance cosine, vectorizer none". A named vector has its
+/// vectorizer as the only key of an object.
 fn vector_words(settings: &Value) -> String {
     let vectorizer = match &settings["vectorizer"] {
         Value::Object(modules) => modules.keys().next().map(String::as_str),
@@ -334,7 +335,8 @@ async fn check_server(
     Err(error.with_kept("nothing was created"))
 }
 
-/// The advice to create the collections of a file by a restore, which has more flags; `None` if it cannot read the file.
+/// The advice to create the collections of `file` by a restore, which has more flags; `None` if a restore cannot read
+/// the file.
 fn restore_command(file: &Path, flag: Flag) -> Option<String> {
     let is_readable = match Archive::open(file) {
         Ok(archive) => archive.foreign().is_none_or(|it| !it.lacks_definition),
@@ -516,7 +518,7 @@ fn read_definitions(file: &Path) -> Result<Vec<Definition>> {
 const ONLY_SCHEMA: &str =
     "pass a file with only the schema: a JSON object with the members `class` and `properties`";
 
-/// No definition is larger than this. A larger file must be an archive, and is not read as a whole.
+/// The maximum size of a definition file, in bytes. A larger file must be an archive, and is not read as a whole.
 const LARGEST_DEFINITION: u64 = 16 << 20;
 
 /// The text of a file; `None` if it is too large for a definition, or not text.

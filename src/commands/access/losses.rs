@@ -1,7 +1,7 @@
-//! Keeps roles and users from getting lost without a word: in a restore that leaves them out, and in the backups after it.
+//! Keeps roles and users from getting lost unnoticed: in a restore that leaves them out, and in the backups after it.
 //!
-//! `catalog` has the marks that keep their last record. This module sets them, and builds the commands that bring the roles
-//! and users back.
+//! `catalog` has the marks that keep their last record. This module sets them, and builds the commands that bring the
+//! roles and users back.
 
 use crate::archive::Archive;
 use crate::catalog::{AccessSummary, RunRecord};

@@ -1,7 +1,9 @@
-//! `--with-access`: roles, users and their assignments, beside the collections of a backup, a restore, a copy or a diff.
+//! `--with-access`: roles, users and their assignments, beside the collections of a backup, a restore, a copy or a
+//! diff.
 //!
-//! The rules are read whole before the first effect. A backup stores them as one file of its run. A restore and a copy
-//! add what their target lacks before the first object, and again at every resume.
+//! Together they are called the access rules, and are read whole before the first effect. A backup stores them as one
+//! file of its run. A restore and a copy add what their target lacks before the first object, and again at every
+//! resume.
 
 mod key_file;
 pub(super) mod losses;
@@ -22,7 +24,7 @@ use crate::weaviate::{Capability, Client, Role, version_numbers};
 pub(super) use transfer::Transfer;
 pub(super) use verb::WithAccess;
 
-/// The rules that a backup stores. Says how many there are.
+/// Reads the roles, users and assignments that a backup stores, and tells the user how many there are.
 pub(super) async fn for_backup(session: &Session, server: &Server) -> Result<AccessRules> {
     let rules = of_source(session, server).await?;
     refuse_nameless(session, &mut rules.clone());
@@ -36,7 +38,8 @@ pub(super) async fn for_backup(session: &Session, server: &Server) -> Result<Acc
     Ok(rules)
 }
 
-/// Removes the permissions that a target would widen, with a warning. True if there are any.
+/// Removes the permissions whose names the server does not list, which a target would widen to `*`, and warns of each.
+/// Returns true if there were any.
 fn refuse_nameless(session: &Session, rules: &mut AccessRules) -> bool {
     let nameless = rules.take_nameless();
     for item in &nameless {
@@ -47,12 +50,12 @@ fn refuse_nameless(session: &Session, rules: &mut AccessRules) -> bool {
     !nameless.is_empty()
 }
 
-/// The rules of a server that is only read.
+/// The roles, users and assignments of a server that is only read.
 async fn of_source(session: &Session, server: &Server) -> Result<AccessRules> {
     of_server(session, &*server.new_client(Role::Source)?).await
 }
 
-/// The rules of a server. Refuses one whose rules `--with-access` cannot carry.
+/// The roles, users and assignments of a server. Refuses a version whose permissions `--with-access` cannot carry.
 pub(super) async fn of_server(session: &Session, client: &Client) -> Result<AccessRules> {
     let version = lookup::connect_and_check_version(session, client).await?;
     if !Capability::CurrentPermissions.is_in(version_numbers(&version)) {
@@ -66,11 +69,12 @@ pub(super) async fn of_server(session: &Session, client: &Client) -> Result<Acce
     session.server_handle(client).access_rules().await
 }
 
-/// The differences between the rules of two ends, one sentence fragment each.
+/// The differences between the roles, users and assignments of the two ends of a diff, one sentence fragment each.
 pub(crate) struct AccessDifferences(Vec<String>);
 
 impl AccessDifferences {
-    /// Permissions on the collection of A are compared with those on the collection of B.
+    /// Reads and compares the roles, users and assignments of both ends. Permissions on the collection of A are
+    /// compared with those on the collection of B.
     pub async fn of(session: &Session, request: &DiffRequest) -> Result<Self> {
         let (mut one, old) = of_end(session, &request.one).await?;
         let (mut two, new) = of_end(session, &request.two).await?;
@@ -89,7 +93,8 @@ impl AccessDifferences {
         Ok(AccessDifferences(all))
     }
 
-    /// They count as different settings. At most `limit` differences are shown in all.
+    /// Adds these differences to the comparison `found`, where they count as different settings. At most `limit`
+    /// differences are shown in all.
     pub fn add_to(self, found: &mut Comparison, limit: usize) {
         found.counts.settings += self.0.len() as u64;
         let settings = self.0.into_iter();

@@ -1,4 +1,5 @@
-//! The rules as one file of a run at a destination. Only this module reads and writes its bytes.
+//! Stores roles, users and assignments as one file of a run at a destination. Only this module reads and writes its
+//! bytes.
 
 use serde::{Deserialize, Serialize};
 
@@ -24,7 +25,7 @@ struct Document<T> {
     access: T,
 }
 
-/// Adds the rules to a run. They count once its record is saved.
+/// Writes the file with the roles and users of `run`. It counts once the record of the run is saved.
 pub(in crate::commands) fn write(
     run: &mut RunRecord,
     storage: &dyn Storage,
@@ -41,7 +42,8 @@ pub(in crate::commands) fn write(
     };
     let mut recipients = Recipients::of_new_passphrase();
     if !keys.is_empty() {
-        // Whoever opens an archive of the run opens this, too, also after a rekey.
+        // The keys of the run's archives are added, so that whoever opens one of them opens this file, too, also after
+        // a rekey.
         let mut keys = keys.clone();
         for saved in run.collections.iter().filter_map(|it| it.archive.as_ref()) {
             let outline = outline_at(&storage.path(&saved.file))?;
@@ -56,8 +58,8 @@ pub(in crate::commands) fn write(
     )
 }
 
-/// The rules that belong to the newest of these archives: those of its run, or else of the last run before it that has
-/// any.
+/// The roles and users that belong to the newest of these archives: those of its run, or else of the last run before it
+/// that has any.
 pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRules> {
     let newest = newest_of(archives)?;
     let storage = &**newest.place().0;
@@ -85,13 +87,13 @@ pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRule
     Ok(rules)
 }
 
-/// The archive that decides which rules belong to these archives.
+/// The newest of the `archives`, which decides whose roles and users are used.
 pub(super) fn newest_of(archives: &[Archive]) -> Result<&Archive> {
     let newest = archives.iter().max_by_key(|it| it.header().started);
     newest.ok_or_else(|| Error::new(Kind::Usage, "no archive was named"))
 }
 
-/// The run whose rules [`read`] takes for these archives.
+/// The run whose roles and users [`read`] takes for these archives, if there is one.
 pub(super) fn run_of_archives(
     session: &Session,
     archives: &[Archive],
@@ -110,7 +112,8 @@ pub(super) fn run_of_archives(
             .iter()
             .any(|archive| run.has_archive_with_seal(archive.hash()))
     };
-    // An archive has its start in whole seconds.
+    // The archives' own run is looked up by their seals, because an archive has its start in whole seconds and so may
+    // seem older than that run.
     let last_own = runs.iter().rposition(is_own);
     let before = runs
         .iter()
@@ -120,7 +123,8 @@ pub(super) fn run_of_archives(
     Ok(runs.into_iter().rfind(RunRecord::has_attachments))
 }
 
-/// The summary of a run's rules. `None` if the run is of an earlier release, and its rules are damaged or need a missing key.
+/// The summary of a run's roles and users. `None` if the run is of an earlier release, and their file is damaged or
+/// needs a missing key.
 pub(in crate::commands) fn summary(
     run: &RunRecord,
     storage: &dyn Storage,

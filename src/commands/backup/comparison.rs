@@ -1,7 +1,7 @@
 //! `--verify`: checks the finished archive for damage and compares it with the collection.
 //!
 //! The archive already has its final name, and keeps it whatever the result is. If the server does not answer or a
-//! signal arrives, the next run continues the comparison.
+//! signal arrives, the next attempt continues the comparison.
 
 use crate::archive::Archive;
 use crate::commands::backup::DECRYPTED;
@@ -30,7 +30,8 @@ type ReadBack = (Archive, Option<Result<Comparison>>);
 const CHECKED_PIECES: &str = "checked pieces";
 
 impl Backup<'_> {
-    /// The progress of the named stage. Before a clear nothing is recorded, because the checks permit a deletion.
+    /// Opens the recorded progress of the named stage. Nothing is recorded for a short stage, or before a clear, where
+    /// the checks permit a deletion.
     pub(super) fn open_progress(&self, stage: &str) -> StageProgress {
         let (seen, tuning) = (&self.seen, &self.session.tuning);
         // Inactive tenants are not counted, so they may be large.
@@ -43,7 +44,7 @@ impl Backup<'_> {
         StageProgress::of(&self.folder, self.request.collection.as_str(), stage)
     }
 
-    /// The progress of `--verify` for this very archive.
+    /// The recorded progress of `--verify`, as far as it was made with this very archive.
     fn verify_progress(&self, archive: &Archive) -> Result<StageProgress> {
         self.open_progress("verify").based_on(&archive.hash())
     }
@@ -58,7 +59,8 @@ impl Backup<'_> {
         )
         .await
         .or_else(|error| match error.kind() {
-            // The comparison reports by itself what happened to the collection.
+            // A changed identity is only a warning here, because the comparison reports by itself what happened to the
+            // collection.
             Kind::Mismatch => {
                 self.session.warn(&error.to_string());
                 Ok(())
@@ -98,7 +100,7 @@ impl Backup<'_> {
         made.or_else(|error| match error.kind() {
             _ if error.is_transient() => Err(not_compared(error)),
             Kind::Difference => self.damaged(facts, &error),
-            // A later run could not compare it either.
+            // This error becomes a finding, because a later attempt could not compare the archive either.
             Kind::NotFound | Kind::SourceRefused | Kind::Incompatible => {
                 let sentence = not_compared(error).to_string();
                 Ok(Verification::finding(Verdict::Incomplete, sentence))
@@ -107,8 +109,8 @@ impl Backup<'_> {
         })
     }
 
-    /// Reads every byte of the archive. If its objects can be read, they are compared with the collection meanwhile.
-    /// Damage is the error, whatever became of the comparison.
+    /// Reads every byte of the finished archive, and compares its objects with the collection if they can be decrypted.
+    /// Damage is returned as the error, whatever the comparison has found.
     async fn read_back(&self, job: &Job, facts: &BackupFacts) -> Result<ReadBack> {
         let (storage, name) = (self.storage.clone(), facts.created()?.archive.clone());
         let read = async {
@@ -157,7 +159,8 @@ impl Backup<'_> {
         archive: &Archive,
     ) -> Result<Comparison> {
         match self.just_inspected(facts).await? {
-            // The comparison ends with a look at the shards. If they are those of the job, they have been all the time.
+            // No check of the identity is needed before: the comparison ends with a check of the shard names, and if
+            // these are still those of the job, they have been all the time.
             Some(source) => Box::pin(self.compare(job, archive, Some(source))).await,
             None => {
                 self.in_one_life(Box::pin(self.compare(job, archive, None)))
@@ -166,7 +169,9 @@ impl Backup<'_> {
         }
     }
 
-    /// What this run has learnt at the end of its reading, if that is all a comparison needs.
+    /// The description of the collection for the comparison, built from what this attempt has learnt at the end of its
+    /// reading. `None` if the comparison must inspect the collection itself, as after a resume or with tenants or
+    /// replicas.
     async fn just_inspected(&self, facts: &BackupFacts) -> Result<Option<Inspected>> {
         let (marks, name) = (
             self.guard.current_identity_marks(),
@@ -187,7 +192,7 @@ impl Backup<'_> {
         )
         .await
         {
-            // It is deleted, or its name is an alias.
+            // The collection was deleted, or its name is an alias now.
             Err(error) if matches!(error.kind(), Kind::NotFound | Kind::Usage) => return Ok(None),
             found => found?,
         };
@@ -243,7 +248,8 @@ impl Backup<'_> {
         Ok(found)
     }
 
-    /// The damage of a differential may be in its base, so a full backup follows.
+    /// The finding that the archive is damaged. For a differential, a full backup is requested first, because the
+    /// damage may be in its base.
     fn damaged(&self, facts: &BackupFacts, error: &Error) -> Result<Verification> {
         if self.differences()?.is_some() {
             self.replace(facts, error.to_string())?;
@@ -251,9 +257,10 @@ impl Backup<'_> {
         Ok(Verification::finding(Verdict::Different, error.to_string()))
     }
 
-    /// Marks the archive and asks for another one, unless this job is final.
+    /// Marks the archive as different from its collection, and ends the job with an error that makes another backup
+    /// follow. Does nothing if this job may not be repeated.
     fn replace(&self, facts: &BackupFacts, why: String) -> Result<()> {
-        // What cannot be opened needs no mark.
+        // An archive that cannot be opened needs no mark.
         if self.may_repeat()
             && let Ok(archive) = open_without_key(&self.storage, &facts.created()?.archive)
         {
@@ -262,7 +269,8 @@ impl Backup<'_> {
         self.repeat_because(why)
     }
 
-    /// Makes a comparison with the collection that was read. Deleted tenants do not stop it, so it checks at both ends.
+    /// Runs `comparison`, and fails unless the collection is still the one that the backup has read. Deleted tenants do
+    /// not stop a comparison, so a collection that is identified by witnesses is checked afterwards, too.
     async fn in_one_life<T>(&self, comparison: impl Future<Output = Result<T>>) -> Result<T> {
         self.check_life().await?;
         self.look_at_tenants().await?;
@@ -273,7 +281,8 @@ impl Backup<'_> {
         Ok(found)
     }
 
-    /// After a re-creation every object is newer than the backup, so no loss could be detected.
+    /// Fails if the collection is no longer the one that the backup has read. After a re-creation every object is newer
+    /// than the backup, so no loss could be detected.
     async fn check_life(&self) -> Result<()> {
         match self.ask_identity().await? {
             IsSameCollection::Yes(_)

@@ -29,17 +29,19 @@ use crate::journal::StageProgress;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::definitions_match;
 
-/// An insertion behind the cursor and a deletion ahead of it look like an unlisted object, but not this often in a row.
+/// How often a tenant is listed before a count above its listing is believed. An insertion behind the cursor and a
+/// deletion ahead of it look like an unlisted object, but not this often in a row.
 const LISTINGS: usize = 3;
 
 /// The name of the note with the counts of the active tenants before their ids are listed.
 const COUNTS_BEFORE: &str = "counts before";
 
-/// The count of each tenant that lists fewer objects, and the number of these.
+/// For each tenant that lists fewer objects than the server counts: that count, and the number of listed objects.
 type Shortfalls = BTreeMap<Tenant, (u64, u64)>;
 
 impl Backup<'_> {
-    /// Counts again after everything is read, and returns the definition if it changed.
+    /// Inspects the collection again after all objects were read, and ends a write block. Returns the count, the
+    /// aliases, and the schema if it has changed.
     pub(super) async fn look_again(&self, job: &Job, facts: &BackupFacts) -> Result<AtEnd> {
         let name = &self.request.collection;
         let found = lookup::read_schema_of_required_collection(
@@ -97,7 +99,8 @@ impl Backup<'_> {
         Ok(doubts)
     }
 
-    /// All objects must come from the same collection.
+    /// Fails unless the collection, whose schema is `found`, is still the one with which the job began. All objects of
+    /// an archive must come from the same collection.
     async fn check_identity(&self, found: &Definition) -> Result<()> {
         let marks = self.guard.current_identity_marks();
         if !marks.need_witnesses() {
@@ -110,7 +113,8 @@ impl Backup<'_> {
         self.guard.accept_identity_or_stop(same)
     }
 
-    /// Checks whether it is still the collection that was read.
+    /// Whether the collection is still the one that was read. Requests another backup if all its witnesses were
+    /// rewritten meanwhile.
     pub(super) async fn ask_identity(&self) -> Result<IsSameCollection> {
         let look = || Box::pin(self.guard.ask_if_same_with_own_writes_paused());
         let same = self
@@ -136,7 +140,8 @@ impl Backup<'_> {
         self.client.replication(&self.request.collection).is_some()
     }
 
-    /// True if a whole collection without tenants was read, and all counts agree. Every run of the job gets the same answer.
+    /// True if a whole collection without tenants was read, and all counts agree. Every attempt of the job gets the
+    /// same answer.
     pub(super) fn is_counted_whole(&self, job: &Job, facts: &BackupFacts) -> Result<bool> {
         let (read, at_end) = (self.objects_read(job)?, facts.at_end()?);
         Ok(!self.selection.selects_objects()
@@ -145,8 +150,9 @@ impl Backup<'_> {
             && [facts.created()?.counted, at_end.counted] == [read; 2])
     }
 
-    /// Compares the ids if the counts differ. A live object that is missing in the archive and older than the backup is
-    /// a loss; all other differences are changes during the backup.
+    /// Compares the ids in the archive with those in the collection, unless the counts prove that the archive is
+    /// complete. A live object that is missing in the archive and older than the backup is a loss; all other
+    /// differences are changes during the backup.
     pub(super) async fn compare_ids(&self, job: &Job, facts: &BackupFacts) -> Result<Compared> {
         let at_end = facts.at_end()?;
         let counts = [
@@ -205,8 +211,8 @@ impl Backup<'_> {
         }
     }
 
-    /// The number of objects that were read in active tenants, selected or not. What earlier runs did not select is not
-    /// known, so a resumed job compares the ids.
+    /// The number of objects that were read in active tenants, selected or not. What earlier attempts did not select is
+    /// not known, so a resumed job compares the ids.
     fn objects_read(&self, job: &Job) -> Result<u64> {
         if let Some(survey) = self.differences()? {
             return Ok(survey.listed);
@@ -215,7 +221,8 @@ impl Backup<'_> {
         Ok(job.tally.accepted + job.tally.rejected - self.activated_objects(job) + unselected)
     }
 
-    /// The counts of the active tenants; `None` if only some objects are selected. Replicas have their own check.
+    /// The server's counts of those `tenants` that are active. `None` if only some objects are selected, or if replicas
+    /// are compared, which has its own check.
     async fn counts_to_compare(&self, tenants: &[Tenant]) -> Result<Option<BTreeMap<Tenant, u64>>> {
         if self.client.checks_replicas(&self.request.collection) || self.selection.selects_objects()
         {
@@ -262,8 +269,8 @@ impl Backup<'_> {
         })
     }
 
-    /// Judges a finished listing by the counts that are the same as `before` it, and by those of the tenants that it has
-    /// `activated`.
+    /// The tenants for which a finished listing has fewer objects than the server counts. Only counts that are the same
+    /// as `before` the listing are used, and those of the tenants that it has `activated`.
     async fn shortfalls(
         &self,
         before: Option<BTreeMap<Tenant, u64>>,
@@ -303,7 +310,8 @@ impl Backup<'_> {
             .await
     }
 
-    /// The number of objects that the server counts but does not list, in those of these tenants that do not change.
+    /// The number of objects that the server counts but does not list in the `short` tenants. They are listed again,
+    /// and a tenant whose count changes meanwhile is left out.
     async fn unlisted(&self, mut short: Shortfalls) -> Result<u64> {
         for _ in 1..LISTINGS {
             let again = self.list_and_count(short.keys().cloned().collect()).await?;
@@ -341,7 +349,8 @@ impl Backup<'_> {
     }
 }
 
-/// Objects that the server counts and does not list, so that the archive may be incomplete.
+/// A sentence about the objects that the server counts and does not list, if there are any. The archive may then be
+/// incomplete.
 fn unlisted_objects(compared: &Compared) -> Option<String> {
     (compared.unlisted > 0).then(|| {
         format!(
@@ -351,13 +360,14 @@ fn unlisted_objects(compared: &Compared) -> Option<String> {
     })
 }
 
-/// Why the aliases are not in the archive, if they are not.
+/// A sentence that says why the aliases are not in the archive; `None` if they are.
 pub(super) fn unlisted_aliases(facts: &BackupFacts) -> Option<String> {
     let why = facts.at_end().ok()?.unlisted_aliases.as_ref()?;
     Some(format!("the aliases are not in the archive: {why}"))
 }
 
-/// Sentences for the archive and the report. With a filter, objects may have changed so that they match, or no longer.
+/// The sentences for the archive and the report on what was unreadable, lost or changed during the backup. With a
+/// filter (`is_filtered`), an object that seems added or deleted may only have changed whether it matches.
 pub(super) fn notes(
     job: &Job,
     facts: &BackupFacts,

@@ -1,7 +1,8 @@
-//! What a backup checks because its folder may be on a network share: that it is mounted, and that it takes the format.
+//! Checks the folder of a backup, which may be on a network share: that it is mounted, and that it takes the format.
 //!
-//! Without the mount, a backup would create the folder on the disk below the mount point, and the next mount would hide its archives. The
-//! finished jobs in the state directory are the proof that the folder had archives. Without them, nothing is refused.
+//! Without the mount, a backup would create the folder on the disk below the mount point, and the next mount would hide
+//! its archives. The finished jobs in the state directory are the proof that the folder had archives. Without them,
+//! nothing is refused.
 
 use std::path::Path;
 
@@ -62,7 +63,8 @@ pub(crate) fn mark_destination(destination: &Path, is_group_readable: bool) -> R
     folder.make_folder(RUNS)
 }
 
-/// A document is changed in place, which a mounted object store refuses. The folder must exist.
+/// Fails if the archive is a single file and the folder cannot change a file in place, as with a mounted object store.
+/// The folder must exist.
 pub(super) fn check_takes_format(request: &BackupOptions) -> Result<()> {
     let folder = &request.destination;
     if request.format != Format::Json

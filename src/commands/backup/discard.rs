@@ -36,7 +36,8 @@ pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
     if let Some(name) = name {
         match folder.update_state(|state| DISCARDED.set(state)) {
             Err(error) if error.kind() == Kind::Locked => return Err(error),
-            // A full disk must not prevent the deletion that frees it.
+            // Any other failure to set the flag is ignored, because a full disk must not prevent the deletion that
+            // frees it.
             _ => {}
         }
         Staging::of(&*storage, &name).discard()?;
@@ -51,7 +52,7 @@ pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
     folder.remove()
 }
 
-/// Like [`discard`], and reports it.
+/// Removes an unfinished backup with [`discard`], and tells the user what has become of its archive.
 pub(super) fn discard_loudly(session: &Session, folder: JobFolder, state: &State) -> Result<()> {
     discard(folder, state)?;
     let what = match ARCHIVE.is_in(state) {

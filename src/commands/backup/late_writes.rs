@@ -29,7 +29,8 @@ const RECENT_OBJECTS: JobRecord<OneFile, Vec<u64>> = JobRecord {
 };
 
 impl Backup<'_> {
-    /// Call it before any object is read.
+    /// Records which objects were written shortly before the start, if this job repeats a backup that seemed to have
+    /// missed objects. It must run before any object is read.
     pub(super) async fn list_recent_objects(&self) -> Result<()> {
         if !READ_AGAIN.is_in(&self.state) || self.request.block_writes.is_some() {
             return Ok(());
@@ -66,7 +67,8 @@ impl Backup<'_> {
         RECENT_OBJECTS.in_folder(&self.folder).save(&recent)
     }
 
-    /// What explains the differences that one comparison finds.
+    /// The facts with which one comparison tells changes since the start of the backup from objects that the backup has
+    /// missed.
     pub(super) fn since(&self) -> Result<SinceBackup> {
         let recent = RECENT_OBJECTS.in_folder(&self.folder).read()?;
         Ok(SinceBackup {
@@ -80,7 +82,7 @@ impl Backup<'_> {
         })
     }
 
-    /// False if a page may come from a stale replica.
+    /// True if every read returns the newest version of an object; false if a page may come from a stale replica.
     fn reads_true_versions(&self) -> bool {
         let name = &self.request.collection;
         self.client.replication(name).is_none() || self.client.checks_replicas(name)

@@ -62,7 +62,7 @@ impl Verb for Backup<'_> {
                 Box::pin(self.survey()).await?;
                 let mut created = self.create_archive()?;
                 if self.request.block_writes.is_some() {
-                    // Applications may have written until a moment ago.
+                    // The objects are counted again, because applications may have written until the block began.
                     let active: Vec<Tenant> = self.seen.active_tenants().cloned().collect();
                     let name = &self.request.collection;
                     created.counted = self.client.count_in(name, &active).await?;
@@ -88,7 +88,7 @@ impl Verb for Backup<'_> {
 
     async fn ends(&self, _: Pass, job: &Job, facts: &BackupFacts) -> Result<Ends> {
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
-        // Another run may have created the archive.
+        // Writes are blocked here, too, because an earlier attempt may have run the stage that creates the archive.
         self.block_writes().await?;
         let is_often_interrupted = self.resumed > 1;
         if let Some(survey) = self.differences()? {

@@ -20,12 +20,12 @@ use crate::job::{Job, Verdict};
 use crate::journal::StageProgress;
 use crate::model::{Key, Times};
 
-/// The maximum number of differences that are named.
+/// The maximum number of differing objects that the report names.
 const NAMED: u64 = 10;
 
 const UNDECRYPTED: &str = "decryption was not tried: every stored byte was checked, and the collection was compared with the hashes that were made while writing";
 
-/// What the comparison has found, in one step or in all of them.
+/// What the comparison of the hashes has found, in one step or in all of them.
 #[derive(Default, Serialize, Deserialize)]
 struct ComparedHashes {
     /// The sums of the hashes in the archive and in the collection.

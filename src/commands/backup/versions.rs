@@ -30,26 +30,26 @@ impl KeyStream for Entries {
     }
 }
 
-/// An object in the collection. One that cannot be read has the time zero.
+/// The times and the hash of an object in the collection. One that cannot be read has the time zero.
 #[derive(Clone, Copy, Default)]
 pub(super) struct LiveVersion {
     pub times: Times,
-    /// `None` if its contents were not read.
+    /// The hash of the object's contents; `None` if they were not read.
     pub hash: Option<[u8; 32]>,
 }
 
-/// All selected objects.
+/// A stream of the versions of all selected objects in the collection, in the order of their keys.
 pub(super) struct LiveVersions<'a> {
     pages: Pages<Box<Watched<ActivatingSource>>>,
-    /// Set if contents are read.
+    /// The schema by which contents are hashed; `None` if only keys and times are read.
     shape: Option<Arc<Shape>>,
     page: PageItems<LiveVersion>,
     live: &'a CollectionHandle,
 }
 
 impl Backup<'_> {
-    /// Reads the rest of a `walk`, before which earlier attempts have `listed` some objects. Reads the contents, too, if
-    /// there is a `shape` to hash them by.
+    /// A stream of the versions of the objects in the rest of a `walk`, before which earlier attempts have `listed`
+    /// some objects. It reads the contents, too, if there is a `shape` to hash them by.
     pub(super) fn live_versions(
         &self,
         shape: Option<Arc<Shape>>,
@@ -88,7 +88,7 @@ pub(super) fn hashed(page: &Page, shape: &Arc<Shape>) -> Result<Vec<Indexed>> {
 }
 
 impl LiveVersions<'_> {
-    /// What was listed since the last call, up to the object that was handed out last.
+    /// The counts of the objects that were listed since the last call, up to the object that was handed out last.
     pub fn take_listed(&mut self) -> Listed {
         Listed::of(self.page.take_listed(), &self.live.client, &self.live.name)
     }

@@ -1,4 +1,4 @@
-//! `--run` and `--at`: exactly the archives of one run.
+//! Chooses exactly the archives of one run, for `--run` and `--at`.
 //!
 //! A run that lacks an archive is refused, and the error has the command that fills the gap.
 
@@ -16,7 +16,8 @@ use crate::model::is_meant;
 use crate::printed::{Flag, PrintedCommand};
 
 impl<'a> Chooser<'a> {
-    /// The run that is meant; `None` if the last archive of each collection is.
+    /// The run whose archives make up the wanted `point`; `None` if the last archive of each collection is wanted
+    /// instead.
     pub(super) fn run_at(&self, point: &WantedState) -> Result<Option<&'a RunRecord>> {
         Ok(match point {
             WantedState::Run(id) if id == "latest" => {
@@ -28,7 +29,7 @@ impl<'a> Chooser<'a> {
         })
     }
 
-    /// Oldest first.
+    /// The runs of the server that the user has named, or of all servers, oldest first.
     fn runs(&self) -> impl DoubleEndedIterator<Item = &'a RunRecord> + use<'a> {
         let (all, server) = (self.holdings.runs.iter(), self.server);
         all.filter(move |run| server.is_none_or(|it| run.cluster == it))
@@ -75,7 +76,7 @@ impl<'a> Chooser<'a> {
         )
     }
 
-    /// A name or a pattern that matches no collection of the run.
+    /// The first name or pattern of the user that matches no collection of the run.
     fn unmatched(&self, run: &RunRecord) -> Option<&String> {
         let saved = || {
             run.collections
@@ -159,7 +160,8 @@ impl<'a> Chooser<'a> {
         })
     }
 
-    /// Exactly the archives of the run.
+    /// The paths of the archives that `run` has made of the selected collections. Fails if one of them is missing or
+    /// damaged, unless `--use-archive` replaces it.
     pub(super) fn archives_of(
         &self,
         run: &RunRecord,
@@ -207,7 +209,7 @@ impl<'a> Chooser<'a> {
         Ok(paths)
     }
 
-    /// Names the selected collections that have archives and are not in the run.
+    /// Adds warnings to `chosen` that name the selected collections which have archives and are not in the run.
     fn name_the_others(&self, run: &RunRecord, chosen: &mut ChosenArchives) {
         let Some(choice) = self.choice_of(run).filter(|_| !run.is_partial) else {
             return;

@@ -1,4 +1,5 @@
-//! What all forms of a restore by collection share: the question, the catalogue's choice, and the answer.
+//! The types that all ways to choose archives by collection share: what the user wants, the catalogue's choice, and the
+//! result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -16,7 +17,7 @@ use crate::event::Event;
 use crate::model::Selector;
 use crate::printed::{Flag, PrintedCommand};
 
-/// Which state is wanted.
+/// The point in time that a restore is to bring back.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum WantedState {
     /// The last complete archive of each collection.
@@ -48,23 +49,25 @@ pub(crate) struct ArchiveChoice {
 pub(crate) struct ChosenArchives {
     /// One archive for each collection.
     pub paths: Vec<PathBuf>,
-    /// Their collections, in the same order.
+    /// The collection of each archive in `paths`, in the same order.
     pub collections: Vec<String>,
     /// The aliases of each archive that belong to another collection by now.
     pub moved_aliases: BTreeMap<PathBuf, Vec<String>>,
-    /// The archives that stand for their restore points. The user has named the others by path or id.
+    /// The archives that are restored as restore points, together with their holders. The user has named the others by
+    /// path or id.
     pub points: BTreeSet<PathBuf>,
     /// The archives without objects that come after a loss.
     pub emptied: Vec<Shrinkage>,
-    /// The archives whose restore is incomplete because a later one is lost, each with the fate of that one.
+    /// The archives whose restore is incomplete because a later archive is lost, each with what has happened to the
+    /// later one.
     pub superseded: BTreeMap<PathBuf, String>,
-    /// The collections that wait for a decision.
+    /// The collections that are not restored until the user has made a decision, each with the error that asks for it.
     pub held: Vec<(String, Error)>,
     /// The warnings about collections that are not restored.
     pub warnings: Vec<String>,
 }
 
-/// An archive for each collection.
+/// The path of the chosen archive, by the name of its collection.
 pub(super) type Paths = BTreeMap<String, PathBuf>;
 
 pub(super) struct Chooser<'a> {
@@ -73,7 +76,7 @@ pub(super) struct Chooser<'a> {
     /// What the destination held at the time `until`.
     pub holdings: &'a Holdings,
     pub until: Option<Timestamp>,
-    /// One for each server that may be meant.
+    /// The catalogue's choice for each server that may be meant.
     pub choices: Vec<Choice<'a>>,
     /// The server that the user has named.
     pub server: Option<&'a str>,
@@ -98,7 +101,7 @@ impl Chooser<'_> {
         found.map(|it| it.path.clone())
     }
 
-    /// The error if there is no archive to choose from.
+    /// The error that there is no archive from before the time of `--at`; `None` without that flag.
     pub fn nothing_before(&self) -> Option<Error> {
         let message = format!("there is no run and no archive from before {}", self.until?);
         let hint = "run `elysiactl backups ls` for a list of archives; its times are in UTC";

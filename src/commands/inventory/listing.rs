@@ -19,7 +19,8 @@ use crate::storage::{MANIFEST, Staging, Storage};
 /// The number of archives that are opened at the same time in a folder.
 const IN_FOLDER: usize = 8;
 
-/// The same in an object store, whose answers take longer.
+/// The number of archives that are opened at the same time in an object store, whose answers take longer than a
+/// folder's.
 const IN_STORE: usize = 32;
 
 /// The archives at a destination, by collection and time.
@@ -27,17 +28,17 @@ const IN_STORE: usize = 32;
 pub struct Listing {
     /// The archives that could be opened.
     pub archives: Vec<Archived>,
-    /// The names of the others that look like archives, with the reasons.
+    /// The names of the files that look like archives and cannot be opened, each with the error.
     pub unreadable: Vec<(String, Error)>,
-    /// All names at the destination.
+    /// The names of all files and folders at the destination, with their lengths.
     pub(super) names: BTreeMap<String, u64>,
     /// The drills, oldest first. Only [`list_archives`] reads them.
     pub(crate) drills: Vec<DrillMark>,
-    /// Also those of archives that were narrowed out.
+    /// The outlines of the archives of version 2.0, also of those that were removed from `archives` afterwards.
     pub(super) outlines: Outlines,
-    /// The differentials whose base is missing or damaged, each with a warning.
+    /// A warning for each differential whose base is missing or damaged.
     orphans: Vec<String>,
-    /// By the names of the archives that were opened.
+    /// The further facts about each archive that was opened, by its name.
     pub(super) origins: BTreeMap<String, Origin>,
 }
 
@@ -59,7 +60,7 @@ impl Listing {
         Listing::of_collection_besides(storage, collection, &catalog::cached(&**storage)?)
     }
 
-    /// Opens the archives that have the names which backups of this collection give, except the `known` ones.
+    /// Lists the archives that have the names which backups of this collection give. Opens all except the `known` ones.
     pub(super) fn of_collection_besides(
         storage: &Arc<dyn Storage>,
         collection: &str,
@@ -79,7 +80,7 @@ impl Listing {
         Ok(listing)
     }
 
-    /// Opens the archives with wanted names that are not among the `known` ones.
+    /// Lists the archives whose names are wanted. Opens all except the `known` ones.
     pub(super) fn with(
         storage: &Arc<dyn Storage>,
         known: &[Entry],
@@ -151,14 +152,14 @@ impl Listing {
         outline.cloned().unwrap_or_default()
     }
 
-    /// What identifies the source of an archive; empty if nothing does.
+    /// The shard names and hashes that identify the source collection of an archive; empty if it has none.
     pub(super) fn traits(&self, entry: &Entry) -> &[String] {
         self.origins.get(&entry.file).map_or(&[], |it| &it.traits)
     }
 
-    /// The archives of `col backup ALIAS` form one group under the name of the alias, whichever collections it has led
-    /// to. Gives them the alias as their collection, unless the user's names and patterns mean only the collection itself.
-    /// Such entries must not be stored.
+    /// Gives the entries of the archives of `col backup ALIAS` the alias as their collection, so that they form one
+    /// group, whichever collections it has led to. An entry is left as it is if the user's `names` mean only the
+    /// collection itself. The changed entries must not be stored.
     pub(super) fn file_under_aliases(&mut self, names: &[String]) {
         let is_named = |name: &str| names.iter().any(|it| is_meant(it, name));
         for entry in self.archives.iter_mut().map(|it| &mut it.entry) {
@@ -171,7 +172,7 @@ impl Listing {
             .sort_by_cached_key(|it| (it.entry.collection.clone(), it.entry.timestamp));
     }
 
-    /// A differential without a sound base lacks objects.
+    /// Marks each differential whose base is missing or damaged as incomplete, and records a warning for it.
     fn find_orphans(&mut self) {
         let sound = self.archives.iter().filter(|it| !it.has_failed());
         let sound = sound.map(|it| (it.entry.file.clone(), it.entry.seal.clone()));
@@ -190,7 +191,7 @@ impl Listing {
         }
     }
 
-    /// Keeps only the archives that are meant. A name without an archive is an error.
+    /// Keeps only the archives that are in `scope`. A name without an archive is an error.
     pub(super) fn narrow(&mut self, scope: &Scope) -> Result<()> {
         self.archives.retain(|archived| {
             let cluster = scope.cluster.as_ref();
@@ -214,7 +215,7 @@ impl Listing {
         Err(Error::new(Kind::NotFound, message).with_hint(hint))
     }
 
-    /// The collections that names or patterns select; all without any.
+    /// The collections that the names or `patterns` select, or all collections if there are none.
     fn choose(&self, patterns: &[String]) -> Result<BTreeSet<String>> {
         let all = self.archives.iter().map(|it| it.entry.collection.as_str());
         let all: BTreeSet<&str> = all.collect();
@@ -232,7 +233,7 @@ impl Listing {
         }
     }
 
-    /// Warns about files that look like archives and count for nothing.
+    /// Warns about the archives that cannot be opened, and about differentials without a base.
     pub(super) fn warn(&self, session: &Session) {
         for (_, error) in &self.unreadable {
             session.warn(&format!("an archive is ignored: {error}"));
@@ -240,7 +241,7 @@ impl Listing {
         self.orphans.iter().for_each(|it| session.warn(it));
     }
 
-    /// Warns about a destination that may be the wrong one.
+    /// Warns if the destination has no archives, because it may be the wrong one.
     pub(super) fn warn_if_empty(&self, session: &Session, storage: &dyn Storage) {
         if self.archives.is_empty() {
             session.warn(none_at(storage).message());
@@ -337,8 +338,8 @@ impl ArchiveReader<'_> {
     }
 }
 
-/// True for what a copy leaves of an archive if it stops. A backup that is unfinished has a hidden name or a marker file,
-/// except at an append-only destination.
+/// True if `name` is what an interrupted copy has left of an archive. An unfinished backup looks different: it has a
+/// hidden name or a marker file, except at an append-only destination.
 fn is_cut_short(storage: &dyn Storage, name: &str, length: u64) -> Result<bool> {
     if storage.is_append_only()
         || !Entry::from_archive_name(name).is_some_and(|it| it.has_given_name())
@@ -348,7 +349,8 @@ fn is_cut_short(storage: &dyn Storage, name: &str, length: u64) -> Result<bool> 
     if !storage.is_folder(name)? {
         return Ok(length == 0 && name.contains(".json"));
     }
-    // In this order: a running backup writes its manifest before it removes the marker.
+    // The marker is checked before the manifest, because a running backup writes its manifest before it removes the
+    // marker.
     if name.contains('.') || Staging::of(storage, name).is_marked()? {
         return Ok(false);
     }
@@ -365,12 +367,14 @@ fn unrecognisable(path: &Path) -> Error {
     Error::new(Kind::Difference, message)
 }
 
-/// A document that was written again has another length. The length of a folder says nothing.
+/// True if the cached `entry` may still describe an archive of this `length`. A single file that was written again has
+/// another length; the length of a folder says nothing.
 fn is_as_known(entry: &Entry, length: u64) -> bool {
     entry.format != "json" || entry.size == length
 }
 
-/// Applies `look` to all items by several threads; returns the results with the places of their items, in order.
+/// Calls `look` with each of the `items`, on as many threads as suit the `storage`. Returns the results with the
+/// indexes of their items, in order.
 pub(in crate::commands) fn in_parallel<T: Copy + Sync, R: Send>(
     storage: &dyn Storage,
     items: &[T],
@@ -415,11 +419,11 @@ pub(in crate::commands) fn in_parallel<T: Copy + Sync, R: Send>(
 pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Listing> {
     let storage = open(from, &session.context().policy)?;
     let mut known = catalog::cached(&*storage)?;
-    // Only a look into a folder shows whether it has lost a file.
+    // Folder archives are always opened, because only that shows whether one has lost a file.
     known.retain(|entry| entry.format == "json");
     let mut listing = Listing::with(&storage, &known, |_| true)?;
     let mut entries: Vec<Entry> = listing.archives.iter().map(|it| it.entry.clone()).collect();
-    // An entry cannot express their features.
+    // Archives of version 2.0 are not cached, because an entry cannot express their features.
     entries.retain(|entry| !listing.outlines.contains_key(&entry.file));
     // Others may have added archives since then; these are found by the next list.
     let updated = catalog::remember(&*storage, |present| present.clone_from(&entries));

@@ -45,7 +45,8 @@ impl Shrinkage {
         }
     }
 
-    /// Shown by the archive `taken`, unless the collection has grown again.
+    /// The `loss` as the archive at index `taken` shows it. If the collection has grown again by then, it is shown by
+    /// the archive that first proved it.
     pub(super) fn before(holdings: &Holdings, mut loss: OpenLoss, taken: usize) -> Self {
         let before = holdings.point_size(loss.before);
         if before.halving(&holdings.point_size(taken)).is_some() {
@@ -74,7 +75,7 @@ impl fmt::Display for Shrinkage {
     }
 }
 
-/// Warns of each open loss that this archive comes after.
+/// Warns of each loss that nobody has accepted and that comes before the archive at index `taken`.
 pub(super) fn warn_before(
     session: &Session,
     storage: &dyn Storage,
@@ -90,7 +91,8 @@ pub(super) fn warn_before(
     }
 }
 
-/// The same for archives that are named by their paths. What cannot be read is no reason for a warning.
+/// Warns of the losses that nobody has accepted and that come before the `archives` with these paths. What cannot be
+/// read is no reason for a warning.
 pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
     let mut folders: BTreeMap<&Path, BTreeSet<&str>> = BTreeMap::new();
     for path in archives {
@@ -147,7 +149,8 @@ fn accept_vanished_access(session: &Session, stock: &Stock, id: &str) -> Result<
     Ok(true)
 }
 
-/// `backups prune --accept-loss`: leaves these archives to the policy of later prunes. Returns their names.
+/// Carries out `backups prune --accept-loss`: marks the `wanted` archives, so that later prunes may delete them by
+/// their policy. Returns their names.
 pub(crate) fn accept_losses(
     session: &Session,
     from: &Path,
@@ -204,7 +207,7 @@ pub(crate) fn accept_losses(
         let of_source = groups.iter().flat_map(|it| it.ending_with(file));
         others.extend(of_source.map(|at| &listing.archives[at].entry.file));
         others.remove(file);
-        // The named one comes last, so that an interrupted command can be repeated.
+        // The archive that the user has named is marked last, so that an interrupted command can be repeated.
         for file in others.into_iter().chain([file]) {
             storage.put(
                 &accepted_loss_file_name(file),

@@ -101,7 +101,7 @@ pub(super) fn accept_command<'a>(
         .with(files.map(Flag::AcceptLoss))
 }
 
-/// Such as "run 7f3c9a01 of 2026-02-01 02:30".
+/// A run as messages name it, such as "run 7f3c9a01 of 2026-02-01 02:30 UTC".
 pub(super) fn describe(run: &RunRecord) -> String {
     format!("run {} of {}", run.id, minute(run.started))
 }

@@ -22,42 +22,43 @@ use crate::storage::{Storage, is_locked, old_revisions};
 /// What `backups prune` was asked for.
 #[derive(Clone, Debug)]
 pub struct PruneRequest {
-    /// The destination.
+    /// The destination whose archives are pruned.
     pub from: PathBuf,
     /// The archives that are judged; all others are kept.
     pub scope: Scope,
-    /// Only the groups of the archives with these names, which are kept; empty means all.
+    /// The names of archives to whose groups the prune is limited; empty means all groups. These archives themselves
+    /// are kept.
     pub groups_of: Vec<String>,
-    /// What is kept of each group.
+    /// The policy that says which archives of each group are kept.
     pub policy: Policy,
 }
 
-/// What happens to an archive.
+/// What a prune does with an archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// The policy keeps it.
+    /// The policy keeps the archive, for these reasons.
     Kept(Vec<Reason>),
-    /// The policy does not keep it, but a run reads it or still needs it.
+    /// The policy does not keep the archive, but something else still needs it. The text says what.
     Needed(String),
-    /// It is not judged: somebody has renamed or copied it, and that is a reason to keep it.
+    /// The archive is kept without being judged, because somebody has renamed or copied it.
     Renamed,
-    /// It is deleted.
+    /// The archive is deleted.
     Deleted,
 }
 
-/// An archive with its fate.
+/// An archive, and what a prune does with it.
 #[derive(Clone, Debug)]
 pub struct Verdict {
-    /// The archive.
+    /// The archive that was judged.
     pub archived: Archived,
-    /// What happens to it.
+    /// Whether the archive is kept or deleted, and why.
     pub fate: Fate,
 }
 
 /// What a prune would do.
 #[derive(Debug)]
 pub struct PrunePlan {
-    /// The archives, by collection and time.
+    /// The decision for each archive, sorted by collection and time.
     pub verdicts: Vec<Verdict>,
     /// The names of the archives whose remaining files earlier prunes have left.
     pub leftovers: Vec<String>,
@@ -76,9 +77,9 @@ impl PrunePlan {
 pub struct PrunedArchives {
     /// The deleted archives.
     pub deleted: Vec<Archived>,
-    /// Those of them whose files a later prune deletes.
+    /// The number of deleted archives whose remaining files a later prune deletes.
     pub later: usize,
-    /// The number of archives that another run has deleted at the same time.
+    /// The number of archives that another process has deleted at the same time.
     pub by_others: usize,
 }
 
@@ -297,7 +298,8 @@ fn by_policy(
     fates
 }
 
-/// Keeps the holders of the archives that stay so far. Those that are not in the `listing` are not judged, and so they stay.
+/// Changes `fates` so that the holders of the archives that stay are kept, too. Archives that are not in the `listing`
+/// are not judged, and so they stay.
 fn keep_restore_points(stock: &Stock, listing: &Listing, fates: &mut [Fate]) -> Result<()> {
     let (holdings, lists) = (&stock.holdings, |at| stock.tenants_of(at));
     let judged = listing.archives.iter().zip(fates);
@@ -319,7 +321,8 @@ fn keep_restore_points(stock: &Stock, listing: &Listing, fates: &mut [Fate]) -> 
     Ok(())
 }
 
-/// Also keeps what is in use, locked, or the base of an archive that stays.
+/// The final decision for each archive of `listing`. Beyond the `fates` so far, it keeps what is in use, locked, or the
+/// base of an archive that stays.
 fn keep_needed(
     session: &Session,
     storage: &dyn Storage,
@@ -404,7 +407,8 @@ fn keep_by_policy(listing: &Listing, places: &[usize], policy: &Policy, fates: &
     }
 }
 
-/// A versioned bucket would accept the deletion of a locked archive, hide it, and free nothing.
+/// Changes `fates` so that archives under an object lock are kept. A versioned bucket would accept their deletion, hide
+/// them, and free nothing.
 fn keep_locked(
     storage: &dyn Storage,
     archives: &[Archived],
@@ -474,7 +478,8 @@ impl Jobs {
         Ok(Jobs(jobs))
     }
 
-    /// The job that needs the archive. A job may name its archives in many places, and the names are unique.
+    /// A phrase that names an unfinished job which needs the archive `file`, if there is one. The whole text of each
+    /// state is searched, because a job may name its archives in many places, and the names are unique.
     fn needs(&self, file: &str) -> Option<String> {
         let file = serde_json::Value::from(file).to_string();
         let file = file.trim_matches('"');
@@ -578,7 +583,7 @@ pub fn prune(
     }
 }
 
-/// Deletes the leases, marks and other hidden files that runs at an append-only destination had to leave.
+/// Deletes the leases, marks and other hidden files that commands at an append-only destination had to leave.
 fn remove_old_revisions(
     session: &Session,
     request: &PruneRequest,
@@ -592,7 +597,7 @@ fn remove_old_revisions(
     removed.try_for_each(|(_, outcome)| outcome)
 }
 
-/// The groups of which archives are gone that the plan keeps.
+/// The groups that have lost an archive which the `plan` keeps, because another process is pruning them.
 fn changed_groups(storage: &dyn Storage, plan: &PrunePlan) -> Result<BTreeSet<Group>> {
     let names: BTreeSet<String> = storage
         .list("")?

@@ -17,8 +17,9 @@ use crate::printed::{self, Flag, PrintedCommand, Verb};
 const MOST_NAMED: usize = 10;
 
 impl Chooser<'_> {
-    /// Warns, and adds what the restore must know. An alias that has moved is withheld if its new collection is
-    /// restored, too; with `is_everything` and from a deleted collection, in any case.
+    /// Warns about the chosen archives, and adds their losses and moved aliases to `result`. An alias that has moved is
+    /// withheld if its new collection is restored, too; with `is_everything` and from a deleted collection, in any
+    /// case.
     pub(super) fn remark_on(&self, result: &mut ChosenArchives, is_everything: bool) {
         let (holdings, paths) = (self.holdings, BTreeSet::from_iter(&result.paths));
         let files = BTreeSet::from_iter(paths.iter().filter_map(|it| it.file_name()?.to_str()));
@@ -90,7 +91,7 @@ impl Chooser<'_> {
         }
     }
 
-    /// Names the archives that are much older than the last backup of their server.
+    /// Warns of the `taken` archives that are much older than the last backup of their server.
     fn warn_of_old(&self, taken: &BTreeMap<&str, usize>) {
         let last = self.choices.first().and_then(Choice::newest_chosen_archive);
         let old = Vec::from_iter(taken.iter().filter_map(|(name, place)| {
@@ -112,7 +113,8 @@ impl Chooser<'_> {
         }
     }
 
-    /// Only the records of runs tell that a collection was deleted, and `cp folder/*` leaves them behind.
+    /// Warns if the archives were made by runs whose records are missing. Only those records tell that a collection was
+    /// deleted, and `cp folder/*` leaves them behind.
     fn warn_of_missing_records(&self, taken: &BTreeMap<&str, usize>) {
         let origins = &self.stock.listing.origins;
         let mut origins = taken

@@ -1,5 +1,5 @@
-//! The sources in each group of archives. Those of another source, and those whose age is unknown, may be the last copy
-//! of something, and so outlast retention.
+//! Tells apart the sources in each group of archives: different collections that had the same name. Archives of another
+//! source, and those whose age is unknown, may be the last copy of something, and so outlast retention.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,19 +15,19 @@ use crate::commands::session::Session;
 use crate::job::JobId;
 use crate::storage::Storage;
 
-/// A source that still exists has another backup within this time.
+/// The time within which a source that still exists is expected to have another backup.
 const RETURNS_WITHIN: SignedDuration = SignedDuration::from_hours(8 * 24);
 
-/// The number of earlier sources whose last archive waits for that.
+/// The maximum number of earlier sources whose last archive is kept in case they have another backup.
 const MOST_AWAITED: usize = 3;
 
-/// The archives of one group that have the names which their backups gave them, as places in a listing.
+/// The archives of one group that still have the names which their backups gave them, as indexes into a listing.
 pub(super) struct GroupHistory<'a> {
     listing: &'a Listing,
     storage: &'a dyn Storage,
-    /// Oldest first.
+    /// The archives with a plausible time, oldest first.
     dated: Vec<usize>,
-    /// Those from the future.
+    /// The archives that are dated more than an hour in the future.
     misdated: Vec<usize>,
     sources: ArchivesBySource,
 }
@@ -83,7 +83,7 @@ impl<'a> GroupHistory<'a> {
             .has_alias_moved_between_sources(|at| self.by_alias(at))
     }
 
-    /// The collection of an archive that was saved by an alias.
+    /// The collection of the archive at index `place`, if it was saved by an alias.
     fn by_alias(&self, place: usize) -> Option<&'a str> {
         let entry = self.entry(place);
         let origin = entry
@@ -123,7 +123,7 @@ impl<'a> GroupHistory<'a> {
         ends.filter(may_return).filter_map(last_good).collect()
     }
 
-    /// The archives that no policy deletes.
+    /// The archives of this group that no policy deletes, each with the reason.
     pub fn held(&self, session: &Session) -> Reasons {
         let until_accepted = |at: usize, why: &str| {
             (
@@ -179,7 +179,8 @@ impl<'a> GroupHistory<'a> {
         }
     }
 
-    /// All archives of a source that exists beside another one, if this is its last archive.
+    /// The indexes of all archives of a source that exists beside another one, if `file` is its last archive; otherwise
+    /// none.
     pub fn ending_with(&self, file: &str) -> Vec<usize> {
         let mut histories = self.of_each_source();
         if histories.len() < 2 {

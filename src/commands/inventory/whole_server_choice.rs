@@ -1,5 +1,5 @@
-//! `col restore --all`: the catalogue's choice for one server. A collection that needs a decision is held, and its error
-//! has both choices.
+//! Chooses the archives of one server for `col restore --all`. A collection that needs a decision of the user is held
+//! back, and its error has the command for each choice.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -101,8 +101,9 @@ impl<'a> Chooser<'a> {
         Some(minute(self.holdings.entry_of_archive(last).timestamp))
     }
 
-    /// One source needs no flag. Among several, neither the latest backup nor the address of the target shows which one
-    /// is meant: a staging server or the empty new one may have been backed up last.
+    /// The catalogue's choice for the only server that may be meant; fails if there are several. Neither the latest
+    /// backup nor the address of the target shows which one is meant then: a staging server or the empty new one may
+    /// have been backed up last.
     fn only_choice(&self) -> Result<&Choice<'a>> {
         if let [only] = &self.choices[..] {
             return Ok(only);
@@ -137,7 +138,8 @@ impl<'a> Chooser<'a> {
             )))
     }
 
-    /// The archive of `--use-archive`, with its collection. After a switch of an alias that can be another one.
+    /// The collection and the path of the archive that `--use-archive` gives for the `chosen` collection. After a
+    /// switch of an alias, that can be an archive of another collection.
     fn decision(
         &self,
         chosen: &CollectionChoice<'_>,

@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 
 use crate::model::Key;
 
-/// Items in the order of their keys.
+/// A stream of items in the order of their keys.
 pub(crate) trait KeyStream: Send {
     /// What is known about an object besides its key.
     type Value: Send;
@@ -20,7 +20,7 @@ pub(crate) trait KeyStream: Send {
 /// The result of [`KeyStream::next`].
 pub(crate) type Next<V, E> = Result<Option<(Key, V)>, E>;
 
-/// Which streams have a key.
+/// The values that two merged streams have for one key: that of the first only, of the second only, or of both.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Pair<A, B> {
     First(A),
@@ -83,7 +83,7 @@ impl<S: KeyStream> KeyStream for Following<S> {
     }
 }
 
-/// The keys of two streams, in order.
+/// Merges two sorted streams, and hands out each key with the values that the streams have for it.
 pub(crate) struct KeyMerge<A: KeyStream, B: KeyStream> {
     first: Peeked<A>,
     second: Peeked<B>,

@@ -17,7 +17,7 @@ const PAGE: Budget = Budget::of(1_000, 4 << 20);
 pub(crate) struct PageItems<V> {
     items: IntoIter<(Key, V)>,
     unselected: Peekable<IntoIter<Key>>,
-    /// The number of objects in each run of one tenant.
+    /// The numbers of the objects passed so far, with one entry for each sequence of objects of the same tenant.
     listed: Vec<(Tenant, u64)>,
 }
 
@@ -60,7 +60,7 @@ impl<V> PageItems<V> {
     }
 }
 
-/// An object that cannot be read has the time zero.
+/// A stream of the keys of a source with their times. An object that cannot be read has the time zero.
 pub(crate) struct Keys<'a, S: Source> {
     pages: Pages<&'a S>,
     page: PageItems<Times>,
@@ -78,13 +78,13 @@ impl<'a, S: Source> Keys<'a, S> {
         }
     }
 
-    /// With at most this number of keys in a page; `None` for the usual size.
+    /// Limits each page to this number of `keys`; `None` keeps the usual size.
     pub fn at_once(mut self, keys: Option<u32>) -> Self {
         self.pages.most.objects = keys.unwrap_or(PAGE.objects);
         self
     }
 
-    /// See [`PageItems::take_listed`].
+    /// The numbers of objects in each tenant since the last call, up to the key that was handed out last.
     pub fn take_listed(&mut self) -> Vec<(Tenant, u64)> {
         self.page.take_listed()
     }

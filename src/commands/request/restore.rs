@@ -16,11 +16,11 @@ use crate::job::{ConflictPolicy, JobId};
 use crate::model::{CollectionName, Key};
 use crate::printed::{PrintedCommand, Verb};
 
-/// The restore of one archive.
+/// The options for the restore of one archive.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RestoreOptions {
-    /// The archive.
+    /// The path or the URL of the archive.
     pub archive: PathBuf,
     /// The new name of the collection; `None` to keep the archived one.
     pub name: Option<CollectionName>,
@@ -30,7 +30,7 @@ pub struct RestoreOptions {
     pub verify: bool,
     /// True to leave vectors out.
     pub skip_vectors: bool,
-    /// Leave cross-references out, and the properties that hold them.
+    /// True to leave cross-references out, and the properties that hold them.
     pub skip_references: bool,
     /// True to let the server compute missing vectors.
     pub revectorize: bool,
@@ -46,10 +46,10 @@ pub struct RestoreOptions {
     /// With `replace`: where to back the collection up before anything is changed.
     #[serde(default)]
     pub backup_to: Option<PathBuf>,
-    /// True if that backup may only create objects.
+    /// True if the backup to `backup_to` may only create files, and never replace or delete one.
     #[serde(default)]
     pub(crate) is_append_only: bool,
-    /// Set to encrypt that backup.
+    /// Set to encrypt the backup to `backup_to`.
     #[serde(default)]
     pub(crate) encrypt_to: Option<EncryptTo>,
     /// The alias that leads to the new collection once that is complete and searchable.
@@ -64,7 +64,7 @@ pub struct RestoreOptions {
     /// How to read a file that another program wrote.
     #[serde(with = "whole_reading")]
     pub reading: Reading,
-    /// What its columns are.
+    /// What the user says about the columns of a file that another program wrote.
     #[serde(default)]
     pub(crate) columns: ColumnOptions,
     /// The archived aliases that belong to another collection by now.
@@ -82,7 +82,7 @@ pub struct RestoreOptions {
     /// The destination of the target server's own backups, which must learn of the tenants that the restore changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) backups_at: Option<PathBuf>,
-    /// The cluster label of those backups.
+    /// The cluster label of the target server's own backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) backup_label: Option<String>,
     /// Where the left-out tenants come from, once the restore has searched for them. The job records that in a file of its own.
@@ -97,7 +97,7 @@ pub struct RestoreOptions {
     /// Set if a loss has left the archive empty, and the user is to be asked about that.
     #[serde(skip)]
     pub(crate) emptied: Option<Shrinkage>,
-    /// Send only these rejected objects of an earlier job.
+    /// Set to send only these rejected objects of an earlier job again.
     #[serde(skip)]
     pub(crate) retry: Option<Retry>,
     /// The archive, if the caller has opened it with `reading`. Opening reads all of a file of another program.
@@ -115,7 +115,7 @@ pub(crate) struct Everything {
 }
 
 impl RestoreOptions {
-    /// The printed command that restores its archive, without its other options.
+    /// The printed command that restores the archive of these options, without the other options.
     pub(crate) fn restore_command(&self) -> PrintedCommand {
         match &self.opened {
             Some(archive) => restore_of_archive(archive, &self.archive),
@@ -123,13 +123,13 @@ impl RestoreOptions {
         }
     }
 
-    /// Adds the objects to a collection that exists, and overwrites none.
+    /// Changes these options so that the restore adds the objects to an existing empty collection, and overwrites none.
     pub(crate) fn fill(&mut self) {
         (self.fills, self.merge, self.force_schema) = (true, true, true);
         self.on_conflict = ConflictPolicy::Skip;
     }
 
-    /// Everything in the archive, into a new collection with the archived name.
+    /// The options that restore everything in `archive` into a new collection with the archived name.
     pub fn new(archive: impl Into<PathBuf>) -> Self {
         RestoreOptions {
             archive: archive.into(),
@@ -184,7 +184,7 @@ impl RestoreOptions {
 pub struct Retry {
     /// The earlier job.
     pub(in crate::commands) job: JobId,
-    /// True if that job wrote to an existing collection.
+    /// True if the earlier job wrote to an existing collection.
     pub(in crate::commands) is_merge: bool,
     /// The rejected objects.
     pub(in crate::commands) objects: BTreeSet<Key>,

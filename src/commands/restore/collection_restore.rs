@@ -1,4 +1,4 @@
-//! One collection of a restore: its archive and its target.
+//! The work of a restore job on one collection: reading its archive, counting its objects and comparing them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,24 +34,25 @@ use crate::weaviate::{Requirements, with_names};
 const VERIFY_STAGE: &str = "verify";
 const NOT_COMPARED: &str = "the collection was not compared with the archive";
 
-/// One collection of a restore.
+/// One collection of a running restore job, with its archive and its target.
 pub(super) struct CollectionRestore<'a> {
     pub session: &'a Session,
     pub request: RestoreOptions,
     pub archive: Arc<Archive>,
 
-    /// What the archive contains, once it was read.
+    /// The summary of the archived objects. It is empty until the archive has been read.
     pub contents: OnceCell<contents::Contents>,
-    /// The selection, as far as it is known without reading the archive.
+    /// The part of the archive that is restored, as far as it is known without reading the archive.
     pub selection: Selection,
-    /// Its number in the group.
+    /// The number of this collection among the collections of the job.
     pub number: job::Member,
 
     pub target: Target<'a>,
 }
 
 impl CollectionRestore<'_> {
-    /// Checks the archive. Refuses objects that the collection would change or lose.
+    /// Checks the archive and returns the part of it that is restored. Refuses objects that the collection would change
+    /// or lose.
     pub async fn inspect(&self) -> Result<SelectedPart> {
         let precheck = Precheck {
             session: self.session,
@@ -65,7 +66,8 @@ impl CollectionRestore<'_> {
         precheck.inspect().await
     }
 
-    /// The restored part of the archive. The journal does not hold its ids and filters.
+    /// The part of the archive that is restored, as recorded in `facts`. Its ids and filters come from the request,
+    /// because the journal does not hold them.
     pub fn selection(&self, facts: &MemberFacts) -> Result<Selection> {
         Ok(Selection {
             ids: self.selection.ids.clone(),
@@ -74,7 +76,7 @@ impl CollectionRestore<'_> {
         })
     }
 
-    /// The part of the archive that is restored.
+    /// A source that reads the part of the archive that is restored.
     pub async fn source(&self, facts: &MemberFacts) -> Result<ArchiveSource> {
         let mut source = self.archive.source();
         if !self.has_objects() {
@@ -84,7 +86,8 @@ impl CollectionRestore<'_> {
         Ok(source.only(self.selection(facts)?))
     }
 
-    /// The keys that the first pass has stored. A power failure or another machine may lack some.
+    /// Opens the list of the keys that the first pass has written. The list may lack some keys after a power failure,
+    /// or if the job has moved to another machine.
     pub fn stored_keys(&self) -> Result<Versions> {
         Versions::open(&self.target.folder.versions_path(self.number)?)
     }
@@ -95,7 +98,8 @@ impl CollectionRestore<'_> {
         let archived = with_names(&target.definition, &target.renames.reversed())?;
         let shape = Shape::stored(&archived, target.renames.clone())?;
         let equal = equal_path(&target.folder, self.number, &self.archive)?;
-        // Of a repeated id, the survey compares the first object, and the job writes the last one.
+        // If an id occurs more than once, `--replace` has compared its first object, but the job writes the last one.
+        // So the list of equal objects cannot be used then.
         let knows_equal = taken.repeated == 0 && equal.exists();
         Ok(SinkFactory {
             target,
@@ -118,7 +122,8 @@ impl CollectionRestore<'_> {
         })
     }
 
-    /// The tenants that this part of the archive is written to. A replace also empties those that have no objects in it.
+    /// The tenants that the restore of the part `taken` changes. With `--replace`, these include the tenants without
+    /// archived objects, which it empties.
     pub fn filled_by(&self, taken: &SelectedPart) -> Result<BTreeSet<Tenant>> {
         if self.request.replace {
             return archived_tenants(&self.archive, &taken.selection);
@@ -127,7 +132,8 @@ impl CollectionRestore<'_> {
         Ok(filled.map(|it| it.0.clone()).collect())
     }
 
-    /// Refuses if an existing object differs, before anything is written.
+    /// Fails if an existing object differs from its archived version. `--on-conflict fail` runs this check before
+    /// anything is written.
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
         let comparison = self.compare(facts, "check conflicts", None);
         let found = self.session.stop.cuts_short(comparison).await?;
@@ -153,11 +159,12 @@ impl CollectionRestore<'_> {
         Err(error.with_nothing_written())
     }
 
-    /// Checks that it is still the same collection, and counts the objects of each tenant.
+    /// Checks that the target is still the same collection, counts the objects of each tenant, and records the counts
+    /// in `facts`.
     pub async fn count(&self, facts: &mut MemberFacts) -> Result<()> {
         let target = &self.target;
         let early = async {
-            // Tenants may have to be deactivated first.
+            // A collection with tenants is counted later, because tenants may have to be deactivated first.
             if target.definition.has_tenants()? {
                 return Ok(None);
             }
@@ -191,7 +198,7 @@ impl CollectionRestore<'_> {
         facts.count(&counts, uncounted)
     }
 
-    /// True if any run of the job has asked for the comparison.
+    /// True if the target is to be compared with the archive, because some attempt of the job was given `--verify`.
     pub fn is_to_be_verified(&self) -> Result<bool> {
         let state = self.target.folder.shared_state()?;
         Ok(stage::WANTED.is_in(&state) && !self.request.skip_data)

@@ -19,7 +19,7 @@ use crate::job::{Identity, JobId, Member};
 use crate::journal::{JobFolder, State, StateDir};
 use crate::printed::{Flag, PrintedCommand, Verb};
 
-/// Separates the archives in the identity of a job.
+/// The text between two archives in the identity of a job.
 const SEPARATOR: &str = ", ";
 
 /// True if the check of this collection's archive has failed, so that nothing of it was written.
@@ -27,14 +27,14 @@ pub(super) fn is_damaged(job: &State, member: Member) -> bool {
     matches!(DAMAGED.of_member(member).of(job), Ok(Some(true)))
 }
 
-/// True if `wanted` has other archives than the job only where these are damaged.
+/// True if the archives of `wanted` differ from those of `job` only for collections whose archives are damaged.
 fn replaces_only_damaged(job: &State, wanted: &Identity) -> bool {
     let old = job.spec.identity.archive_hash.split(SEPARATOR);
     let mut pairs = (0..).zip(old.zip(wanted.archive_hash.split(SEPARATOR)));
     pairs.all(|(member, (old, new))| old == new || is_damaged(job, member))
 }
 
-/// The unfinished restores that wait for another archive.
+/// The unfinished restores that have found an archive damaged, and so need another one.
 fn waiting_jobs(state: &StateDir) -> Vec<State> {
     let jobs = state.unsettled_jobs().into_iter().flatten();
     let waits = |job: &State| {
@@ -46,24 +46,25 @@ fn waiting_jobs(state: &StateDir) -> Vec<State> {
         .collect()
 }
 
-/// True if an unfinished restore waits for another archive.
+/// True if an unfinished restore has found an archive damaged, and so needs another one.
 pub(crate) fn has_waiting_restore(state: &StateDir) -> bool {
     !waiting_jobs(state).is_empty()
 }
 
-/// Gives the job another identity, and frees the archives of the old one for `backups prune`.
+/// Stores a new identity and new `archives` in the job's state, and frees its old archives for `backups prune`.
 fn switch(folder: &JobFolder, identity: Identity, archives: &[&Path]) -> Result<()> {
     let old = folder.state()?;
     folder.update_state(|state| {
         state.spec.identity = identity;
         state.archives = archives.iter().map(|it| it.display().to_string()).collect();
     })?;
-    // What is left keeps the archives for some days and does no other harm.
+    // A failure is ignored: a remaining mark keeps the archives for some days and does no other harm.
     let _ = read_marks::forget(&old.spec.identity, old.archives.iter().map(Path::new));
     Ok(())
 }
 
-/// `jobs resume --use-archive`: changes the request of an unfinished restore, and the job with it.
+/// Carries out `jobs resume --use-archive`: puts the `replacements` into the request and the identity of the unfinished
+/// restore `id`.
 pub(crate) fn use_other_archives(
     session: &Session,
     id: &JobId,
@@ -93,7 +94,7 @@ pub(crate) fn use_other_archives(
                 .with_kept("nothing was changed")
                 .with_restart_hint(Restart::pass_to("start over with the other archive")));
         }
-        // With the old checksums, nothing but a restart accepts the job.
+        // The identity keeps the old checksums, so that the job can only be restarted and not continued.
         identity.archive_hash = job.spec.identity.archive_hash;
     }
     let archives: Vec<&Path> = all.iter().map(|it| it.archive.as_path()).collect();
@@ -144,8 +145,8 @@ impl RestoreOperation<'_> {
         Ok(())
     }
 
-    /// Marks the archives that the restore has found damaged. If that is the `error`, adds the command that finishes the
-    /// restore from older ones.
+    /// Marks the archives that the restore has found damaged, and returns `error`. If the error is about such damage,
+    /// its hint gets the command that finishes the restore from older archives.
     pub(super) fn explain_damage(&self, driver: &Driver<'_>, error: Error) -> Error {
         let (session, identity) = (self.session, &self.group.identity);
         let jobs = session.state.unsettled_jobs().into_iter().flatten();

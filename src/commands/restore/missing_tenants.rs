@@ -29,7 +29,8 @@ pub(super) fn some_names(names: &BTreeSet<String>) -> String {
 }
 
 impl RestoreOptions {
-    /// The flags that every printed restore of the same objects needs.
+    /// The flags of this restore that change its objects, which every printed command that restores more of them must
+    /// repeat.
     pub(super) fn flags_of_part(&self) -> Vec<Flag> {
         let patch = Flag::Open("schema-patch", "FILE");
         let flags = [
@@ -42,7 +43,7 @@ impl RestoreOptions {
         Vec::from_iter(flags.into_iter().filter(|it| it.0).map(|it| it.1))
     }
 
-    /// One collection of a command that restores these `tenants` of `archive` into `target`.
+    /// The part of a printed command that restores these `tenants` of `archive` into `target`.
     fn restore_of(
         &self,
         archive: &Archive,
@@ -70,19 +71,20 @@ impl CollectionRestore<'_> {
         }
     }
 
-    /// The tenants in the gaps with these causes.
+    /// The tenants that are not restored from a holder, for a cause for which `is_meant` is true.
     pub(super) fn in_gaps(&self, is_meant: fn(&GapCause) -> bool) -> BTreeSet<String> {
         let sources = self.request.tenant_sources.as_ref();
         sources.map(|it| it.in_gaps(is_meant)).unwrap_or_default()
     }
 
-    /// The tenants that a later restore of the whole point may add.
+    /// The missing tenants that a later restore of the whole restore point may add.
     pub(super) fn addable(&self) -> BTreeSet<String> {
         let unusable = self.in_gaps(|it| matches!(it, GapCause::UnusableHolder(_)));
         &unusable | &self.not_searched()
     }
 
-    /// Says where the inactive tenants come from, and which do not come back. `group` has all collections of the job.
+    /// Adds to `notes` where the inactive tenants come from and which do not come back, and returns the verdict on
+    /// them. `group` has all collections of the job.
     pub(super) fn judge_inactive_tenants(
         &self,
         group: &[CollectionRestore<'_>],
@@ -175,7 +177,8 @@ impl CollectionRestore<'_> {
         Ok(Verdict::Incomplete)
     }
 
-    /// The command that restores the `tenants` of this collection, unless an earlier one of the `group` prints it.
+    /// The printed command that restores the `tenants` of this collection. `None` if there are none, or if an earlier
+    /// collection of the `group` prints the same command.
     fn command<'m>(
         &self,
         group: &[CollectionRestore<'m>],
@@ -248,7 +251,7 @@ pub(super) async fn warn_of_missing_tenants(
     Ok(!warnings.is_empty())
 }
 
-/// An existing collection with tenants.
+/// An existing collection that may lack some tenants of its archive.
 struct LackingCollection {
     archive: Archive,
     target: CollectionName,
@@ -258,7 +261,8 @@ struct LackingCollection {
     is_refused: bool,
 }
 
-/// Reads the destination of the first archive, and blocks meanwhile.
+/// The warnings about the tenants that `all` these collections lack, with the commands that add them. Reads the
+/// destination of the first archive, and blocks meanwhile.
 fn warnings_of(
     session: &Session,
     address: &str,

@@ -90,7 +90,7 @@ impl RestoreOptions {
         self.name.clone().unwrap_or_else(archived)
     }
 
-    /// The archived aliases that are neither switched nor moved.
+    /// The aliases in the archive, except the one of `--switch-alias` and those that have moved to another collection.
     fn other_aliases(&self, archive: &Archive) -> Vec<String> {
         let all = archive.aliases().iter();
         all.filter(|it| Some(*it) != self.switch_alias.as_ref() && !self.moved_aliases.contains(it))
@@ -98,14 +98,16 @@ impl RestoreOptions {
             .collect()
     }
 
-    /// Those that the job creates. They belong to the collection with the archived name.
+    /// The archived aliases that the job creates. There are none with a new name, because they belong to the collection
+    /// with the archived name.
     fn created_aliases(&self, archive: &Archive) -> Vec<String> {
         let mut all = self.other_aliases(archive);
         all.retain(|_| self.name.is_none() && self.retry.is_none());
         all
     }
 
-    /// What is allowed in the target collection. Not every property may be in the archive.
+    /// The rules for writing this archive to the target collection, such as whether to merge and whether only some
+    /// objects or properties are written.
     fn rules(&self, archive: &Archive) -> TargetRules {
         TargetRules {
             words: if self.switch_alias.is_some() {
@@ -133,7 +135,8 @@ impl RestoreOptions {
         retry.is_none_or(|retry| !retry.objects.is_empty())
     }
 
-    /// Refuses a key that could not count what is written. One for some tenants need not read the whole collection.
+    /// Refuses an API key that may not read the collection, because the restore could not count what it has written. A
+    /// restore of some tenants is not checked, because its key need not read the whole collection.
     async fn check_reads(&self, client: &Client, name: &CollectionName) -> Result<()> {
         if self.skip_data || !self.tenants.is_empty() {
             return Ok(());
@@ -160,14 +163,15 @@ pub(super) struct ArchivePlan {
     /// The archive that was named, without its holders and without a moved tenant.
     stored: Archive,
     target: TargetPlan,
-    /// True if the key has shown already that it may read the objects.
+    /// True if an earlier request has shown that the API key may read the objects of the target.
     is_known_readable: bool,
     /// The part of the archive that is restored, as far as it is known without reading it.
     selection: Selection,
-    /// What the archive contains, once it was read.
+    /// The summary of the archived objects. It is empty until the archive has been read.
     contents: OnceCell<contents::Contents>,
 
-    /// With `--replace`, unless the collection is missing or the job continues.
+    /// The differences between the archive and the target, for `--replace`. `None` without that flag, if the collection
+    /// is missing, or if an earlier job continues.
     survey: Option<Survey>,
 }
 
@@ -190,7 +194,8 @@ impl ArchivePlan {
         Some(source).filter(|it| !["", self.target.client.address()].contains(it))
     }
 
-    /// Refuses if the server or the key does not allow this restore, or if the user has not confirmed its cost.
+    /// Fails if the server or the API key does not allow this restore, or if the user has not confirmed the cost of
+    /// computing vectors.
     async fn check(&self, session: &Session, earlier: Option<&Earlier>) -> Result<()> {
         let (request, client, name) = (&self.request, &self.target.client, &self.target.name);
         for warning in foreign_file_gaps::partitions(self)
@@ -200,7 +205,7 @@ impl ArchivePlan {
             session.warn(&warning);
         }
 
-        // A label may well be that of the target.
+        // Only an address proves that the source is another server; a label may well be that of the target.
         if let Some(source) = self
             .other_source()
             .filter(|it| request.replace && it.contains("://"))
@@ -226,7 +231,7 @@ impl ArchivePlan {
         refuse_unconfirmed_vectorization(questions::cost(session, self, earlier).await?)
     }
 
-    /// This part of the archive, for a comparison with the collection.
+    /// Describes the part of the archive in `selection` for a comparison with the target collection.
     fn part(&self, selection: Selection) -> RestoredPart<'_> {
         let target = &self.target;
         RestoredPart {
@@ -242,7 +247,7 @@ impl ArchivePlan {
         }
     }
 
-    /// The tenants that get objects. Reads the archive only if its table of contents does not tell.
+    /// The tenants that the restore writes objects to. Reads the archive only if its table of contents does not tell.
     async fn filled(&self, session: &Session) -> Result<BTreeSet<Tenant>> {
         let (request, archive, target) = (&self.request, &self.archive, &self.target);
         if !request.has_work() || !target.fitted.definition.has_tenants()? {
@@ -288,7 +293,8 @@ impl ArchivePlan {
     }
 }
 
-/// The archives that the job reads. Those without rejected objects are only needed for the new names in references.
+/// The plans of the archives that the job reads. With `--retry-rejects`, an archive without rejected objects is
+/// skipped; it is only needed for the new names in references.
 fn at_work(group: &[ArchivePlan]) -> impl Iterator<Item = &ArchivePlan> {
     group.iter().filter(|planned| planned.request.has_work())
 }
@@ -332,7 +338,8 @@ pub(super) fn restore<'a>(
     Box::pin(async move {
         let session = driver.session;
         let mut operation = RestoreOperation::open(session, server, requests.to_vec())?;
-        // The answer changes how the files are read, and so the identity of the job.
+        // The answer to this question changes how the files are read, and so the identity of the job. Therefore it is
+        // asked first.
         if driver.confirm.is_some_and(|it| it.can_ask()) && !session.is_dry_run {
             let questions = operation.flat_questions().await?;
             driver.ask_for_confirmation(&questions).await?;
@@ -366,7 +373,7 @@ pub(super) fn restore<'a>(
     })
 }
 
-/// True if there is an unfinished job about the same archives and collections, or if nobody can tell.
+/// True if an unfinished job has the same archives and collections as `identity`, or if the jobs cannot be listed.
 fn may_continue(session: &Session, identity: &Identity) -> bool {
     let Ok(jobs) = session.state.unsettled_jobs() else {
         return true;
@@ -383,16 +390,16 @@ pub(crate) struct RestoreOperation<'a> {
     requests: Vec<RestoreOptions>,
     group: Group,
     in_use: Option<ArchivesInUse>,
-    /// `None` if the operation only looks, or is a part of a drill.
+    /// The driver that runs this restore. `None` if the operation only inspects the targets, or is a part of a drill.
     driver: Option<&'a Driver<'a>>,
-    /// The collections whose archives have failed their check in this run.
+    /// The collections whose archives have failed their check in this attempt.
     damaged: Vec<job::Member>,
-    /// True if the run has failed after it has finished some collections.
+    /// True if this attempt has failed after it has finished some collections.
     has_complete: bool,
 }
 
 impl<'a> RestoreOperation<'a> {
-    /// Opens the archives. Sends no request.
+    /// Checks the options and opens the archives. Sends no request to the server.
     pub fn open(
         session: &'a Session,
         server: &Server,
@@ -418,7 +425,7 @@ impl<'a> RestoreOperation<'a> {
         })
     }
 
-    /// Looks up the target collection of every archive.
+    /// Looks up the target collection of every archive on the server, and returns a plan for each archive.
     pub(super) async fn look(&self) -> Result<Vec<ArchivePlan>> {
         let (client, group) = (&self.client, &self.group);
         let policy = self.session.context().policy;
@@ -440,8 +447,8 @@ impl<'a> RestoreOperation<'a> {
 }
 
 impl Group {
-    /// The plans for a server of this version. `found` tells what has the name of each target there, and whether the key
-    /// is known to read it.
+    /// The plan of each archive for a server of this `version`. For each target, `found` has what exists under its
+    /// name, and `Some` if the API key is known to be allowed to read it.
     fn plans(
         &self,
         requests: &[RestoreOptions],
@@ -494,7 +501,8 @@ impl Group {
 }
 
 impl RestoreOperation<'_> {
-    /// Compares the collections that are replaced, unless the earlier job has the lists that the user has confirmed.
+    /// Compares each collection that `--replace` changes with its archive, unless the `earlier` job has done so and the
+    /// user has confirmed the result.
     async fn take_surveys(
         &self,
         group: &mut [ArchivePlan],
@@ -581,8 +589,8 @@ impl Operation for RestoreOperation<'_> {
         group: &Vec<ArchivePlan>,
         finished: &State,
     ) -> Result<Option<Outcome>> {
-        // Rejects may be sent any number of times, and a collection may need the same archive again. A restore of
-        // everything has left out what is done.
+        // Rejects may be sent any number of times, and `--replace` may be needed again with the same archive. `--all`
+        // has already left out the collections that are done.
         if self.is_retry()
             || self
                 .requests
@@ -608,7 +616,7 @@ impl Operation for RestoreOperation<'_> {
         group: &Vec<ArchivePlan>,
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Question>> {
-        // Sending rejects again overwrites nothing that was changed since.
+        // Sending rejects again overwrites nothing that was changed since, so it needs no confirmation.
         if self.is_retry() {
             return Ok(Vec::new());
         }
@@ -625,7 +633,7 @@ impl Operation for RestoreOperation<'_> {
             request.revectorize |= matches!(risk, Risk::Cost(_));
         }
         for planned in group.iter_mut().filter(|_| matches!(risk, Risk::Cost(_))) {
-            // The question has included the vectors of an old model.
+            // The question about the cost has already covered the vectors of an old model, so their caution is dropped.
             planned
                 .target
                 .cautions
@@ -715,7 +723,8 @@ impl Operation for RestoreOperation<'_> {
     ) -> Result<ClaimedJob> {
         let requests = &self.requests;
         let copied = Copied::of(self.session, self.job_key(), group).await?;
-        // A backup is a job of its own. Its resume continues with the restore.
+        // The backup of `--backup-to` is a job of its own. It records the restore as its request, so that its resume
+        // continues with the restore.
         let driver = Driver {
             enclosing_work: Some(self.options_to_record()),
             access: None,
@@ -768,7 +777,7 @@ impl Operation for RestoreOperation<'_> {
             .collect();
         let subject = join_collection_names_for_display(&names);
         let verb = verb(session, group, &claimed)?;
-        // The task that has planned a partitioned job has set the marks.
+        // In a partitioned job, the task that has planned it has already marked the tenants, so a share does not.
         for member in verb
             .receiver
             .members
@@ -809,7 +818,7 @@ fn verb<'a>(
     claimed: &ClaimedJob,
 ) -> Result<Restore<'a>> {
     group.retain(|planned| planned.request.has_work());
-    // A job that continues may have searched again, because it had not used its holders yet.
+    // A resumed job may have searched for holders again, because it had not used them yet. So they are saved again.
     for planned in group.iter().filter(|_| claimed.is_resumed) {
         if planned.request.tenant_sources.is_some() {
             planned.save_holders(&claimed.folder)?;

@@ -18,7 +18,7 @@ use crate::job::{Tally, Verdict};
 use crate::model::Tenant;
 
 impl CollectionRestore<'_> {
-    /// Adds the findings to `notes` and returns the verdict.
+    /// The verdict on the restore of this collection. Adds a sentence for each finding to `notes`.
     pub(super) fn judge(
         &self,
         (tally, references): (Tally, Tally),
@@ -101,7 +101,8 @@ impl CollectionRestore<'_> {
         Ok(with_tenants)
     }
 
-    /// Tells a repeated restore of everything whether the collection lacks more than inactive tenants.
+    /// Notes in the state of an incomplete `--all` job whether the objects of this collection are complete. A repeated
+    /// command learns from that whether the collection lacks more than inactive tenants.
     fn note_own_verdict(&self, of_objects: Verdict, with_tenants: Verdict) -> Result<()> {
         let request = &self.request;
         if request.everything.is_none()
@@ -118,7 +119,7 @@ impl CollectionRestore<'_> {
             .map(drop)
     }
 
-    /// Names the objects that have vanished during the job.
+    /// The verdict on the restored objects that have vanished during the job. Names them in `notes`.
     fn judge_absent(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let (absent, request) = (self.target.objects_recorded_as_missing()?, &self.request);
         if absent.count == 0 {
@@ -136,7 +137,8 @@ impl CollectionRestore<'_> {
         Ok(Verdict::Incomplete)
     }
 
-    /// Adds what has become of the objects that the archive lacks.
+    /// The verdict on the objects of the target that the archive lacks. Adds to `notes` whether they stay or were
+    /// deleted.
     fn judge_others(
         &self,
         tally: Tally,
@@ -239,11 +241,11 @@ impl CollectionRestore<'_> {
         Ok(verdict)
     }
 
-    /// Why objects of this collection were rejected, or their references; one sentence for each reason.
+    /// One sentence for each reason for which objects of this collection, or their references, were rejected.
     fn reasons(&self) -> Result<Vec<String>> {
         let reasons = rejects::read_grouped_by_reason(&self.target.folder, Some(self.number))?;
         let mut sentences: Vec<String> = reasons.iter().map(|some| some.to_sentence()).collect();
-        // That command would bring deleted objects back.
+        // `--retry-rejects` is not advised if it would bring deleted objects back.
         let has_deleted = sentences.iter().any(|it| it.contains(STAYS_DELETED));
         if !has_deleted
             && self.target.rules.may_keep_existing()
@@ -300,7 +302,8 @@ impl CollectionRestore<'_> {
     }
 }
 
-/// A note if tenants lack more objects than were rejected. The total hides that if other tenants have grown.
+/// A note that names the tenants which lack more objects than were `rejected`, if there are any. The count of the whole
+/// collection hides that if other tenants have grown.
 fn shortfall_note(facts: &MemberFacts, rejected: u64) -> Option<String> {
     let missing: u64 = facts.shortfalls.iter().map(|(_, count)| count).sum();
     let names = facts

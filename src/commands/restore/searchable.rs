@@ -1,4 +1,5 @@
-//! What the last stage needs from a restore: the keys of its archive, the state of its quantizers, and single objects once more.
+//! Gives the stage `MakeSearchable` what it needs from a restore: the written keys, the training state of the archived
+//! collection's vector compression, and a way to write single objects again.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +25,7 @@ use crate::weaviate::Quantizers;
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 impl CollectionRestore<'_> {
-    /// What the archive says about the quantizers of its collection.
+    /// Whether the vector compression of the archived collection was trained, as far as that applies to the target.
     fn source_training(&self) -> Result<Training> {
         let (archive, is_selection) = (&self.archive, self.target.rules.is_selection);
         let likeness = self
@@ -39,7 +40,8 @@ impl CollectionRestore<'_> {
         Ok(likeness.part_of_source_training_that_applies(recorded))
     }
 
-    /// Says that a collection which an application has created is not compressed like the archived one.
+    /// A note that the target is not compressed like the archived collection, if an application and not the restore has
+    /// created it.
     pub(super) fn missing_training(&self, facts: &MemberFacts) -> Result<Option<String>> {
         if !self.request.fills || Quantizers::of(&self.target.definition)?.is_none() {
             return Ok(None);
@@ -102,7 +104,8 @@ impl CollectionRestore<'_> {
         target.make_searchable(&restored, Some(tenants)).await
     }
 
-    /// If the count is lower than what is known explains, finds the objects that are missing.
+    /// Finds and records the objects that are missing, if the target has fewer objects than the rejects and the known
+    /// losses explain.
     pub(super) async fn explain_shortfall(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         let (tally, absent) = (
             job.tally_of(self.number),
@@ -136,7 +139,7 @@ struct Restored<'a> {
 }
 
 impl Restored<'_> {
-    /// The archive is read once more only if the job lacks some of them.
+    /// The keys that the job has written. The archive is read once more only if the stored list lacks some of them.
     async fn read_keys(&self) -> Result<Versions> {
         let (member, policy) = (self.member, self.member.session.context().policy);
         let rejected = reconcile::read_rejected(&member.target.folder, member.number)?;
@@ -213,7 +216,8 @@ impl IndexStageJob for Restored<'_> {
                         .write_objects_and_references(&policy, (&objects, references), &page)
                         .await?;
                     if let Some(reject) = left.refused.iter().chain(&left.unlinked).next() {
-                        // So the next run finds it missing, and does not take it for complete.
+                        // An object without its references is deleted, so that the next attempt finds it missing and
+                        // does not take it for complete.
                         for it in &left.unlinked {
                             member
                                 .target

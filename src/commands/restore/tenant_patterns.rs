@@ -1,8 +1,9 @@
-//! Shares the words of `--tenant` among the archives of one restore.
+//! Divides the values of `--tenant`, here called words, among the archives of one restore.
 //!
-//! Each name or pattern must fit one collection, and each request keeps the words that fit its own. A collection with tenants
-//! that none fits is taken out of the restore, because a request without words would restore all its tenants. If an older
-//! archive of a collection has what the chosen one lacks, the customer may not be back whole, so the restore fails for it.
+//! Each name or pattern must fit at least one collection, and each request keeps the words that fit its own. A
+//! collection with tenants that none fits is taken out of the restore, because a request without words would restore
+//! all its tenants. If an older archive of a collection has a tenant that the chosen one lacks, the tenant's data may
+//! not be back whole, so the restore fails for it.
 
 use std::collections::BTreeSet;
 
@@ -23,9 +24,9 @@ use crate::printed::Flag;
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
-/// A collection with tenants, and the words that fit none in its archive.
+/// A collection with tenants, and the values of `--tenant` that match no tenant in its archive.
 struct Misfit {
-    /// The place of its request.
+    /// The index of the collection's request among the opened archives.
     place: usize,
     request: RestoreOptions,
     archive: Archive,
@@ -33,8 +34,9 @@ struct Misfit {
 }
 
 impl OpenedArchives {
-    /// Gives each request the words that fit its archive. `is_continued` if these are only the archives of an unfinished job,
-    /// whose first attempt has judged the words.
+    /// Gives each request the values of `--tenant` that match tenants in its archive, and refuses a value that matches
+    /// none. `is_continued` is true if these are the archives of an unfinished job, whose first attempt has checked the
+    /// values.
     pub async fn share_tenant_words(
         &mut self,
         session: &Session,
@@ -143,19 +145,19 @@ async fn tenants_in(
     Ok((!names.is_empty() || schema.has_tenants()?).then_some(names))
 }
 
-/// A word that fits only an older archive of a collection.
+/// A value of `--tenant` that matches tenants only in an older archive of a collection.
 struct InOlderArchive {
     word: String,
     message: String,
-    /// The restore of the word's tenants from that archive.
+    /// The restore that brings the matching tenants back from the older archive.
     restore: TenantRestore,
-    /// The flags that this restore takes over from the request.
+    /// The flags that the printed restore takes over from the request.
     flags: Vec<Flag>,
 }
 
 impl InOlderArchive {
-    /// The error for this word. Its commands restore the word's tenants in `all` collections that had them, because these may
-    /// refer to each other.
+    /// The error for this value of `--tenant`. The commands in its hint restore the matching tenants in `all`
+    /// collections that had them, because these may refer to each other.
     fn error(&self, all: &[InOlderArchive]) -> Error {
         let same = all.iter().filter(|it| it.word == self.word);
         let restores = Vec::from_iter(same.map(|it| it.restore.clone()));
@@ -170,7 +172,7 @@ impl InOlderArchive {
     }
 }
 
-/// Searches the archives before those that the program has chosen. Blocks.
+/// The values of `--tenant` that match tenants in an archive before the one that the program has chosen. Blocks.
 fn in_older_archives(session: &Session, misfits: &[Misfit]) -> Result<Vec<InOlderArchive>> {
     let chosen = misfits
         .iter()

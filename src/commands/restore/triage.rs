@@ -27,12 +27,12 @@ use crate::model::{CollectionName, Definition, Tenant};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::{Collection, SettingDifference, TenantStatus, definition_holds};
 
-/// What becomes of one archive.
+/// What `col restore --all` does with one archive.
 pub(crate) enum Triage {
     Create,
-    /// An application has created its collection again, and that is empty.
+    /// The restore fills the existing collection, which an application has created again and which is empty.
     Fill,
-    /// This job has restored it, and its collection is still there.
+    /// Nothing is to do, because this earlier job has restored the archive, and its collection is still there.
     Done(Box<EarlierRestore>),
     Held(Error),
 }
@@ -45,8 +45,8 @@ pub(crate) struct Triaged {
 }
 
 impl RestoreOperation<'_> {
-    /// One result for each archive. `held` are the collections that wait for a decision already. `restarted` is the job
-    /// that this one replaces. Changes nothing.
+    /// Decides for each archive what `--all` does with it. `held` are the collections that wait for a decision already.
+    /// `restarted` is the job that this one replaces. Changes nothing.
     pub async fn triage(
         &self,
         mut held: BTreeSet<String>,
@@ -191,7 +191,7 @@ impl RestoreOperation<'_> {
             .with(planned.request.flags_of_part());
         let removal = PrintedCommand::of(Verb::Remove, name);
         if let Some(holds) = holds {
-            // Another job may be filling it, and then the hint says how to finish that.
+            // Another job may be filling the collection, and then the hint says how to finish that job.
             let refusal = planned
                 .target
                 .check_target_is_new_or_mergeable(session, None)
@@ -242,7 +242,8 @@ impl RestoreOperation<'_> {
         Ok(!recorded_gaps.is_empty())
     }
 
-    /// Refuses vectors that the server would compute. Reads the archive only if its table of contents leaves that open.
+    /// Fails if the server would compute vectors and the user has not confirmed the cost. Reads the archive only if its
+    /// table of contents leaves that open.
     async fn check_free(&self, planned: &ArchivePlan) -> Result<()> {
         if possible_cost(planned)?.is_none() {
             return Ok(());
@@ -250,7 +251,8 @@ impl RestoreOperation<'_> {
         refuse_unconfirmed_vectorization(cost(self.session, planned, None).await?)
     }
 
-    /// Why the collection is not known to be empty. Counts can lag behind, so objects are read.
+    /// The reason why the existing collection may hold objects, or `None` if it is empty. Counts can lag behind, so
+    /// objects are read.
     async fn contents(
         &self,
         planned: &ArchivePlan,
@@ -276,7 +278,8 @@ impl RestoreOperation<'_> {
         Ok((!first.is_empty()).then_some("holds objects"))
     }
 
-    /// With `--verify`, it must still have every archived object. What applications have written since is kept.
+    /// False if `--verify` finds that the collection which the finished `job` has restored lacks archived objects. What
+    /// applications have written since is allowed.
     async fn passes_comparison(&self, planned: &ArchivePlan, job: &State) -> Result<bool> {
         if !planned.request.verify
             || self.session.is_dry_run
@@ -288,8 +291,8 @@ impl RestoreOperation<'_> {
         Ok(found.verdict_of_job() != Verdict::Different)
     }
 
-    /// The places of the collections without tenants that a restore of some tenants has no reason to write to. One that
-    /// the others refer to is needed only if it is missing.
+    /// The indexes of the collections without tenants that a restore of some tenants has no reason to write to. One
+    /// that the others refer to is needed only if it is missing.
     pub async fn untouched_by_tenants(&self) -> Result<BTreeSet<usize>> {
         let (group, mut needed) = (self.look().await?, BTreeSet::new());
         let mut waiting = Vec::new();
@@ -311,7 +314,8 @@ impl RestoreOperation<'_> {
     }
 }
 
-/// The vectors that the server may have to compute, by the table of contents alone.
+/// A description of the vectors that the server may have to compute, judged by the archive's table of contents alone.
+/// `None` if there are none.
 pub(super) fn possible_cost(planned: &ArchivePlan) -> Result<Option<String>> {
     let archive = &planned.archive;
     let tenants = archive
@@ -372,7 +376,7 @@ fn restore_with_linked(planned: &ArchivePlan, group: &[ArchivePlan]) -> Result<P
     Ok(restore_of_points(&Vec::from_iter(archives)))
 }
 
-/// The first collection that the schema refers to and that `is_missing`.
+/// The first collection that `schema` refers to and for which `is_missing` is true.
 pub(super) fn awaited_target(
     schema: &Definition,
     is_missing: impl Fn(&str) -> bool,
@@ -397,7 +401,8 @@ fn is_same_part(earlier: &RestoreOptions, wanted: &RestoreOptions) -> bool {
     part(earlier) == part(wanted)
 }
 
-/// Its references would lead to objects that are not there.
+/// Fails if the collection refers to one of the `held` collections, which wait for a decision, because its references
+/// would lead to objects that are not there.
 fn check_waits_for_none(planned: &ArchivePlan, held: &BTreeSet<String>) -> Result<()> {
     let is_held = |name: &str| !planned.request.skip_references && held.contains(name);
     match awaited_target(planned.archive.last_definition(), is_held)? {
@@ -414,7 +419,8 @@ fn check_waits_for_none(planned: &ArchivePlan, held: &BTreeSet<String>) -> Resul
     }
 }
 
-/// What would make the archived objects mean something else in the collection that was `found`.
+/// A description of a difference between the schemas that would make the archived objects mean something else in the
+/// collection that was `found`. `None` if there is no such difference.
 fn serious_difference(wanted: &Definition, found: &Definition) -> Result<Option<String>> {
     let what = if wanted.has_tenants()? != found.has_tenants()? {
         "only one of it and its archive has tenants"

@@ -115,7 +115,7 @@ impl RestoreOperation<'_> {
         found
     }
 
-    /// Adds to the hint how the other collections of the job can be restored meanwhile.
+    /// Adds to the hint of `error` how the other collections of the job can be restored while one is not loaded.
     pub(super) fn offer_exclusion(&self, error: Error) -> Error {
         let mut parts = self.group.parts.iter();
         let broken = error

@@ -32,15 +32,16 @@ use crate::printed::Flag;
 use crate::sync::Mutex;
 use crate::weaviate::{TenantState, TenantStatus};
 
-/// The collections that one job restores.
+/// A restore job as the engine runs it, with all collections that it restores.
 pub(super) struct Restore<'a> {
     pub receiver: Receiver<'a, CollectionRestore<'a>>,
-    /// The results for each collection, for the report.
+    /// The entry of each collection for `report.json`, once the collections have their verdicts.
     pub judged: Mutex<Vec<Value>>,
 
-    /// The collections whose archives have failed their check in this run.
+    /// The collections whose archives have failed their check in this attempt.
     pub damaged: Mutex<Vec<job::Member>>,
-    /// Set once this run has deleted the surplus early: true if there was any.
+    /// Set once this attempt of `--replace` has deleted the objects that the archive lacks ahead of their stage, to
+    /// make room. True if there were any.
     pub has_made_room: OnceCell<bool>,
 }
 
@@ -58,7 +59,7 @@ impl Restore<'_> {
         ]))
     }
 
-    /// Checks every archive before the first collection is created.
+    /// Runs the stage `Create`: checks every archive, and only then creates or checks the target collections.
     async fn create(&self, job: &Job, facts: &mut RestoreFacts) -> Result<()> {
         self.note_time().await?;
         let (mut all, mut targets, mut expected) = (Vec::new(), Vec::new(), 0);
@@ -98,7 +99,8 @@ impl Restore<'_> {
         Ok(())
     }
 
-    /// Records the server's time before a merge. If its rejects are sent again, it tells which objects were changed since.
+    /// Records the server's time before a merge. If the rejects of the merge are sent again, that time tells which
+    /// objects were changed since.
     async fn note_time(&self) -> Result<()> {
         let Some(member) = self
             .receiver
@@ -118,7 +120,8 @@ impl Restore<'_> {
         Ok(())
     }
 
-    /// Judges the collections that were not set aside, and makes the entries of all for the report.
+    /// Gives a verdict to each collection that was not set aside after a failure, and stores the report entries of all
+    /// collections.
     fn judge(&self, job: &Job, facts: &RestoreFacts) -> Result<()> {
         let (mut finished, mut judged) = (Vec::new(), Vec::new());
         let group = &self.receiver.members;
@@ -161,7 +164,8 @@ impl Restore<'_> {
         Ok(())
     }
 
-    /// Moves all aliases or none. A collection that has failed leaves the decision to a later run.
+    /// Moves all aliases of `--switch-alias` if every collection is complete, and otherwise none. A collection that has
+    /// failed leaves the decision to a later attempt.
     async fn switch_aliases(&self, job: &Job, facts: &mut RestoreFacts) -> Result<()> {
         if !job.set_aside.is_empty() {
             return Ok(());
@@ -192,7 +196,7 @@ impl Restore<'_> {
         Ok(())
     }
 
-    /// Writes the report of a run in which only some collections were finished.
+    /// Writes the report of an attempt that has ended with `error` after it finished some of the collections.
     pub fn report_failure(&self, error: &Error) -> Result<()> {
         let mut judged = self.judged.lock().clone();
         for failed in judged.iter_mut().filter(|it| it["exit_code"].is_null()) {
@@ -216,7 +220,7 @@ impl Restore<'_> {
     }
 }
 
-/// In a group, an error about one collection stops only those that refer to it.
+/// Attributes `error` to the collection `member`, so that it stops only that collection and those that refer to it.
 fn of(member: &CollectionRestore<'_>, error: Error) -> Error {
     error.of_member(member.number)
 }

@@ -59,7 +59,7 @@ pub fn find_job(state: &StateDir, id: &str) -> Result<JobId> {
     }
 }
 
-/// What an id names.
+/// The job or the run that an id names.
 pub(crate) enum Entry {
     Job(JobId),
     Run(Box<RunState>),
@@ -81,7 +81,8 @@ impl Entry {
         Ok(Entry::Run(Box::new(found)))
     }
 
-    /// What is left to do. Refuses what is done, or what another process works on.
+    /// The recorded request that a resume of this job or run continues. Refuses what is done, or what another process
+    /// works on.
     pub fn to_resume(&self, jobs: &StateDir) -> Result<Recorded> {
         match self {
             Entry::Job(id) => Recorded::to_resume(jobs, &state_of_job(jobs, id)?),
@@ -236,7 +237,7 @@ pub fn status(listed: &Listed) -> &'static str {
     }
 }
 
-/// True for a job that was given up: no verdict has its exit code.
+/// True for a job that was given up, which shows in an exit code that no verdict has.
 fn has_failed(state: &State) -> bool {
     state.exit_code.is_some_and(|code| !is_verdict(code))
 }
@@ -336,7 +337,7 @@ async fn stop_elsewhere(session: &Session, server: &Server, id: &JobId) -> Resul
     take_over_log(session, checkpoint, &log).await
 }
 
-/// Ends a run whose jobs are cancelled. A run with another unfinished job, or one that is done, stays.
+/// Removes a run whose jobs are cancelled. A run with another unfinished job, or one that is done, stays.
 pub(crate) fn cancel_run(session: &Session, run: &RunState) -> Result<()> {
     let (id, listed) = (&run.id, session.state.jobs()?);
     if run.members(&listed).any(|job| !job.is_done) {
@@ -394,7 +395,7 @@ pub fn prune_jobs(state: &StateDir, older_than: Duration, is_dry_run: bool) -> R
         match prune_job(state, listed, older_than, is_dry_run) {
             Ok(true) => pruned.removed.push(id),
             Ok(false) => {}
-            // For example, a job with obligations.
+            // A job with obligations, for example, cannot be removed.
             Err(error) => pruned.refused.push((id, error)),
         }
     }
@@ -429,7 +430,7 @@ fn forget(state: &StateDir, id: &JobId) -> Result<()> {
     folder.remove()
 }
 
-/// Where a job is kept: its folder, or its log in the checkpoint.
+/// The path at which a job is kept: its folder, or its log in the checkpoint.
 fn folder_of(jobs: &StateDir, id: &JobId) -> PathBuf {
     let in_checkpoint = |it: &Arc<Checkpoint>| Some(it.storage().path(&it.log_of_job(id)?));
     let log = jobs.checkpoint().and_then(in_checkpoint);

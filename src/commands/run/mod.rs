@@ -59,11 +59,11 @@ pub(crate) struct Caller {
 /// How the user has named the work.
 #[derive(Clone, Copy)]
 pub(crate) enum NamedBy<'a> {
-    /// By a command with all its options.
+    /// The user has typed a command with all its options.
     Options,
-    /// By the id of a job that belongs to no run.
+    /// The user has given the id of a job that belongs to no run.
     Job,
-    /// By the id of a run or of one of its jobs.
+    /// The user has given the id of a run or of one of its jobs.
     Run(&'a RunState),
 }
 
@@ -313,7 +313,8 @@ impl Caller {
                 .slots
                 .as_ref()
                 .map_or(session.reporter.clone(), |reporter| reporter(slot)),
-            // The progress of one job must not make another one retry for ever.
+            // Each job gets its own count of progress, so that the progress of one does not make another one retry for
+            // ever.
             policy: Policy {
                 progress: Default::default(),
                 ..session.policy.clone()
@@ -324,7 +325,8 @@ impl Caller {
     }
 }
 
-/// Refuses a request without collections, and one that would delete archives for one that is not verified.
+/// Refuses a request without collections, and one with `--keep-last` but without `--verify`, which would delete
+/// archives in favour of an unverified one.
 fn check(request: &Request) -> Result<()> {
     let message = match &request.work {
         work if work.members().is_empty() => "no collection was named",

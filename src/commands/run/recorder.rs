@@ -15,7 +15,8 @@ use crate::commands::session::Session;
 use crate::error::Result;
 use crate::model::{AccessRules, Selector};
 
-/// Adds the archives of a run to the catalogues of their destinations. The backups are complete without that.
+/// Adds the archives of a run to the catalogues of their destinations. A failure is only a warning, because the backups
+/// are complete without that.
 pub(super) fn catalogue(session: &Session, work: &Work, new: &NewArchives) {
     let Work::Backup(all) = work else {
         return;
@@ -31,16 +32,16 @@ pub(super) fn catalogue(session: &Session, work: &Work, new: &NewArchives) {
     }
 }
 
-/// The record of a run at one destination.
+/// Writes the record of a run at one destination.
 pub(super) struct Recorder<'a> {
-    /// Those of any of its collections.
+    /// The options of any collection that is saved to this destination. They open its storage.
     options: &'a BackupOptions,
     record: RunRecord,
     new: &'a NewArchives,
 }
 
 impl<'a> Recorder<'a> {
-    /// One for each destination of a backup; none for other verbs, and for a pipe.
+    /// One recorder for each destination of a backup; none for other verbs, and for a pipe.
     pub fn of(request: &'a Request, run: &RunState, new: &'a NewArchives) -> Vec<Self> {
         let Work::Backup(all) = &request.work else {
             return Vec::new();
@@ -69,17 +70,20 @@ impl<'a> Recorder<'a> {
         by_place.into_values().collect()
     }
 
-    /// Records which collections are meant, and the `outcomes` of those that a resumed run skips.
+    /// Writes the first record of the run: which collections it is to save, and the `outcomes` of those that a resumed
+    /// run skips.
     pub fn start(&mut self, session: &Session, outcomes: &Outcomes) -> Result<()> {
         match self.save(session, outcomes, None) {
-            // Every job would wait for the destination in vain.
+            // The destination cannot be reached, so every job would wait for it in vain.
             Err(error) if is_resumable(error.kind().exit_code()) => Err(error),
-            // The jobs tell better what is wrong with the destination, and the commit mark holds the whole record.
+            // Other errors are ignored: the jobs tell better what is wrong with the destination, and the record at the
+            // end of the run is whole by itself.
             _ => Ok(()),
         }
     }
 
-    /// Writes the roles and users, and the commit mark. Fails only if the run would otherwise be a success.
+    /// Writes the roles and users, and the final record that marks the run as ended. Fails only if the run would
+    /// otherwise be a success.
     pub fn end(
         mut self,
         session: &Session,
@@ -91,7 +95,7 @@ impl<'a> Recorder<'a> {
             time: Timestamp::now().max(self.record.started),
             exit_code,
         });
-        // After a failure, the destination may be what has failed.
+        // After a failure the retries are short, because the destination may be what has failed.
         let session = if exit_code == 0 {
             session.clone()
         } else {

@@ -1,8 +1,9 @@
 //! `--differential`: finds out what differs from the base, before the archive is created.
 //!
-//! The survey lists the keys and update times of the collection and merges them with the index of the base. An object has
-//! changed if its time is another one, whatever any clock says. The result is three lists in the workspace; the objects pass
-//! then reads the wanted objects by their ids. An object of the base that is outdated and not read again is deleted.
+//! This comparison, the *survey*, lists the keys and update times of the collection and merges them with the index of
+//! the base. An object has changed if its update time differs from that in the base, whatever any clock says. The
+//! result is three lists in the workspace: unchanged, outdated and wanted objects. The objects pass then reads the
+//! wanted objects by their ids. An object of the base that is outdated and not read again counts as deleted.
 
 mod lists;
 mod preview;
@@ -34,25 +35,26 @@ use sample::Sample;
 
 const FILE: &str = "survey";
 
-/// The number of objects that are judged together.
+/// The number of objects that are added to the lists together, so that the doubtful ones among them are read in few
+/// requests.
 const GROUP: usize = 1_000;
 
-/// What the lists of a differential hold.
+/// The numbers of objects that the comparison of a collection with the base of a differential has found.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Survey {
-    /// The objects in tenants that were active before, selected or not.
+    /// The number of objects in the tenants that were active before the job, selected or not.
     pub listed: u64,
     pub unchanged: u64,
     pub wanted: u64,
 }
 
-/// A survey, or why the archive is a full one.
+/// The result of the comparison with the base, or the reason why the archive is a full one.
 pub(super) type Surveyed = Result<Survey, String>;
 
 /// How an object compares with the base.
 enum ChangeSinceBase {
     Unchanged(Indexed),
-    /// It has the time of the base, but may have been written again within that millisecond.
+    /// The object has the same update time as in the base, but may have been written again within that millisecond.
     Doubtful(Indexed),
     Changed(Indexed),
     New(Key),
@@ -92,12 +94,13 @@ impl Backup<'_> {
         }
     }
 
-    /// The survey of a differential; `None` for a full archive.
+    /// The result of the comparison with the base if the archive is a differential; `None` for a full archive.
     pub(super) fn differences(&self) -> Result<Option<Survey>> {
         Ok(self.surveyed()?.and_then(Result::ok))
     }
 
-    /// What the archive holds of its own, or why it is a full one; `None` without `--differential`.
+    /// A sentence for the report on what the differential stores, or on why the archive is a full one; `None` without
+    /// `--differential`.
     pub(super) fn sentence_about_base(&self, job: &Job) -> Result<Option<String>> {
         let (survey, base) = match (self.surveyed()?, &self.lineage.base) {
             (Some(Ok(survey)), Some(base)) => (survey, base),
@@ -116,7 +119,8 @@ impl Backup<'_> {
         )))
     }
 
-    /// Makes the lists, unless an earlier try has. The name of the archive depends on the result.
+    /// Compares the collection with the base and stores the lists of unchanged, outdated and wanted objects, unless an
+    /// earlier attempt has done so. The name of the archive depends on the result.
     pub(super) async fn survey(&self) -> Result<()> {
         let (Some(base), None) = (&self.lineage.base, self.surveyed()?) else {
             return Ok(());
@@ -145,7 +149,8 @@ impl Backup<'_> {
             .differential
             .is_some_and(|it| it.compares_content)
             || !only_grew(index.definition.as_ref(), &definition)?
-            // Objects with stamps in such a base are stored again, so that all hashes are those of the collection.
+            // If the base may hold the server's stray time stamps among its properties, the objects that have them are
+            // stored again, so that all hashes are those of the collection.
             || !index.omits_stamps && StrayStamps::can_occur(&definition);
         let workspace = workspace(&self.folder);
         let mut lists = Lists {
@@ -198,7 +203,8 @@ impl Backup<'_> {
             sums.changes += step.changes;
             sums.listed.add(step.listed);
         }
-        // On the old base, every later differential would have to find the same changes by chance.
+        // Such a change makes this backup a new base. On the old one, every later differential would have to find the
+        // same changes by chance.
         if self.has_silent_change(sample, &shape).await? {
             return Ok(Err(
                 "objects have changed without a new update time".to_owned()
@@ -215,8 +221,8 @@ impl Backup<'_> {
         }))
     }
 
-    /// The progress of the survey. With blocked writes it starts again in each attempt, because the block may have ended
-    /// in between.
+    /// The recorded progress of the comparison with the base. With blocked writes it starts again in each attempt,
+    /// because the block may have ended in between.
     fn survey_progress(&self, base: &Base, by_content: bool) -> Result<StageProgress> {
         if self.request.block_writes.is_some() {
             return Ok(StageProgress::unrecorded());
@@ -226,12 +232,14 @@ impl Backup<'_> {
         Ok(progress)
     }
 
-    /// False for a tenant that may be inactive again by now.
+    /// True if the tenant of `key` is active without this job. One that the job has activated may be inactive again by
+    /// now.
     fn stays_active(&self, key: &Key) -> bool {
         self.seen.presence.is_active(&key.tenant)
     }
 
-    /// The present versions of these objects, as far as they can be read without effort.
+    /// The current update times and hashes of the objects with these `keys`. Objects that cannot be read now, such as
+    /// those of inactive tenants, are left out.
     async fn read_hashes(
         &self,
         mut keys: Vec<Key>,
@@ -261,7 +269,7 @@ impl Backup<'_> {
         Ok(now)
     }
 
-    /// True if an object of the sample has the time of the base and other contents.
+    /// True if an object of the sample has the same update time as in the base, but other contents.
     async fn has_silent_change(&self, sample: Sample, shape: &Arc<Shape>) -> Result<bool> {
         let sample = sample.in_order();
         let keys = sample.iter().map(|it| it.key.clone()).collect();
@@ -272,7 +280,8 @@ impl Backup<'_> {
         }))
     }
 
-    /// Adds a group to the lists. Reads its doubtful objects.
+    /// Adds each object of `group` to the lists that it belongs in. Doubtful objects are read to see whether they have
+    /// changed.
     async fn add_to_lists(
         &self,
         group: Vec<ChangeSinceBase>,
@@ -312,12 +321,13 @@ impl Backup<'_> {
     }
 }
 
-/// True if a full backup is the better archive.
+/// True if so many objects have changed, more than a quarter of the `base`, that a full backup is the better archive.
 fn is_too_much(changes: u64, base: &Base) -> bool {
     changes > base.objects / 4
 }
 
-/// Why this number of changes makes the archive a full one, if it does.
+/// The reason to make a full backup because of this number of `changes`; `None` if they are few enough for a
+/// differential.
 fn too_many_changes(changes: u64, base: &Base) -> Option<String> {
     is_too_much(changes, base).then(|| {
         let (objects, name) = (grouped(base.objects), &base.name);
@@ -325,7 +335,8 @@ fn too_many_changes(changes: u64, base: &Base) -> Option<String> {
     })
 }
 
-/// True if a definition has at most gained properties. Otherwise objects may differ without a new update time.
+/// True if the schema `now` differs from that of the base (`then`) at most by new properties. Otherwise objects may
+/// differ without a new update time.
 fn only_grew(then: Option<&Definition>, now: &Definition) -> Result<bool> {
     let Some(then) = then else { return Ok(false) };
     let properties = now.properties()?;

@@ -1,10 +1,11 @@
-//! A random choice among the objects that have the update time of their base.
+//! A random sample of the objects that have the same update time as in the base, which are read to find hidden changes.
 //!
-//! A classification, and a named vector that is dropped and added again, change objects and leave their times.
+//! A classification, and a named vector that is dropped and added again, change objects and leave their update times as
+//! they were.
 
 use crate::archive::Indexed;
 
-/// Finds a change of 2 % of the objects in 99 of 100 runs.
+/// The number of objects in the sample. It is enough to find a change of 2 % of the objects in 99 of 100 backups.
 const SIZE: usize = 256;
 
 #[derive(Default)]
@@ -14,7 +15,7 @@ pub(super) struct Sample {
 }
 
 impl Sample {
-    /// Every offered object has the same chance to stay.
+    /// Considers `object` for the sample. Every offered object has the same chance to be in it at the end.
     pub fn offer(&mut self, object: &Indexed) {
         self.offered += 1;
         if self.chosen.len() < SIZE {

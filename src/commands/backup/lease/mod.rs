@@ -1,11 +1,11 @@
-//! The lease at a destination: a small hidden file that says which run writes which unfinished archive.
+//! The lease at a destination: a small hidden file that says which process writes which unfinished archive.
 //!
 //! It is created before the archive and removed after the archive has its final name. Another host that sees the file
 //! change does not start a backup. If the file stays unchanged and the host does not know its job, the host deletes the
 //! unfinished archive. Archives of jobs in the same state directory are never deleted, because their locks and journals
 //! are more reliable than a lease. Archives of jobs in another state directory of the same host are kept for a day, in
-//! which the job can be resumed. A run whose lease was deleted because it was inactive for too long stops.
-//! Clusters with different labels ignore each other's leases.
+//! which the job can be resumed. A process whose lease was deleted because it was inactive for too long stops. Clusters
+//! with different labels ignore each other's leases.
 
 mod acquire;
 mod lease_file;
@@ -30,7 +30,7 @@ use lease_file::{Note, now};
 use simultaneous_starts::Admission;
 use writer::Writer;
 
-/// How often a run renews its lease; much shorter than the lease timeout.
+/// How often a running backup renews its lease; much shorter than the lease timeout.
 const REFRESH: Duration = Duration::from_secs(30);
 
 /// The lease of a running backup; renewed until it is dropped.
@@ -46,7 +46,7 @@ struct StoredNote {
     storage: Arc<dyn Storage>,
     key: String,
     note: Mutex<Note>,
-    /// Where the destination names the writer of a collection, and this run is it.
+    /// Set if the destination has an object that names the only writer of the collection, and that writer is this job.
     writer: OnceLock<Writer>,
 }
 
@@ -114,7 +114,7 @@ impl Lease {
             .contend(&own)
             .await
             .map(|admission| match admission {
-                // There is one claim.
+                // The writer is set only here, and only once, so this cannot fail.
                 Admission::AsWriter(writer) => drop(lease.stored.writer.set(writer)),
                 Admission::Beside => lease.first_number = fastrand::u32(1_000..10_000),
                 Admission::Alone => {}
@@ -128,23 +128,24 @@ impl Lease {
         }
     }
 
-    /// Records the archive that is about to be created.
+    /// Records in the lease the name of the archive that is about to be created.
     pub(super) fn names(&self, archive: &str) -> Result<()> {
         self.stored
             .change(|note| note.archive = Some(archive.into()))
     }
 
-    /// True if another run considered this one dead and deleted its lease.
+    /// True if another process considered this one dead and deleted its lease.
     pub(super) fn is_lost(&self) -> bool {
         self.stored.is_lost().unwrap_or(false)
     }
 
-    /// The error for a lost lease.
+    /// The error with which a backup stops after its lease was deleted.
     pub(super) fn lost(&self) -> Error {
         lost(&*self.stored.storage)
     }
 
-    /// Ends the lease. The lease of an unfinished job stays, marked as inactive.
+    /// Stops renewing the lease, and removes it if the job `is_done`. The lease of an unfinished job stays, marked as
+    /// inactive.
     pub(super) fn end(mut self, is_done: bool) -> Result<()> {
         self.heart = None;
         let ended = match is_done {
@@ -172,7 +173,8 @@ impl StoredNote {
         self.put(&mut note)
     }
 
-    /// Rivals of a writer yield without reading this, so there it is written with the next change.
+    /// Records that the check for simultaneous starts is over. If this job is the named writer, the file is only
+    /// updated with the next change, because rivals yield to a writer without reading that.
     fn end_claim(&self) -> Result<()> {
         if self.writer.get().is_none() {
             return self.change(|note| note.is_claiming = false);

@@ -1,4 +1,4 @@
-//! Words the commands that restore a restore point, or only some of its tenants.
+//! Builds the printed commands that restore a restore point, or only some of its tenants.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,8 +11,8 @@ use crate::printed::{self, Flag, PrintedCommand, Verb};
 /// The greatest number of tenants that a printed command names.
 pub(in crate::commands) const MAX_PRINTED_TENANTS: usize = 20;
 
-/// The restore of the restore points of these archives, each with its collection. They lie in one folder. An archive that is
-/// named by its path alone would be restored without its holders.
+/// The command that restores the restore points of these `archives`, each given with its collection. They lie in one
+/// folder. An archive that is named by its path alone would be restored without its holders.
 pub(in crate::commands) fn restore_of_points(archives: &[(&str, &Path)]) -> PrintedCommand {
     let folder = archives.first().map(|it| folder_of(it.1));
     let folder = folder.filter(|it| !it.as_os_str().is_empty());
@@ -25,7 +25,7 @@ pub(in crate::commands) fn restore_of_points(archives: &[(&str, &Path)]) -> Prin
         .with(files.map(|it| Flag::UseArchive(it.to_string_lossy().into_owned())))
 }
 
-/// The restore of all that this archive at `path` stands for.
+/// The command that restores the `archive` at `path`, together with its holders if it has any.
 pub(in crate::commands) fn restore_of_archive(archive: &Archive, path: &Path) -> PrintedCommand {
     if !archive.is_ours() || left_out(archive).is_empty() && archive.holder_names().is_empty() {
         return PrintedCommand::of(Verb::Restore, path.display());
@@ -38,16 +38,16 @@ pub(in crate::commands) fn restore_of_archive(archive: &Archive, path: &Path) ->
 pub(in crate::commands) struct TenantRestore {
     pub collection: String,
     pub archive: PathBuf,
-    /// The name of the target, if that is another one.
+    /// The name of the target, if it differs from that of the archived collection.
     pub new_name: Option<String>,
-    /// Empty for a collection that only takes part because it refers to another one.
+    /// The tenants to restore. Empty for a collection that only takes part because it refers to another one.
     pub tenants: BTreeSet<String>,
-    /// The collections that it refers to.
+    /// The collections that this one refers to.
     pub references: Vec<String>,
 }
 
 impl TenantRestore {
-    /// The mode of a command that adds tenants and changes no object.
+    /// The flags of a restore that adds tenants and changes no existing object.
     pub fn adding() -> Vec<Flag> {
         let skip = Flag::on_conflict("skip");
         vec![Flag::Merge, skip, Flag::ForceSchema, Flag::Verify]
@@ -87,7 +87,8 @@ impl TenantRestore {
     }
 }
 
-/// The command between backticks. For many tenants it names none, and merges the whole restore points.
+/// The command that restores the tenants of `group`, between backticks. For many tenants it names none, and merges the
+/// whole restore points.
 fn command(group: &[&TenantRestore], flags: &[Flag]) -> String {
     let archives = group
         .iter()

@@ -21,7 +21,8 @@ use crate::weaviate::{self, Embedding, Indexes, Points, Query};
 
 /// The number of searches for each vector.
 const SEARCHES: usize = 100;
-/// The same for a multi-vector, whose distances cost hundreds of times as much.
+/// The number of searches for each multi-vector, whose distances cost hundreds of times as much as those of a plain
+/// vector.
 const MULTI_SEARCHES: usize = 20;
 /// A search with a multi-vector uses at most this many of its rows, as the query of a late-interaction model does.
 const MULTI_ROWS: usize = 32;
@@ -31,10 +32,10 @@ const PAGE: Budget = Budget::of(1_000, 4 << 20);
 /// The recall of one vector index.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Recall {
-    /// Empty for the vector without a name.
+    /// The name of the vector; empty for the vector without a name.
     pub vector: String,
     pub distance: String,
-    /// From 0 to 1.
+    /// The share of the true neighbours that the searches have found, from 0 to 1.
     pub recall: f64,
     /// The objects whose vectors were searched with, as `ID` or `ID/TENANT`.
     pub searched: Vec<String>,
@@ -49,7 +50,7 @@ impl fmt::Display for Recall {
     }
 }
 
-/// The work on one vector index.
+/// The sample and the searches with which the recall of one vector index is measured.
 struct Index {
     distance: Distance,
     distance_name: String,
@@ -80,7 +81,7 @@ impl Index {
         }
     }
 
-    /// `None` if no object has a neighbour.
+    /// The recall of this index, whose name is `vector`, or `None` if no sampled object has a neighbour.
     fn recall(self, vector: String) -> Option<Recall> {
         let expected: usize = self.searches.iter().map(Search::expected).sum();
         let hits: usize = self.searches.iter().map(Search::hits).sum();
@@ -164,7 +165,7 @@ pub(super) async fn measure(
     Ok(recalls.collect())
 }
 
-/// Hands every vector of the source to `take`, with its index.
+/// Calls `take` with every vector of `source` and the entry of `indexes` that it belongs to.
 async fn scan(
     session: &Session,
     source: &impl Source,

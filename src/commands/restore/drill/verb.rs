@@ -29,13 +29,13 @@ use crate::weaviate::Client;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stage {
     Restore(receiver::Stage),
-    /// Take the time, now that every vector is in its index.
+    /// Records how long the restore has taken, now that every vector is in its index.
     Index,
-    /// Look for the targets of refused references, and measure the recall of each vector index.
+    /// Looks for the targets of refused references, and measures the recall of each vector index.
     Search,
-    /// Write the marks beside the archives.
+    /// Stores the results in the job's folder, and as marks beside the archives.
     Record,
-    /// Delete the scratch collections.
+    /// Deletes the scratch collections.
     Remove,
 }
 
@@ -55,7 +55,7 @@ impl engine::Stage for Stage {
 pub(super) struct DrillFacts {
     restore: RestoreFacts,
     restore_seconds: Option<f64>,
-    /// For each collection, one for each vector.
+    /// For each collection, the recall of each of its vector indexes; `None` until it is measured.
     recalls: Option<Vec<Vec<Recall>>>,
 }
 
@@ -103,7 +103,7 @@ impl Drill<'_> {
         Ok(all)
     }
 
-    /// The result for each collection, and for the job.
+    /// The result of the drill for each collection, and the summary of the whole job.
     fn judge(&self, job: &Job, facts: &DrillFacts) -> Result<(Vec<DrillResult>, Summary)> {
         let mut summary = self.restore.summary(job, &facts.restore)?;
         summary.notes.clear();
@@ -117,7 +117,7 @@ impl Drill<'_> {
                 job.tally_of(member.number),
                 job.references.get(&member.number),
             );
-            // A restore is only incomplete without what the server has refused.
+            // Refused objects make a restore merely incomplete, but they make a drill fail.
             if tally.rejected > 0 || references.is_some_and(|it| it.rejected > own.dangling) {
                 verdict = Verdict::Different;
             }
@@ -164,7 +164,8 @@ impl Drill<'_> {
         folder.update_state(|state| RECORDED.set(state)).map(drop)
     }
 
-    /// The destination may be read-only, or take each file only once.
+    /// Stores the `mark` of the drill beside the archive, and marks the archive as verified if the drill has passed. A
+    /// failure is only a warning, because the destination may be read-only or take each file only once.
     fn leave(&self, archive: &Archive, mark: &DrillMark) {
         let (storage, name) = archive.place();
         let mut saved = mark.save(&**storage);
@@ -172,7 +173,7 @@ impl Drill<'_> {
             saved = saved.and_then(|()| record::verified(archive, true));
         }
         match saved {
-            // An outdated mark does no harm, and the key may not be allowed to delete.
+            // A failure is ignored: an outdated mark does no harm, and the credentials may not allow a deletion.
             Ok(()) => drop(mark.remove_marks_of_deleted_archives(&**storage)),
             Err(error) => self.session.warn(&format!(
                 "the drill is not recorded beside `{name}`: {error}"
@@ -187,7 +188,8 @@ impl Drill<'_> {
         results.map_or(Ok(()), |it| add_to_report(folder, "drill", json!(it)))
     }
 
-    /// Deletes the scratch collections after an error. If the server is away they stay, and a resume continues with them.
+    /// Deletes the scratch collections after `error`, and returns the error with a remark on what is left. If the
+    /// server cannot be reached they stay, and a resume continues with them.
     pub async fn abandon(&self, error: Error) -> Error {
         let mut members = self.restore.receiver.members.iter();
         if error.kind() == Kind::Difference
@@ -214,7 +216,8 @@ impl Drill<'_> {
         ))
     }
 
-    /// A job that a resume cannot help is closed, so that it does not stop the next drill.
+    /// Deletes the scratch collections. Also closes the job if a resume cannot help with `error`, so that the job does
+    /// not stop the next drill.
     async fn clean_up(&self, error: &Error) -> Result<()> {
         let folder = &self.restore.receiver.folder;
         folder.update_state(|state| ABANDONED.set(state))?;
@@ -230,7 +233,7 @@ impl Drill<'_> {
     }
 }
 
-/// A mark without measurements.
+/// The mark of a drill of `archive` with this `verdict`, still without the duration and the recall.
 fn mark_of(archive: &Archive, verdict: Verdict) -> DrillMark {
     let header = archive.header();
     DrillMark {
@@ -255,8 +258,9 @@ impl Verb for Drill<'_> {
         Ok(stages.into_iter().map(Stage::Restore).collect())
     }
 
-    /// The time is taken before the comparison, which a real restore can do without. Tenants are searched before they are
-    /// deactivated. Nothing is released, because the collections never belong to the user.
+    /// The stages that follow the passes of a drill. The time is taken before the comparison, which a real restore can
+    /// do without. Tenants are searched before they are deactivated. Nothing is released, because the collections never
+    /// belong to the user.
     fn after(&self, _: &DrillFacts) -> Result<Vec<Stage>> {
         Ok(vec![
             Stage::Restore(receiver::Stage::MakeSearchable),

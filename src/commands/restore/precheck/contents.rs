@@ -29,7 +29,7 @@ pub(in crate::commands::restore) struct Contents {
     pub count: u64,
     /// The number of objects in each tenant.
     pub tenants: BTreeMap<Tenant, u64>,
-    /// If ids are selected: how many of them occur.
+    /// With `--ids`, the number of the selected ids that occur in the archive.
     pub distinct_ids: Option<u64>,
     /// The dimensions of the vectors.
     pub lengths: Lengths,
@@ -45,7 +45,7 @@ pub(in crate::commands::restore) struct Contents {
     pub unfit_values: BTreeMap<String, Affected>,
     /// Objects with values that cannot get their new type, by property name and type, with the first reason.
     pub misfits: BTreeMap<String, (Affected, String)>,
-    /// The number of objects with such a value.
+    /// The number of objects with at least one value that cannot get its new type.
     pub misfit_objects: u64,
     /// Ids that occur more than once in a document of another program, by tenant.
     pub repeated: BTreeMap<Tenant, Repeated>,
@@ -56,7 +56,8 @@ pub(in crate::commands::restore) struct Contents {
 }
 
 impl Contents {
-    /// The number of objects, as text, for which the server computes the vector with these names; `None` for none.
+    /// The number of objects for which the server must compute a vector, as text; `None` if there are none. `names` are
+    /// the names that the vector may have in the archive, and an archived vector in `outdated` counts as missing.
     pub fn to_be_computed(&self, names: &[String], outdated: &BTreeSet<String>) -> Option<String> {
         let kept = names.iter().filter(|name| !outdated.contains(*name));
         let kept = kept.map(|name| self.lengths.with_vector(name)).sum();
@@ -73,11 +74,11 @@ impl Contents {
     }
 }
 
-/// What the objects are compared with.
+/// The schemas and options against which the objects of an archive are checked.
 pub(in crate::commands::restore) struct Measure<'a> {
-    /// The definition that they must match.
+    /// The schema that the objects must match.
     pub definition: &'a Definition,
-    /// The definition of the collection to merge into. Its properties need not be in the other definition.
+    /// The schema of the collection to merge into. Its properties need not be in `definition`.
     pub there: Option<&'a Definition>,
     /// For an unedited archive of this program: the definition under which a server has accepted the objects, with the new
     /// names of its properties.
@@ -86,12 +87,12 @@ pub(in crate::commands::restore) struct Measure<'a> {
     pub selection: &'a Selection,
     /// True to check the types of values, too.
     pub with_types: bool,
-    /// Has room for the ids of a large file.
+    /// The state directory, in which the ids of a large file are kept in scratch files.
     pub state: &'a StateDir,
 }
 
-/// Checks the archive. Its checksums are verified when this returns. `stop` gets the number of checked objects, and may
-/// end the check early.
+/// Checks the objects of the archive and returns their summary. Its checksums are verified when this returns. `stop`
+/// gets the number of checked objects, and may end the check early.
 pub(in crate::commands::restore) async fn read_contents(
     archive: &Archive,
     measure: &Measure<'_>,
@@ -109,8 +110,9 @@ pub(in crate::commands::restore) async fn read_contents(
     }
 }
 
-/// The summary from the archive's own description, if it is complete and everything matches. The old server has already
-/// accepted the objects for the archived definition, so it is enough that this definition has the same properties.
+/// The summary of the objects from the archive's table of contents, or `None` if that is incomplete or something does
+/// not match. The old server has already accepted the objects for the archived schema, so it is enough that the new
+/// schema has the same properties.
 fn told(archive: &Archive, measure: &Measure<'_>) -> Result<Option<Contents>> {
     let selection = measure.selection;
     let is_whole = !selection.selects_objects() && selection.objects.is_none();
@@ -132,7 +134,7 @@ fn told(archive: &Archive, measure: &Measure<'_>) -> Result<Option<Contents>> {
     Ok(tells_all.then_some(reader.found))
 }
 
-/// Reads the whole archive.
+/// Builds the summary of the objects by reading every selected object of the archive.
 async fn read(
     archive: &Archive,
     measure: &Measure<'_>,
@@ -227,9 +229,9 @@ pub(super) async fn count(
 struct Reader {
     found: Contents,
     key: Key,
-    /// What the target declares.
+    /// The properties and vectors that the schema of the target declares.
     declared: Declared,
-    /// What [`Measure::accepted`] declares.
+    /// The properties and vectors that [`Measure::accepted`] declares.
     accepted: Option<Declared>,
     with_types: bool,
     is_foreign: bool,
@@ -241,7 +243,7 @@ impl Reader {
     fn new(measure: &Measure<'_>, is_foreign: bool) -> Result<Self> {
         let mut declared = Declared::of(measure.definition)?;
         if let Some(there) = measure.there {
-            // If both define a property, the values must match the one in the collection.
+            // If both schemas define a property, the values must match the one of the existing collection.
             declared = declared.with_properties_of(there)?;
         }
         Ok(Reader {
@@ -255,7 +257,8 @@ impl Reader {
         })
     }
 
-    /// Adds the archive's description of a tenant; false if it is incomplete or something does not match.
+    /// Adds a tenant's entry in the table of contents to the summary. Returns false if the entry is incomplete or has a
+    /// vector that the schema lacks.
     fn take(&mut self, entry: &TenantEntry, selection: &Selection) -> bool {
         let Some(vectors) = &entry.vectors else {
             return false;
@@ -286,7 +289,8 @@ impl Reader {
         all.entry(path).or_default().add(&self.key);
     }
 
-    /// True if the value must be checked against the type. The old server has accepted the values for its own types.
+    /// True if the values of `property` must be checked against its type. That is not needed if the old server has
+    /// accepted them for the same type.
     fn checks_type_of(&self, property: &PropertyType) -> bool {
         let accepted = self.accepted.as_ref();
         self.with_types && accepted.and_then(|it| it.property(&property.name)) != Some(property)

@@ -18,7 +18,7 @@ use crate::pipe::{Vector, Visit};
 const AT_ONCE: u64 = 1 << 20;
 /// The greatest number of repeated ids whose objects are compared. With more, the objects count as different.
 const MAX_COMPARED: usize = 1 << 20;
-/// Each part is an open file.
+/// The maximum number of parts into which the keys are divided. It is limited because each part is an open file.
 const MAX_PARTS: u64 = 200;
 
 /// The repeated ids of a tenant.
@@ -28,13 +28,13 @@ pub(in crate::commands::restore) struct Repeated {
     pub ids: u64,
     /// The number of objects that are overwritten: all except the last one of each id.
     pub objects: u64,
-    /// One of the ids.
+    /// One of the repeated ids, as an example for messages.
     pub such_as: Option<Key>,
 }
 
-/// Finds keys that were seen before.
+/// Finds the keys that occur more than once among those it is shown.
 pub(in crate::commands::restore) struct Repeats {
-    /// The keys of all parts but one.
+    /// The scratch files with the keys of all parts but one, which are examined later.
     waiting: Vec<BufWriter<File>>,
     seen: HashSet<u64>,
     /// How often each key was repeated.
@@ -100,7 +100,7 @@ fn hash_of(key: &Key) -> u64 {
 }
 
 impl Repeats {
-    /// Chooses the number of parts for this number of objects.
+    /// Starts the search for repeated ids, with as many parts as this number of `objects` needs.
     pub(super) fn of(objects: u64, state: &StateDir) -> Result<Self> {
         Repeats::in_parts(objects.div_ceil(AT_ONCE).min(MAX_PARTS), state)
     }

@@ -111,7 +111,8 @@ impl Precheck<'_> {
         })
     }
 
-    /// A selection is applied before the conversion, which may rename a vector.
+    /// Returns `lengths` with the names that the vectors have in the archive. A selection needs these, because it is
+    /// applied before the conversion, which may rename a vector.
     fn by_archived_names(&self, mut lengths: Known) -> Known {
         if let Some(conversion) = self.archive.conversion() {
             for of_tenant in lengths.values_mut() {
@@ -178,7 +179,8 @@ impl Precheck<'_> {
         Ok(())
     }
 
-    /// The advice to clear before a replace. It names the archive, because the backup of the clear may become the latest.
+    /// The advice to clear the collection and then to run `--replace` again. It names the archive, because the backup
+    /// that the clear makes may become the latest one.
     fn clear_first(&self) -> Result<String> {
         let name = self.name;
         let (tenant, between) = match self.definition.has_tenants()? {
@@ -288,7 +290,7 @@ pub(in crate::commands::restore) fn count_of(archive: &Archive, selection: &Sele
     chosen.map(|entry| entry.count).sum()
 }
 
-/// The properties that hold references: those of the archive, and those of the definition that was given for it.
+/// The names of the reference properties in the archived schema and in the schema of `--schema`.
 fn references_of(request: &RestoreOptions, archive: &Archive) -> Result<BTreeSet<String>> {
     let definitions = [
         Some(archive.last_definition()),

@@ -1,7 +1,9 @@
-//! Activates inactive tenants for the comparison, which comes before the question and so before the job.
+//! Activates inactive tenants for the comparison of `--replace`, which comes before the user is asked and so before the
+//! job exists.
 //!
-//! A *provisional* job records them meanwhile, and is deleted once they are inactive again. After a crash it is never
-//! continued, because nobody has confirmed it: the next attempt deactivates its tenants and starts over.
+//! A *provisional* job records the activated tenants meanwhile, and is deleted once they are inactive again. After a
+//! crash it is never continued, because nobody has confirmed it: the next attempt deactivates its tenants and starts
+//! over.
 
 use std::sync::Arc;
 
@@ -23,16 +25,18 @@ use crate::weaviate::Client;
 
 const PROVISIONAL: Flag = Flag::named("provisional");
 
-/// The inactive tenants of one comparison.
+/// The temporary activation of the inactive tenants that one comparison reads.
 pub(super) struct Activation<'a> {
     live: &'a CollectionHandle,
     tenants: &'a [Tenant],
     folder: Arc<JobFolder>,
-    /// `None` in the folder of an earlier job, which keeps its own.
+    /// What identifies the collection for the provisional job. `None` if the folder is that of an earlier job, which
+    /// has its own marks.
     marks: Option<IdentityMarks>,
 }
 
 impl<'a> Activation<'a> {
+    /// Chooses the folder that records the activation: that of the `earlier` job, or that of a new provisional one.
     /// Changes nothing on the server.
     pub async fn prepare(
         live: &'a CollectionHandle,
@@ -69,7 +73,8 @@ impl<'a> Activation<'a> {
         TenantScope::new(&live.policy, &self.folder, &live.client, &live.name)
     }
 
-    /// Activates the `first` tenants until the end: they may be all that identifies the collection.
+    /// Activates the `first` tenants until the comparison ends, because their objects may be all that identifies the
+    /// collection. Returns the tenants that the comparison has to activate as it goes.
     pub async fn start(&mut self, first: &[Tenant]) -> Result<TenantsToActivate> {
         let live = self.live;
         self.scope().activate_tenants(&names(first)).await?;
@@ -84,7 +89,7 @@ impl<'a> Activation<'a> {
         })
     }
 
-    /// Deactivates the tenants, however the comparison has ended.
+    /// Deactivates the tenants and removes the provisional job. It must be called however the comparison has ended.
     pub async fn end(self, session: &Session) -> Result<()> {
         self.scope()
             .deactivate_tenants_activated_by_job(&names(self.tenants))
@@ -101,7 +106,8 @@ fn names(tenants: &[Tenant]) -> Vec<String> {
     tenants.iter().map(Tenant::to_string).collect()
 }
 
-/// Undoes the earlier job if it is a provisional one.
+/// If the `earlier` job is a provisional one, deactivates the tenants that it has activated, and marks it to be
+/// replaced.
 pub(in crate::commands::restore) async fn put_back(
     session: &Session,
     client: &Arc<Client>,

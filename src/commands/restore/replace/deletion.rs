@@ -1,4 +1,5 @@
-//! Deletes the surplus. The server has no conditional deletion, so each page is listed right before it is deleted.
+//! Deletes the objects that the archive lacks (the *surplus*), for `--replace`. The server has no conditional deletion,
+//! so each page is listed right before it is deleted.
 
 use std::collections::BTreeMap;
 
@@ -23,10 +24,11 @@ use crate::pipe::{Budget, Page};
 use crate::weaviate::{CollectionEraser, Effect};
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
-/// The number of keys of the surplus that are in memory.
+/// The maximum number of keys of objects to delete that are held in memory.
 const IN_MEMORY: usize = 20_000;
 
-/// Safe to repeat. `made` is the definition of the target.
+/// Deletes the objects that the comparison has found only in the target, unless they were changed since, and returns
+/// the counts. Safe to repeat. `made` is the schema of the target.
 pub(in crate::commands::restore) async fn delete_surplus(
     target: &Target<'_>,
     made: &Definition,
@@ -76,7 +78,8 @@ struct Deletion<'a> {
 }
 
 impl Deletion<'_> {
-    /// Makes sure that the collection can be identified without the surplus.
+    /// Records witnesses that are not in `surplus`, so that the collection can still be identified after those objects
+    /// are deleted.
     async fn keep_identity(&self, surplus: &Versions) -> Result<()> {
         let (guard, live) = (&self.target.guard, &self.live);
         if !guard.current_identity_marks().need_witnesses() {
@@ -109,7 +112,7 @@ impl Deletion<'_> {
         })
     }
 
-    /// Deletes those of these objects of one tenant that still have their versions.
+    /// Deletes the objects in `open` that still have the recorded versions. All of them belong to one tenant.
     async fn delete_unchanged(
         &mut self,
         mut open: BTreeMap<Key, Version>,
@@ -124,7 +127,8 @@ impl Deletion<'_> {
             until: open.keys().next_back().cloned(),
         };
         let source = self.live.new_object_source(Fields::Keys, [first.tenant]);
-        // A listing is no progress: a stage that fails after it would be repeated for ever.
+        // The listing has its own count of retries. If it counted as progress, a stage that fails after it would be
+        // repeated for ever.
         let pages = Pages::of(
             &self.live.policy.apart(),
             "list objects",
@@ -170,7 +174,8 @@ impl Deletion<'_> {
         Ok(())
     }
 
-    /// Returns the deleted keys. A request that is repeated spares what was updated after `last_update`.
+    /// Deletes the objects of `page` and returns the deleted keys. A request that is repeated spares what was updated
+    /// after `last_update`.
     async fn delete(&mut self, page: &Page, last_update: i64) -> Result<Vec<Key>> {
         let (target, mut keys) = (self.target, page.keys.clone());
         if !keys.is_empty() {

@@ -1,4 +1,4 @@
-//! Finds out what a replacement would write and delete. Changes nothing.
+//! Finds out what `--replace` would write and delete, by comparing the archive with the target. Changes no object.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -37,13 +37,13 @@ pub(in crate::commands::restore) struct Survey {
     different: u64,
     missing: u64,
     pub extra: u64,
-    /// The comparison has not seen later updates; Unix milliseconds by the server's clock.
+    /// The time up to which the comparison has seen every update, in Unix milliseconds by the server's clock.
     pub seen_until: i64,
-    /// `None` in a dry run.
+    /// The lists of objects that the comparison has written; `None` in a dry run.
     pub files: Option<Surveyed>,
-    /// What identifies the collection that was compared.
+    /// The shard names that identify the collection that was compared.
     pub shards: Vec<String>,
-    /// Objects in inactive tenants that identify it.
+    /// Objects in inactive tenants that identify the collection that was compared.
     pub witnesses: Vec<Witness>,
     /// The existing tenants that are replaced.
     pub replaced: Vec<Tenant>,
@@ -65,8 +65,8 @@ impl Survey {
     }
 }
 
-/// Witnesses in these active tenants. One batch may overwrite all first objects of a tenant, so they include one that no
-/// batch has.
+/// Finds witnesses in these active `tenants`. One batch may overwrite all first objects of a tenant, so the witnesses
+/// include an object that the archive lacks.
 pub(super) async fn find_witnesses(
     live: &CollectionHandle,
     tenants: &[Tenant],
@@ -83,7 +83,7 @@ pub(super) async fn find_witnesses(
     Ok(found)
 }
 
-/// Keeps the plan of the comparison from being shown as that of the command.
+/// A reporter that drops plans, so that the plan of the comparison is not shown as that of the command.
 struct WithoutPlan(Arc<dyn Reporter>);
 
 impl Reporter for WithoutPlan {
@@ -99,7 +99,8 @@ impl Reporter for WithoutPlan {
 }
 
 impl ArchivePlan {
-    /// Sets `survey` if the collection exists. What the job would refuse is refused before the long comparison.
+    /// Compares the target with the archive and stores the result in `survey`, if the collection exists. What the job
+    /// would refuse is refused before the long comparison.
     pub(in crate::commands::restore) async fn take_survey(
         &mut self,
         session: &Session,
@@ -210,7 +211,8 @@ impl ArchivePlan {
         Ok(())
     }
 
-    /// Also returns [`Survey::seen_until`].
+    /// Compares the selected objects with the target, and returns the counts of differences and the time for
+    /// [`Survey::seen_until`].
     async fn compare_with_target(
         &self,
         session: &Session,
@@ -241,7 +243,9 @@ impl ArchivePlan {
         Ok((found.counts, last_update.max(began.unwrap_or(0))))
     }
 
-    /// After a switch, the archived name is no longer that of the collection which applications use.
+    /// Fails if an archived alias now leads to another collection, unless the user has passed `--name`. After such a
+    /// switch, the archived name is no longer that of the collection which applications use. `is_all` selects the hint
+    /// for `--all`.
     pub(super) async fn check_aliases_lead_here(
         &self,
         session: &Session,

@@ -80,7 +80,8 @@ impl OpenedArchives {
             ));
             places.insert(place);
         }
-        // The last error is that of the command, and should be a cause.
+        // The last error becomes that of the command, so the order is reversed to end with a cause and not with a
+        // consequence.
         for (place, error) in errors.into_iter().rev() {
             let name = group[place].target.name.as_str();
             self.left_out.push(LeftOut::of(
