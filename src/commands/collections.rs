@@ -364,7 +364,7 @@ async fn refuse_any_existing(
     let Some(existing) = existing else {
         return Ok(());
     };
-    let error = exists_already(existing).with_kept("nothing was created");
+    let error = already_exists_error(existing).with_kept("nothing was created");
     Err(error.with_hint(match (missing, restore_command(file, Flag::Merge)) {
         (None, _) => "all collections of the file exist; `elysiactl col show NAME` prints the schema of one".to_owned(),
         (Some(name), None) => format!("create each missing collection by itself, such as with --name {name}"),
@@ -372,7 +372,7 @@ async fn refuse_any_existing(
     }))
 }
 
-fn exists_already(name: &CollectionName) -> Error {
+fn already_exists_error(name: &CollectionName) -> Error {
     Error::new(
         Kind::TargetRefused,
         format!("collection `{name}` already exists"),
@@ -382,9 +382,8 @@ fn exists_already(name: &CollectionName) -> Error {
 async fn refuse_existing(session: &Session, client: &Client, name: &CollectionName) -> Result<()> {
     match session.server_handle(client).collection(name).await? {
         Collection::Missing => Ok(()),
-        _ => {
-            Err(exists_already(name).with_hint("pass --name <NEW> to create it under another name"))
-        }
+        _ => Err(already_exists_error(name)
+            .with_hint("pass --name <NEW> to create it under another name")),
     }
 }
 

@@ -42,7 +42,7 @@ pub async fn demo(objects: usize, folder: &Path, say: &(dyn Fn(&str) + Sync)) ->
         kill: Arc::default(),
     };
     let kill = stage.kill.clone();
-    sandbox.on_request(move |request| kill.strike(request));
+    sandbox.on_request(move |request| kill.count_request(request));
     say(&format!(
         "sandbox at {} with {} objects of {DIMENSIONS} dimensions in `{COLLECTION}`",
         sandbox.url(),
@@ -51,7 +51,7 @@ pub async fn demo(objects: usize, folder: &Path, say: &(dyn Fn(&str) + Sync)) ->
 
     let archive = backup_killed_and_resumed(&stage, &sandbox, objects, say).await?;
     verify(&stage, &archive, say).await?;
-    restore_cut_off_killed_and_resumed(&stage, &sandbox, &archive, objects, say).await?;
+    restore_with_faults(&stage, &sandbox, &archive, objects, say).await?;
     compare(&sandbox, COPY, say)?;
     search(&sandbox, say).await?;
     clear_and_restore(&stage, &sandbox, &archive, say).await?;
@@ -98,7 +98,7 @@ struct PendingKill {
 }
 
 impl KillAtRequest {
-    fn strike(&self, request: &RequestInfo) {
+    fn count_request(&self, request: &RequestInfo) {
         let mut pending = self.0.lock();
         let Some(waiting) = pending.as_mut() else {
             return;
@@ -284,7 +284,7 @@ async fn verify(stage: &Stage, archive: &Path, say: &(dyn Fn(&str) + Sync)) -> R
     Ok(())
 }
 
-async fn restore_cut_off_killed_and_resumed(
+async fn restore_with_faults(
     stage: &Stage,
     sandbox: &Sandbox,
     archive: &Path,

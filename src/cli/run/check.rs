@@ -161,7 +161,11 @@ fn show(run: &Run, name: &str, report: &CheckReport) -> Result<()> {
         };
         let objects = counted(report.objects, "object");
         let mut text = format!("`{name}`: {objects}, {result}; {}", CheckReport::LIMIT);
-        text.extend(report.holes().map(|line| format!("\n  {}", clean(&line))));
+        text.extend(
+            report
+                .describe_misses()
+                .map(|line| format!("\n  {}", clean(&line))),
+        );
         text
     };
     run.screen.data_of("index_check", text, members)?;

@@ -87,7 +87,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
         same_selection::hand_over_to_restart(&session, &earlier, &chosen)?;
     }
     let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
-    Box::pin(opened.share_tenant_words(&session, is_continued)).await?;
+    Box::pin(opened.divide_tenant_patterns(&session, is_continued)).await?;
     let server = &ends.servers().main;
     opened.leave_out_dependents(&session, server).await?;
     if is_continued {
@@ -101,7 +101,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
         }
         if asks {
             opened
-                .spare_untouched(&session, server, &args.files)
+                .drop_untouched_collections(&session, server, &args.files)
                 .await?;
         }
         if !args.force && (args.choice.run.is_some() || args.choice.at.is_some()) {

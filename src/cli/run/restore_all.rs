@@ -40,7 +40,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let (mut requests, mut left_out) = (Vec::new(), Vec::new());
     if !chosen.paths.is_empty() {
         let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
-        Box::pin(opened.share_tenant_words(&session, earlier.is_some())).await?;
+        Box::pin(opened.divide_tenant_patterns(&session, earlier.is_some())).await?;
         OpenedArchives { requests, left_out } = opened;
     }
     run.warn_of_omitted_access(&session, args, &requests)

@@ -60,12 +60,12 @@ impl KeyFile {
     }
 
     /// True if the creation of this user has begun, and no key is known.
-    pub fn awaits(&self, user: &str) -> bool {
+    pub fn is_key_pending(&self, user: &str) -> bool {
         matches!(self.keys.get(user), Some(None))
     }
 
     /// Stores the `key` of a user, or, without one, that the user is about to be created. Durable on return.
-    pub fn enter(&mut self, user: &str, key: Option<&SecretString>) -> Result<()> {
+    pub fn store_key(&mut self, user: &str, key: Option<&SecretString>) -> Result<()> {
         let key = key.map(|key| key.expose_secret().to_owned());
         self.keys.insert(user.to_owned(), key);
         self.save()

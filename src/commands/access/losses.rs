@@ -30,7 +30,10 @@ pub(in crate::commands) fn restoring_flags(run: &RunRecord, storage: &dyn Storag
 }
 
 /// The command that accepts the loss of the roles and users of `run`.
-pub(in crate::commands) fn acceptance(run: &RunRecord, storage: &dyn Storage) -> PrintedCommand {
+pub(in crate::commands) fn accept_loss_command(
+    run: &RunRecord,
+    storage: &dyn Storage,
+) -> PrintedCommand {
     let from = printed::absolute(&storage.path(""));
     PrintedCommand::new(Verb::Prune).with([Flag::From(from), Flag::AcceptLoss(run.id.clone())])
 }
@@ -93,7 +96,7 @@ pub(in crate::commands) fn watch_earlier_runs(
             "all roles and users have vanished from the server: {} has {saved}; `elysiactl status` prints the command that brings \
              them back, and the archives of that run are kept until then, or until you run `{}`",
             describe(run),
-            acceptance(run, storage)
+            accept_loss_command(run, storage)
         ));
     }
     Ok(())

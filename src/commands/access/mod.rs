@@ -25,9 +25,9 @@ pub(super) use transfer::Transfer;
 pub(super) use verb::WithAccess;
 
 /// Reads the roles, users and assignments that a backup stores, and tells the user how many there are.
-pub(super) async fn for_backup(session: &Session, server: &Server) -> Result<AccessRules> {
-    let rules = of_source(session, server).await?;
-    refuse_nameless(session, &mut rules.clone());
+pub(super) async fn read_for_backup(session: &Session, server: &Server) -> Result<AccessRules> {
+    let rules = read_source_rules(session, server).await?;
+    drop_nameless_permissions(session, &mut rules.clone());
     let note = format!(
         "the backup includes {}, {} and {}; it has no keys",
         counted(rules.roles.len() as u64, "role"),
@@ -40,7 +40,7 @@ pub(super) async fn for_backup(session: &Session, server: &Server) -> Result<Acc
 
 /// Removes the permissions whose names the server does not list, which a target would widen to `*`, and warns of each.
 /// Returns true if there were any.
-fn refuse_nameless(session: &Session, rules: &mut AccessRules) -> bool {
+fn drop_nameless_permissions(session: &Session, rules: &mut AccessRules) -> bool {
     let nameless = rules.take_nameless();
     for item in &nameless {
         session.warn(&format!(
@@ -51,12 +51,12 @@ fn refuse_nameless(session: &Session, rules: &mut AccessRules) -> bool {
 }
 
 /// The roles, users and assignments of a server that is only read.
-async fn of_source(session: &Session, server: &Server) -> Result<AccessRules> {
-    of_server(session, &*server.new_client(Role::Source)?).await
+async fn read_source_rules(session: &Session, server: &Server) -> Result<AccessRules> {
+    read_rules(session, &*server.new_client(Role::Source)?).await
 }
 
 /// The roles, users and assignments of a server. Refuses a version whose permissions `--with-access` cannot carry.
-pub(super) async fn of_server(session: &Session, client: &Client) -> Result<AccessRules> {
+pub(super) async fn read_rules(session: &Session, client: &Client) -> Result<AccessRules> {
     let version = lookup::connect_and_check_version(session, client).await?;
     if !Capability::CurrentPermissions.is_in(version_numbers(&version)) {
         let message = format!(
@@ -76,8 +76,8 @@ impl AccessDifferences {
     /// Reads and compares the roles, users and assignments of both ends. Permissions on the collection of A are
     /// compared with those on the collection of B.
     pub async fn of(session: &Session, request: &DiffRequest) -> Result<Self> {
-        let (mut one, old) = of_end(session, &request.one).await?;
-        let (mut two, new) = of_end(session, &request.two).await?;
+        let (mut one, old) = read_rules_of_end(session, &request.one).await?;
+        let (mut two, new) = read_rules_of_end(session, &request.two).await?;
         if old != new {
             one.leave_out(&new);
             two.leave_out(&old);
@@ -104,10 +104,10 @@ impl AccessDifferences {
     }
 }
 
-async fn of_end(session: &Session, end: &End) -> Result<(AccessRules, CollectionName)> {
+async fn read_rules_of_end(session: &Session, end: &End) -> Result<(AccessRules, CollectionName)> {
     match end {
         End::Collection { connection, name } => {
-            let rules = of_source(session, &Server::from_connection(connection)).await?;
+            let rules = read_source_rules(session, &Server::from_connection(connection)).await?;
             Ok((rules, name.clone()))
         }
         End::Archive(path) => {

@@ -11,7 +11,7 @@ use tokio::sync::OnceCell;
 
 use crate::archive::Archive;
 use crate::commands::access::key_file::KeyFile;
-use crate::commands::access::{of_server, of_source, refuse_nameless, stored};
+use crate::commands::access::{drop_nameless_permissions, read_rules, read_source_rules, stored};
 use crate::commands::request::{AccessOptions, Request, Work};
 use crate::commands::session::server::{Server, Servers};
 use crate::commands::session::{
@@ -52,7 +52,7 @@ impl<'a> Transfer<'a> {
             Work::Restore(all) if !all.is_empty() => {
                 let (policy, mut archives) = (session.context().policy, Vec::new());
                 for it in all {
-                    let open = || Archive::open_with(&it.archive, &policy, &it.told());
+                    let open = || Archive::open_with(&it.archive, &policy, &it.reading_options());
                     let archive = it.opened.clone().map_or_else(open, Ok)?;
                     let old = &archive.header().collection;
                     renames.extend(it.name.clone().map(|new| (old.clone(), new)));
@@ -63,7 +63,7 @@ impl<'a> Transfer<'a> {
             Work::Copy(all) => {
                 let names = all.iter();
                 renames.extend(names.map(|it| (it.collection.clone(), it.name.clone())));
-                of_source(session, servers.source_of_copy()?).await?
+                read_source_rules(session, servers.source_of_copy()?).await?
             }
             _ => return Ok(None),
         };
@@ -87,7 +87,7 @@ impl<'a> Transfer<'a> {
             ));
         }
         wanted.rename(renames);
-        let has_nameless = refuse_nameless(session, &mut wanted);
+        let has_nameless = drop_nameless_permissions(session, &mut wanted);
         Ok(Transfer {
             session,
             client: target.new_client(Role::Target)?,
@@ -124,7 +124,7 @@ impl<'a> Transfer<'a> {
 
     async fn check(&self) -> Result<()> {
         let (session, client) = (self.session, &self.client);
-        let (keys, there) = (self.key_file()?, of_server(session, client).await?);
+        let (keys, there) = (self.key_file()?, read_rules(session, client).await?);
         let (items, left_out) = self.missing_in(&there);
         let mut plan = Plan::new("add the missing roles, users and assignments");
         plan.field("server", client.address());
@@ -146,7 +146,7 @@ impl<'a> Transfer<'a> {
         if let Some(keys) = &keys {
             self.check_users(&users.collect::<Vec<_>>(), keys).await?;
         }
-        let actions: BTreeSet<&str> = items.iter().flat_map(actions).copied().collect();
+        let actions: BTreeSet<&str> = items.iter().flat_map(required_actions).copied().collect();
         let actions = Vec::from_iter(actions);
         let lacking = session
             .server_handle(client)
@@ -209,9 +209,9 @@ impl<'a> Transfer<'a> {
 
     async fn add_missing(&self) -> Result<()> {
         let (session, client) = (self.session, &self.client);
-        let (mut keys, mut there) = (self.key_file()?, of_server(session, client).await?);
+        let (mut keys, mut there) = (self.key_file()?, read_rules(session, client).await?);
         // Users whom an earlier attempt has created, and whose keys it has lost, count as missing.
-        let is_awaited = |user: &str| keys.as_ref().is_some_and(|keys| keys.awaits(user));
+        let is_awaited = |user: &str| keys.as_ref().is_some_and(|keys| keys.is_key_pending(user));
         there.users.retain(|name, _| !is_awaited(name));
         let (items, left_out) = self.missing_in(&there);
         let mut refused = Vec::new();
@@ -229,7 +229,7 @@ impl<'a> Transfer<'a> {
             }
         }
         // Most replies have no body, so only the lists show what was done.
-        let there = of_server(session, client).await?;
+        let there = read_rules(session, client).await?;
         let (missing, _) = self.missing_in(&there);
         for item in missing.iter().filter(|item| !refused.contains(item)) {
             session.warn(&format!(
@@ -265,8 +265,8 @@ impl<'a> Transfer<'a> {
 
     async fn add_user(&self, name: &str, user: User, keys: &mut KeyFile) -> Result<()> {
         let (client, policy) = (&self.client, self.session.context().policy);
-        let (doing, mut may_be_ours) = ("create a user", keys.awaits(name));
-        keys.enter(name, None)?;
+        let (doing, mut may_be_ours) = ("create a user", keys.is_key_pending(name));
+        keys.store_key(name, None)?;
         let mut tries = policy.tries(doing);
         let key = loop {
             let error = match client.create_user(name).await {
@@ -289,7 +289,7 @@ impl<'a> Transfer<'a> {
                 .deactivate_user(name)
                 .await?;
         }
-        keys.enter(name, Some(&key))
+        keys.store_key(name, Some(&key))
     }
 
     /// Says where the wanted roles and users have more rights or another state at the target.
@@ -318,7 +318,7 @@ impl<'a> Transfer<'a> {
     }
 
     /// Marks the `outcome` of the job as incomplete if a role, a user or an assignment could not be added.
-    pub fn judge(&self, outcome: &mut Outcome) {
+    pub fn mark_if_incomplete(&self, outcome: &mut Outcome) {
         if self.is_incomplete.load(Ordering::Relaxed) {
             let note = "incomplete: some roles, users or assignments are missing at the target";
             self.session.warn(note);
@@ -329,7 +329,7 @@ impl<'a> Transfer<'a> {
 }
 
 /// The actions that an API key must be permitted in order to add `item`.
-fn actions(item: &AccessItem) -> &'static [&'static str] {
+fn required_actions(item: &AccessItem) -> &'static [&'static str] {
     match item {
         AccessItem::Role(..) => &["create_roles"],
         AccessItem::Permission(..) => &["update_roles"],

@@ -29,7 +29,7 @@ pub(in crate::commands) fn typed_name(job: &State) -> &str {
 
 /// If a backup has ended with `refusal` because its name is an alias, returns the options for the collection that the
 /// alias leads to. Otherwise returns the refusal. So a backup of an ordinary name needs no request about aliases.
-pub(in crate::commands) async fn follow(
+pub(in crate::commands) async fn follow_alias(
     driver: &Driver<'_>,
     server: &Server,
     mut options: BackupOptions,

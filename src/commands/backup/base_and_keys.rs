@@ -87,10 +87,10 @@ impl Lineage {
         let archives = &mut earlier.archives;
         archives.retain(|it| it.entry.cluster == origin.cluster);
         if let Some(wanted) = &request.encrypt_to {
-            lineage.recipients = Some(recipients(session, wanted, (&earlier, storage))?);
+            lineage.recipients = Some(choose_recipients(session, wanted, (&earlier, storage))?);
         }
         if let Some(differential) = &request.differential {
-            let series = series(request, origin, lineage.recipients.as_ref());
+            let series = series_hash(request, origin, lineage.recipients.as_ref());
             let found = match last_base(&earlier, &series, differential) {
                 Ok(_) if origin.reads_again => {
                     Err("objects were missed in the last try".to_owned())
@@ -179,7 +179,7 @@ pub(super) fn open_base(
 }
 
 /// The recipients of the new archive. Warns if the last archive had others, because they may be mistyped.
-fn recipients(
+fn choose_recipients(
     session: &Session,
     wanted: &EncryptTo,
     (earlier, storage): (&Listing, &Arc<dyn Storage>),
@@ -195,7 +195,9 @@ fn recipients(
     let last = earlier.archives.iter().rev().find_map(encrypted);
     let new = match &last {
         _ if !wanted.keys.is_empty() => Recipients::of_keys(&wanted.keys)?,
-        Some((file, last, _)) if last.recipients.is_passphrase() && opens(storage, file)? => {
+        Some((file, last, _))
+            if last.recipients.is_passphrase() && passphrase_opens(storage, file)? =>
+        {
             last.recipients.clone()
         }
         _ => Recipients::of_new_passphrase(),
@@ -217,7 +219,7 @@ fn recipients(
     Ok(new)
 }
 
-fn opens(storage: &Arc<dyn Storage>, file: &str) -> Result<bool> {
+fn passphrase_opens(storage: &Arc<dyn Storage>, file: &str) -> Result<bool> {
     let archive = Archive::find_ours(storage, file)?;
     match archive
         .as_ref()
@@ -230,7 +232,11 @@ fn opens(storage: &Arc<dyn Storage>, file: &str) -> Result<bool> {
 }
 
 /// A hash of everything that a base and its differentials must have in common.
-fn series(request: &BackupOptions, origin: &Origin<'_>, recipients: Option<&Recipients>) -> String {
+fn series_hash(
+    request: &BackupOptions,
+    origin: &Origin<'_>,
+    recipients: Option<&Recipients>,
+) -> String {
     let subset = &request.subset;
     let index_key = request.encrypt_to.as_ref().map(|it| &it.index_key);
     let common = serde_json::json!([

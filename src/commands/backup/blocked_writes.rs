@@ -36,14 +36,14 @@ const LIMIT: Note<humantime::Duration> = Note::named("block writes at most");
 
 /// Records the limit of `--block-writes-at-most` in the job's state, for later attempts that are resumed by the job's
 /// id.
-pub(super) fn note_limit(request: &BackupOptions, state: &mut State) {
+pub(super) fn record_block_limit(request: &BackupOptions, state: &mut State) {
     if let Some(limit) = request.block_limit() {
         LIMIT.set(state, &limit.into());
     }
 }
 
 /// The limit of `--block-writes-at-most` that the job has recorded.
-pub(super) fn limit_of(state: &State) -> Result<Option<Duration>> {
+pub(super) fn recorded_block_limit(state: &State) -> Result<Option<Duration>> {
     Ok(LIMIT.of(state)?.map(Into::into))
 }
 
@@ -185,7 +185,7 @@ pub(super) async fn is_still_blocked(
 }
 
 /// Adds to the plan how long writes will be refused. Refuses a server that would lose some of them.
-pub(super) async fn describe(
+pub(super) async fn add_block_to_plan(
     session: &Session,
     request: &BackupOptions,
     (client, version): (&Arc<Client>, &str),

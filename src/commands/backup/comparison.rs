@@ -71,7 +71,7 @@ impl Backup<'_> {
             doing: &format!("verify the archive of `{}`", self.request.collection),
         });
         let (archive, compared) = match self.read_back(job, facts).await {
-            Err(error) if is_damage(&error) => return self.damaged(facts, &error),
+            Err(error) if is_damage(&error) => return self.report_damage(facts, &error),
             Err(error)
                 if error.kind() == Kind::Unauthorised && self.lineage.recipients.is_some() =>
             {
@@ -88,18 +88,18 @@ impl Backup<'_> {
             stage::make(self.session, &self.folder, std::future::ready(compared)).await
         } else {
             let progress = self.verify_progress(&archive)?;
-            let comparison = self.in_one_life(self.compare_with_index(job, &progress));
+            let comparison = self.with_identity_checks(self.compare_with_index(job, &progress));
             self.session.stop.cuts_short(Box::pin(comparison)).await
         };
         if made
             .as_ref()
             .is_ok_and(|it| it.verdict == Verdict::Different)
         {
-            self.replace(facts, "the archive differs from the collection".to_owned())?;
+            self.request_new_archive(facts, "the archive differs from the collection".to_owned())?;
         }
         made.or_else(|error| match error.kind() {
             _ if error.is_transient() => Err(not_compared(error)),
-            Kind::Difference => self.damaged(facts, &error),
+            Kind::Difference => self.report_damage(facts, &error),
             // This error becomes a finding, because a later attempt could not compare the archive either.
             Kind::NotFound | Kind::SourceRefused | Kind::Incompatible => {
                 let sentence = not_compared(error).to_string();
@@ -158,12 +158,12 @@ impl Backup<'_> {
         facts: &BackupFacts,
         archive: &Archive,
     ) -> Result<Comparison> {
-        match self.just_inspected(facts).await? {
+        match self.reuse_inspection(facts).await? {
             // No check of the identity is needed before: the comparison ends with a check of the shard names, and if
             // these are still those of the job, they have been all the time.
             Some(source) => Box::pin(self.compare(job, archive, Some(source))).await,
             None => {
-                self.in_one_life(Box::pin(self.compare(job, archive, None)))
+                self.with_identity_checks(Box::pin(self.compare(job, archive, None)))
                     .await
             }
         }
@@ -172,7 +172,7 @@ impl Backup<'_> {
     /// The description of the collection for the comparison, built from what this attempt has learnt at the end of its
     /// reading. `None` if the comparison must inspect the collection itself, as after a resume or with tenants or
     /// replicas.
-    async fn just_inspected(&self, facts: &BackupFacts) -> Result<Option<Inspected>> {
+    async fn reuse_inspection(&self, facts: &BackupFacts) -> Result<Option<Inspected>> {
         let (marks, name) = (
             self.guard.current_identity_marks(),
             &self.request.collection,
@@ -213,7 +213,7 @@ impl Backup<'_> {
         archive: &Archive,
         source: Option<Inspected>,
     ) -> Result<Comparison> {
-        let (session, since) = (self.session, self.since()?);
+        let (session, since) = (self.session, self.since_backup()?);
         let mut found = verify_backup(
             session,
             archive.clone(),
@@ -238,7 +238,7 @@ impl Backup<'_> {
         let counts = &mut found.counts;
         if counts.extra > 0
             && counts.extra == counts.objects()
-            && self.are_late(&since, job, Some(archive)).await?
+            && self.were_stored_late(&since, job, Some(archive)).await?
         {
             *counts.explained.entry(LATE).or_default() += std::mem::take(&mut counts.extra);
             found
@@ -250,41 +250,44 @@ impl Backup<'_> {
 
     /// The finding that the archive is damaged. For a differential, a full backup is requested first, because the
     /// damage may be in its base.
-    fn damaged(&self, facts: &BackupFacts, error: &Error) -> Result<Verification> {
-        if self.differences()?.is_some() {
-            self.replace(facts, error.to_string())?;
+    fn report_damage(&self, facts: &BackupFacts, error: &Error) -> Result<Verification> {
+        if self.differential_survey()?.is_some() {
+            self.request_new_archive(facts, error.to_string())?;
         }
         Ok(Verification::finding(Verdict::Different, error.to_string()))
     }
 
     /// Marks the archive as different from its collection, and ends the job with an error that makes another backup
     /// follow. Does nothing if this job may not be repeated.
-    fn replace(&self, facts: &BackupFacts, why: String) -> Result<()> {
+    fn request_new_archive(&self, facts: &BackupFacts, why: String) -> Result<()> {
         // An archive that cannot be opened needs no mark.
         if self.may_repeat()
             && let Ok(archive) = open_without_key(&self.storage, &facts.created()?.archive)
         {
-            record::differs(&archive)?;
+            record::mark_different(&archive)?;
         }
         self.repeat_because(why)
     }
 
     /// Runs `comparison`, and fails unless the collection is still the one that the backup has read. Deleted tenants do
     /// not stop a comparison, so a collection that is identified by witnesses is checked afterwards, too.
-    async fn in_one_life<T>(&self, comparison: impl Future<Output = Result<T>>) -> Result<T> {
-        self.check_life().await?;
-        self.look_at_tenants().await?;
+    async fn with_identity_checks<T>(
+        &self,
+        comparison: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        self.require_same_collection().await?;
+        self.refresh_tenant_states().await?;
         let found = comparison.await?;
         if self.guard.current_identity_marks().need_witnesses() {
-            self.check_life().await?;
+            self.require_same_collection().await?;
         }
         Ok(found)
     }
 
     /// Fails if the collection is no longer the one that the backup has read. After a re-creation every object is newer
     /// than the backup, so no loss could be detected.
-    async fn check_life(&self) -> Result<()> {
-        match self.ask_identity().await? {
+    async fn require_same_collection(&self) -> Result<()> {
+        match self.identify_source().await? {
             IsSameCollection::Yes(_)
             | IsSameCollection::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => {
                 Ok(())

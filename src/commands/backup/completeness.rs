@@ -42,7 +42,11 @@ type Shortfalls = BTreeMap<Tenant, (u64, u64)>;
 impl Backup<'_> {
     /// Inspects the collection again after all objects were read, and ends a write block. Returns the count, the
     /// aliases, and the schema if it has changed.
-    pub(super) async fn look_again(&self, job: &Job, facts: &BackupFacts) -> Result<AtEnd> {
+    pub(super) async fn inspect_after_reading(
+        &self,
+        job: &Job,
+        facts: &BackupFacts,
+    ) -> Result<AtEnd> {
         let name = &self.request.collection;
         let found = lookup::read_schema_of_required_collection(
             self.session,
@@ -52,7 +56,7 @@ impl Backup<'_> {
         )
         .await?;
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
-        self.look_at_tenants().await?;
+        self.refresh_tenant_states().await?;
         self.check_identity(&found.definition).await?;
         let presence = &self.seen.presence;
         let counted = presence
@@ -66,14 +70,14 @@ impl Backup<'_> {
             .unwrap_or(0)
             + presence.number_of_state_changes_seen();
         let is_still = uncounted == 0 && facts.created()?.counted == counted;
-        self.judge_reading(is_still.then_some(counted), self.objects_read(job)?)
+        self.record_read_assurance(is_still.then_some(counted), self.objects_read(job)?)
             .await?;
         let at_start = self.definition_at_start()?;
         let now = self
             .request
             .subset
             .schema_with_only_selected_properties(found.definition)?;
-        self.warn_of_misfits(job, &now)?;
+        self.warn_of_unrestorable_parts(job, &now)?;
         let is_changed = !definitions_match(&at_start, &now)?.is_empty();
         let (aliases, unlisted_aliases) = self.client.visible_aliases(name).await?;
         Ok(AtEnd {
@@ -87,7 +91,7 @@ impl Backup<'_> {
     }
 
     /// Why the archive may lack objects, one sentence each. Any of them marks it as incomplete and gives exit code 3.
-    pub(super) fn doubts(&self, facts: &BackupFacts) -> Result<Vec<String>> {
+    pub(super) fn incompleteness_reasons(&self, facts: &BackupFacts) -> Result<Vec<String>> {
         let mut doubts = Vec::from_iter(unlisted_objects(facts.compared()?));
         doubts.extend(self.missing_proof()?);
         replicas::verdict_on_missing_replicas(&self.folder, &mut doubts)?;
@@ -109,13 +113,13 @@ impl Backup<'_> {
                     .await?;
             return self.guard.accept_identity_or_stop(same);
         }
-        let same = self.ask_identity().await?;
+        let same = self.identify_source().await?;
         self.guard.accept_identity_or_stop(same)
     }
 
     /// Whether the collection is still the one that was read. Requests another backup if all its witnesses were
     /// rewritten meanwhile.
-    pub(super) async fn ask_identity(&self) -> Result<IsSameCollection> {
+    pub(super) async fn identify_source(&self) -> Result<IsSameCollection> {
         let look = || Box::pin(self.guard.ask_if_same_with_own_writes_paused());
         let same = self
             .seen
@@ -191,9 +195,11 @@ impl Backup<'_> {
             check.wait_for_replica_repair_round().await?;
         }
         loop {
-            self.look_at_tenants().await?;
+            self.refresh_tenant_states().await?;
             check.take_time_and_counts_before_read().await?;
-            let census = Box::pin(self.census(job, facts, &progress)).await?.census;
+            let census = Box::pin(self.compare_all_ids(job, facts, &progress))
+                .await?
+                .census;
             if let ControlFlow::Break(assurance) = check.accept_read_or_ask_for_another().await? {
                 self.ask_for_another_reading(census.lost)?;
                 // A rewritten object looks new, so an added one may be an old one that the replica lacked.
@@ -214,7 +220,7 @@ impl Backup<'_> {
     /// The number of objects that were read in active tenants, selected or not. What earlier attempts did not select is
     /// not known, so a resumed job compares the ids.
     fn objects_read(&self, job: &Job) -> Result<u64> {
-        if let Some(survey) = self.differences()? {
+        if let Some(survey) = self.differential_survey()? {
             return Ok(survey.listed);
         }
         let unselected = self.unselected.load(Ordering::Relaxed);
@@ -250,7 +256,7 @@ impl Backup<'_> {
                 progress.note(COUNTS_BEFORE, &before).map(|()| before)?
             }
         };
-        let found = self.census(job, facts, progress).await?;
+        let found = self.compare_all_ids(job, facts, progress).await?;
         self.ask_for_another_reading(found.census.lost)?;
         // An attempt that ends within a window has not counted the tenants of that window.
         let is_uncounted = |it: &&Tenant| {
@@ -260,18 +266,18 @@ impl Backup<'_> {
         let mut uncounted = Vec::from_iter(self.seen.chosen.iter().filter(is_uncounted).cloned());
         uncounted.retain(|_| found.is_resumed && before.is_some());
         let mut short = self
-            .shortfalls(before, &found.listed, found.counted)
+            .find_shortfalls(before, &found.listed, found.counted)
             .await?;
         short.extend(self.list_and_count(uncounted).await?);
         Ok(Compared {
             census: found.census,
-            unlisted: self.unlisted(short).await?,
+            unlisted: self.count_unlisted(short).await?,
         })
     }
 
     /// The tenants for which a finished listing has fewer objects than the server counts. Only counts that are the same
     /// as `before` the listing are used, and those of the tenants that it has `activated`.
-    async fn shortfalls(
+    async fn find_shortfalls(
         &self,
         before: Option<BTreeMap<Tenant, u64>>,
         listed: &Listed,
@@ -302,17 +308,17 @@ impl Backup<'_> {
             return Ok(Shortfalls::new());
         }
         let before = self.counts_to_compare(&tenants).await?;
-        let listing = self.listing(tenants);
+        let listing = self.id_source(tenants);
         let mut keys = Keys::of(&self.seen.live.policy, &listing);
         while keys.next().await?.is_some() {}
         let listed = Listed::of(keys.take_listed(), &self.client, &self.request.collection);
-        self.shortfalls(before, &listed, listing.take_server_counts())
+        self.find_shortfalls(before, &listed, listing.take_server_counts())
             .await
     }
 
     /// The number of objects that the server counts but does not list in the `short` tenants. They are listed again,
     /// and a tenant whose count changes meanwhile is left out.
-    async fn unlisted(&self, mut short: Shortfalls) -> Result<u64> {
+    async fn count_unlisted(&self, mut short: Shortfalls) -> Result<u64> {
         for _ in 1..LISTINGS {
             let again = self.list_and_count(short.keys().cloned().collect()).await?;
             short.retain(|tenant, (count, _)| again.get(tenant).is_some_and(|it| it.0 == *count));
@@ -337,7 +343,7 @@ impl Backup<'_> {
             return Ok(None);
         }
         let mut ids = if self.lineage.is_version_2() {
-            let entries = self.index(job)?;
+            let entries = self.index_entries(job)?;
             entries.map(|it| Ok(it?.key.id)).collect::<Result<_>>()?
         } else {
             let archive = self.unfinished_archive(facts)?.sealed()?;
@@ -368,7 +374,7 @@ pub(super) fn unlisted_aliases(facts: &BackupFacts) -> Option<String> {
 
 /// The sentences for the archive and the report on what was unreadable, lost or changed during the backup. With a
 /// filter (`is_filtered`), an object that seems added or deleted may only have changed whether it matches.
-pub(super) fn notes(
+pub(super) fn notes_on_changes(
     job: &Job,
     facts: &BackupFacts,
     census: Census,

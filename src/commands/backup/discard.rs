@@ -53,7 +53,11 @@ pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
 }
 
 /// Removes an unfinished backup with [`discard`], and tells the user what has become of its archive.
-pub(super) fn discard_loudly(session: &Session, folder: JobFolder, state: &State) -> Result<()> {
+pub(super) fn discard_and_report(
+    session: &Session,
+    folder: JobFolder,
+    state: &State,
+) -> Result<()> {
     discard(folder, state)?;
     let what = match ARCHIVE.is_in(state) {
         true if has_archive_got_its_final_name(state) => {
@@ -83,7 +87,7 @@ pub(in crate::commands) async fn cancel(
         obligations::undo_changes_of_cancelled_job(session, (&folder, state), &client).await?;
     }
     drop_obligations_and_delete_job(Arc::new(folder), state, |folder| {
-        discard_loudly(session, folder, state)
+        discard_and_report(session, folder, state)
     })
 }
 
@@ -109,7 +113,7 @@ pub(in crate::commands) async fn discard_orphan(
         .obligations()?
         .iter()
         .try_for_each(|owed| folder.discharge(owed))?;
-    discard_loudly(session, folder, &state)
+    discard_and_report(session, folder, &state)
 }
 
 /// Cancels killed backups of a collection to a pipe. Nobody can resume them, and they may still block writes.

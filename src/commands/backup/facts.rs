@@ -125,7 +125,7 @@ pub(super) struct ArchivedTenants {
 }
 
 impl BackupFacts {
-    pub fn create(&mut self, created: Created) {
+    pub fn set_created(&mut self, created: Created) {
         self.created = Some(created);
     }
 
@@ -133,7 +133,7 @@ impl BackupFacts {
         require_stage_result(Stage::Create, self.created.as_ref())
     }
 
-    pub fn end(&mut self, at_end: AtEnd) {
+    pub fn set_at_end(&mut self, at_end: AtEnd) {
         self.at_end = Some(at_end);
     }
 
@@ -141,7 +141,7 @@ impl BackupFacts {
         require_stage_result(Stage::LookAgain, self.at_end.as_ref())
     }
 
-    pub fn compare(&mut self, compared: Compared) {
+    pub fn set_compared(&mut self, compared: Compared) {
         self.compared = Some(compared);
     }
 
@@ -149,7 +149,7 @@ impl BackupFacts {
         require_stage_result(Stage::Compare, self.compared.as_ref())
     }
 
-    pub fn verify(&mut self, found: Verification) {
+    pub fn set_verification(&mut self, found: Verification) {
         self.verification = Some(found);
     }
 

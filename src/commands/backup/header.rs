@@ -11,7 +11,7 @@ use crate::archive::{
 };
 use crate::catalog::{HALF_FILLED_TAG, swap_full_and_diff_in_name};
 use crate::commands::backup::base_and_keys::{open_base, workspace};
-use crate::commands::backup::completeness::notes;
+use crate::commands::backup::completeness::notes_on_changes;
 use crate::commands::backup::facts::{BackupFacts, Census, Created};
 use crate::commands::backup::job::{Backup, SEALED_STATE};
 use crate::commands::backup::source_fingerprint::TRAITS;
@@ -69,7 +69,7 @@ impl Backup<'_> {
             None => (self.request.format, self.request.codec),
         };
         let draft = match self.lineage.is_version_2() {
-            true => self.of_opening(self.opening(&header)?)?,
+            true => self.of_opening(self.load_or_create_opening(&header)?)?,
             false => UnfinishedArchive::new(self.storage.clone(), header, format, codec),
         };
         // An earlier attempt may have chosen a name and created the archive.
@@ -108,7 +108,7 @@ impl Backup<'_> {
 
     /// The header, the features and the keys with which an archive of version 2.0 begins. They are made once for a job,
     /// and later attempts read them from its workspace.
-    fn opening(&self, header: &Header) -> Result<Opening> {
+    fn load_or_create_opening(&self, header: &Header) -> Result<Opening> {
         let (workspace, lineage) = (workspace(&self.folder), &self.lineage);
         if let Some(opening) = workspace.load(OPENING)? {
             return Ok(opening);
@@ -120,7 +120,7 @@ impl Backup<'_> {
         let (encryption, key_file) = keys.unzip();
         let features = Features {
             series: lineage.series.clone(),
-            base: self.differences()?.and(lineage.base.clone()),
+            base: self.differential_survey()?.and(lineage.base.clone()),
             encryption,
         };
         let spelling = (self.request.format.name(), self.request.codec);
@@ -136,8 +136,8 @@ impl Backup<'_> {
     }
 
     /// The keys, times and hashes of everything that an archive of version 2.0 restores.
-    pub(super) fn index(&self, job: &Job) -> Result<Entries> {
-        let is_differential = self.differences()?.is_some();
+    pub(super) fn index_entries(&self, job: &Job) -> Result<Entries> {
+        let is_differential = self.differential_survey()?.is_some();
         workspace(&self.folder).state(&job.receipts_in_order(), is_differential)
     }
 
@@ -219,7 +219,7 @@ impl Backup<'_> {
         })?;
         self.lease
             .iter()
-            .try_for_each(|it| it.names(archive.name()))?;
+            .try_for_each(|it| it.record_archive_name(archive.name()))?;
         archive.create(self.sink_options())?;
         if let Some(held) = archive.clone().held() {
             self.held.get_or_init(|| held);
@@ -239,17 +239,22 @@ impl Backup<'_> {
         }
     }
 
-    fn ending(&self, job: &Job, facts: &BackupFacts, census: Option<Census>) -> Result<Ending> {
+    fn build_ending(
+        &self,
+        job: &Job,
+        facts: &BackupFacts,
+        census: Option<Census>,
+    ) -> Result<Ending> {
         let at_end = facts.at_end()?;
 
         let assurance = self
             .assurance()
             .recorded_read_assurance()?
             .map(|it| it.to_string());
-        let doubts = census.map_or(Ok(Vec::new()), |_| self.doubts(facts))?;
+        let doubts = census.map_or(Ok(Vec::new()), |_| self.incompleteness_reasons(facts))?;
         let is_final = census.is_some();
         let census = census.unwrap_or_default();
-        let mut notes = notes(job, facts, census, !self.selection.filters.is_empty());
+        let mut notes = notes_on_changes(job, facts, census, !self.selection.filters.is_empty());
         let states = quantizers::recorded_training_states(
             &self.folder,
             &self.seen.live.name,
@@ -304,7 +309,7 @@ impl Backup<'_> {
             self.check_lease()?;
         }
         self.check_base()?;
-        let ending = self.ending(job, facts, census)?;
+        let ending = self.build_ending(job, facts, census)?;
         let with_digest = self.sink_options().with_digest;
         let archive = self.unfinished_archive(facts)?;
         let local = self.stream.get().map(|stream| stream.local_receipts.lock());
@@ -323,7 +328,7 @@ impl Backup<'_> {
     /// Fails if the archive is a differential and its base is gone, replaced or damaged, because it could not be
     /// restored without it.
     fn check_base(&self) -> Result<()> {
-        let Some(base) = self.differences()?.and(self.lineage.base.as_ref()) else {
+        let Some(base) = self.differential_survey()?.and(self.lineage.base.as_ref()) else {
             return Ok(());
         };
         open_base(&self.storage, base)?.map(drop).map_err(|why| {
@@ -365,7 +370,7 @@ impl Backup<'_> {
     /// Sends the end of the document to the pipe. It also tells of a failed verification, because a pipe has no files
     /// beside the archive that could.
     pub(super) async fn deliver(&self, job: &Job, facts: &BackupFacts) -> Result<()> {
-        let mut ending = self.ending(job, facts, Some(facts.compared()?.census))?;
+        let mut ending = self.build_ending(job, facts, Some(facts.compared()?.census))?;
         if facts
             .verification()
             .is_ok_and(|found| found.verdict == Verdict::Different)
@@ -383,7 +388,7 @@ impl Backup<'_> {
 
     fn check_lease(&self) -> Result<()> {
         let lost = self.lease.as_ref().filter(|lease| lease.is_lost());
-        lost.map_or(Ok(()), |lease| Err(lease.lost()))
+        lost.map_or(Ok(()), |lease| Err(lease.lost_lease_error()))
     }
 
     pub(super) fn publish(&self, facts: &BackupFacts) -> Result<()> {

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use crate::archive::{Archive, Outline, Selection, Trailer, UnfinishedArchive};
 use crate::commands::backup::base_and_keys::Lineage;
 use crate::commands::backup::lease::{self, Lease};
-use crate::commands::backup::sidecar_files::put_paper;
+use crate::commands::backup::sidecar_files::write_sidecar_file;
 use crate::commands::backup::stream::Stream;
 use crate::commands::backup::{BackupOptions, DECRYPTED, archive_name};
 use crate::commands::compare::verify::stage;
@@ -131,17 +131,18 @@ impl FinishedBackup<'_> {
             Err(_) if is_different => {}
             Err(_) => return archive.map(drop),
         }
-        self.put_papers_beside()?;
-        self.record(summary, archive)
+        self.write_sidecar_files()?;
+        self.record_in_catalogue(summary, archive)
     }
 
     /// Writes the report and the list of unreadable objects next to the archive, as hidden files, so that patterns for
     /// archives do not match them.
-    fn put_papers_beside(&self) -> Result<()> {
+    fn write_sidecar_files(&self) -> Result<()> {
         let name = archive_name(self.folder)?;
         let state = self.folder.state()?;
-        let put =
-            |what, bytes: &[u8]| put_paper(self.storage.as_ref(), &state, (&name, what), bytes);
+        let put = |what, bytes: &[u8]| {
+            write_sidecar_file(self.storage.as_ref(), &state, (&name, what), bytes)
+        };
         if let Some(report) = self.folder.report()? {
             put("report.json", report.as_bytes())?;
         }
@@ -155,7 +156,7 @@ impl FinishedBackup<'_> {
 
     /// Adds the archive to the catalogue, and its verification to the files beside it. A failure is only a warning,
     /// because the backup is complete without either.
-    fn record(&self, summary: &Summary, archive: Result<Archive>) -> Result<()> {
+    fn record_in_catalogue(&self, summary: &Summary, archive: Result<Archive>) -> Result<()> {
         let state = self.folder.state()?;
         let (is_verified, is_decrypted) = (stage::WANTED.is_in(&state), DECRYPTED.is_in(&state));
         let recorded = archive.and_then(|archive| {
@@ -163,7 +164,7 @@ impl FinishedBackup<'_> {
                 Verdict::Complete if is_verified => {
                     record::verified_with(&archive, true, is_decrypted)?
                 }
-                Verdict::Different if is_verified => record::differs(&archive)?,
+                Verdict::Different if is_verified => record::mark_different(&archive)?,
                 _ => {}
             }
             record::summarise(&archive)?;
@@ -210,12 +211,12 @@ impl Backup<'_> {
         counts: &[(Tenant, u64)],
     ) -> ActivatingSource {
         let source = self.collection_source(tenants.clone(), fields);
-        self.activating(source.counted(counts.iter().cloned()), &tenants)
+        self.with_tenant_activation(source.counted(counts.iter().cloned()), &tenants)
     }
 
     /// A source that lists the ids in these `tenants`. It uses REST, so that it is an independent check of what was
     /// read over gRPC.
-    pub(super) fn listing(&self, tenants: Vec<Tenant>) -> ActivatingSource {
+    pub(super) fn id_source(&self, tenants: Vec<Tenant>) -> ActivatingSource {
         // The count shows whether it is faster to request single ids.
         let is_by_ids = self.selection.ids.is_some() && self.seen.tenants.is_empty();
         let counts = if is_by_ids {
@@ -241,7 +242,7 @@ impl Backup<'_> {
             .converted(Some(self.member_watch()))
     }
 
-    pub(super) fn activating<S: CollectionBackedSource>(
+    pub(super) fn with_tenant_activation<S: CollectionBackedSource>(
         &self,
         source: S,
         tenants: &[Tenant],
@@ -263,7 +264,10 @@ impl Backup<'_> {
 
     /// Undoes the temporary changes of this attempt, such as activated tenants, whether it succeeded or not. What fails
     /// now stays recorded for the next attempt or for `jobs cancel`.
-    pub(super) async fn put_tenants_back(&self, outcome: &Result<Option<Summary>>) -> Result<()> {
+    pub(super) async fn undo_temporary_changes(
+        &self,
+        outcome: &Result<Option<Summary>>,
+    ) -> Result<()> {
         let ends = (&*self.folder, &*self.client);
         obligations::undo_changes_after_attempt(outcome, self.session, ends, &self.guard).await
     }

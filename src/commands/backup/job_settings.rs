@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::archive::Options;
-use crate::commands::backup::blocked_writes::{limit_of, note_limit};
-use crate::commands::backup::sidecar_files::put_paper;
+use crate::commands::backup::blocked_writes::{record_block_limit, recorded_block_limit};
+use crate::commands::backup::sidecar_files::write_sidecar_file;
 use crate::commands::backup::{BackupOptions, BlockedUntil, KEEP_LAST};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
@@ -125,7 +125,7 @@ pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Opt
     if !storage.exists(name)? && !storage.is_folder(name)? {
         return Ok(None);
     }
-    put_paper(&*storage, state, (name, what), bytes).map(Some)
+    write_sidecar_file(&*storage, state, (name, what), bytes).map(Some)
 }
 
 impl EncryptTo {
@@ -145,25 +145,25 @@ impl EncryptTo {
 
 /// Records `--verify`, `--keep-last` and the limit of a write block in the job's state, so that they hold for whichever
 /// attempt finishes the backup.
-pub(super) fn note_wishes(request: &BackupOptions, state: &mut State) {
+pub(super) fn record_lasting_options(request: &BackupOptions, state: &mut State) {
     if request.verify {
         stage::WANTED.set(state);
     }
-    note_limit(request, state);
+    record_block_limit(request, state);
     if let Some(last) = &request.keep_last {
         KEEP_LAST.set(state, last);
     }
 }
 
 /// Adds to `request` the `--verify`, `--keep-last` and limit of a write block that an attempt of the job has recorded.
-pub(in crate::commands) fn with_noted_wishes(
+pub(in crate::commands) fn add_recorded_options(
     request: &mut BackupOptions,
     state: &State,
 ) -> Result<()> {
     request.verify |= stage::WANTED.is_in(state);
     request.keep_last = KEEP_LAST.of(state)?;
     if let Some(BlockedUntil::Read(limit)) = &mut request.block_writes {
-        *limit = limit_of(state)?;
+        *limit = recorded_block_limit(state)?;
     }
     Ok(())
 }

@@ -42,7 +42,7 @@ impl Backup<'_> {
             recent.extend(step);
             listed.add(in_step);
         })?;
-        let source = self.listing(self.seen.chosen.clone());
+        let source = self.id_source(self.seen.chosen.clone());
         let source = source.with_read_counts(&listed.counts);
         let rest = Vec::from_iter(walk.rest().cloned());
         let mut keys = Keys::within(&self.seen.live.policy, &source, rest);
@@ -69,7 +69,7 @@ impl Backup<'_> {
 
     /// The facts with which one comparison tells changes since the start of the backup from objects that the backup has
     /// missed.
-    pub(super) fn since(&self) -> Result<SinceBackup> {
+    pub(super) fn since_backup(&self) -> Result<SinceBackup> {
         let recent = RECENT_OBJECTS.in_folder(&self.folder).read()?;
         Ok(SinceBackup {
             ids: self.selection.ids.clone(),
@@ -90,7 +90,7 @@ impl Backup<'_> {
 
     /// True if all older objects that a comparison has found only in the collection were stored late. The `archive` is
     /// not needed if the job has an index.
-    pub(super) async fn are_late(
+    pub(super) async fn were_stored_late(
         &self,
         since: &SinceBackup,
         job: &Job,
@@ -121,7 +121,7 @@ impl Backup<'_> {
                 add(key.tenant, times.created);
             }
         } else {
-            for entry in self.index(job)? {
+            for entry in self.index_entries(job)? {
                 entry.map(|it| add(it.key.tenant, it.updated))?;
             }
         }

@@ -69,7 +69,7 @@ pub(super) use discard::{cancel, discard_orphan};
 pub(super) use job::complete_if_killed;
 use job::{Backup, FinishedBackup, SEALED_STATE};
 pub use job_settings::put_beside_archive;
-pub(super) use job_settings::{identity, is_piped, with_noted_wishes};
+pub(super) use job_settings::{add_recorded_options, identity, is_piped};
 use lease::{Lease, LeaseRequest};
 pub(super) use next_backup::{Follow, is_recent};
 use plan::{describe_size, plan};
@@ -100,7 +100,7 @@ pub fn kept_after(state: &State) -> Result<Option<NonZeroU32>> {
 }
 
 impl BackupOptions {
-    fn reads<'a>(&'a self, within: Option<&'a [Bounds]>) -> ReadScope<'a> {
+    fn read_scope<'a>(&'a self, within: Option<&'a [Bounds]>) -> ReadScope<'a> {
         ReadScope {
             within,
             collection: &self.collection,
@@ -186,7 +186,7 @@ pub(super) fn back_up<'a>(
         }
         // Before a clear, only the archive of the current state counts.
         Ok(match earlier.filter(|_| !is_before_clear) {
-            Some(earlier) => outcome.after(earlier),
+            Some(earlier) => outcome.combined_with(earlier),
             None => outcome,
         })
     })
@@ -315,7 +315,11 @@ impl BackupOperation<'_> {
     fn identity_guard(&self, claimed: &ClaimedJob) -> Result<IdentityGuard> {
         let (client, name) = (self.client.clone(), self.request.collection.clone());
         let guard = IdentityGuard::new(client, name, claimed.folder.clone(), &claimed.state)?;
-        let renewal = second_attempt::renewal(self.request, &claimed.state, self.is_before_clear);
+        let renewal = second_attempt::witness_renewal_rule(
+            self.request,
+            &claimed.state,
+            self.is_before_clear,
+        );
         let guard = guard.with_witness_renewal(renewal);
         guard.mark_as_just_checked()?;
         Ok(guard)
@@ -371,7 +375,7 @@ impl Operation for BackupOperation<'_> {
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
-        self.decide_on(earlier).await
+        self.decide_and_undo_changes(earlier).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<BackupPlan> {
@@ -389,13 +393,13 @@ impl Operation for BackupOperation<'_> {
             reads_again |= self.is_read_again(earlier)?;
             if earlier.continues()
                 && found.definition.has_tenants()?
-                && !unfinished_job::was_swept(&*self.storage, &earlier.state)?
+                && !unfinished_job::was_archive_deleted(&*self.storage, &earlier.state)?
             {
                 roster = Roster::of(&earlier.folder)?;
             }
         }
         let ranges = earlier.map(ranges_of_share).transpose()?.flatten();
-        let reads = request.reads(ranges.as_deref());
+        let reads = request.read_scope(ranges.as_deref());
         let continued = earlier.filter(|it| it.continues() && !session.is_dry_run);
         let definition =
             (request.subset).schema_with_only_selected_properties(found.definition.clone())?;
@@ -462,8 +466,14 @@ impl Operation for BackupOperation<'_> {
         }
         let mut plan = plan(request, client, found, (seen, selected));
         planned.lineage.describe(&mut plan);
-        blocked_writes::describe(session, request, (client, &found.version), seen, &mut plan)
-            .await?;
+        blocked_writes::add_block_to_plan(
+            session,
+            request,
+            (client, &found.version),
+            seen,
+            &mut plan,
+        )
+        .await?;
         let (name, fate) = (&request.collection, "named in the archive");
         super::live::source::add_aliases_to_plan(session, client, name, fate, &mut plan).await?;
         let stored = differential::preview(self, planned, &mut plan).await?;
@@ -487,8 +497,14 @@ impl Operation for BackupOperation<'_> {
         plan::warn_of_missing_targets(session, client, &found.definition).await?;
         let mut plan = plan(request, client, found, (seen, None));
         planned.lineage.describe(&mut plan);
-        blocked_writes::describe(session, request, (client, &found.version), seen, &mut plan)
-            .await?;
+        blocked_writes::add_block_to_plan(
+            session,
+            request,
+            (client, &found.version),
+            seen,
+            &mut plan,
+        )
+        .await?;
         session.show_plan(&plan);
         let writable = self.storage.check_writable();
         if let Some(warning) = check_destination(writable, self.destination_flag)? {
@@ -504,7 +520,7 @@ impl Operation for BackupOperation<'_> {
             collection: &request.collection,
             label: &request.labels.cluster,
         };
-        lease.clear().await
+        lease.wait_until_free().await
     }
 
     async fn decide_fate_of_earlier_job(
@@ -513,7 +529,7 @@ impl Operation for BackupOperation<'_> {
         earlier: &Earlier,
     ) -> Result<Fate> {
         let state = &earlier.state;
-        if unfinished_job::was_swept(&*self.storage, state)? {
+        if unfinished_job::was_archive_deleted(&*self.storage, state)? {
             return Ok(Fate::Replaced(Some(format!(
                 "the unfinished archive of job {} was deleted; the backup starts over",
                 state.job
@@ -523,7 +539,7 @@ impl Operation for BackupOperation<'_> {
         if !has_archive_got_its_final_name(state) {
             plan.seen.check_tenant_selection_unchanged(state)?;
         }
-        let note = |state: &mut State| job_settings::note_wishes(self.request, state);
+        let note = |state: &mut State| job_settings::record_lasting_options(self.request, state);
         earlier.folder.update_state(note)?;
         Ok(Fate::Continues)
     }
@@ -543,7 +559,7 @@ impl Operation for BackupOperation<'_> {
     }
 
     fn delete_earlier_job(&self, folder: JobFolder, state: &State) -> Result<()> {
-        discard::discard_loudly(self.session, folder, state)
+        discard::discard_and_report(self.session, folder, state)
     }
 
     fn options_to_record(&self) -> Work {
@@ -570,10 +586,10 @@ impl Operation for BackupOperation<'_> {
         };
         new.create(self.identity.clone(), fill, |state| {
             state.incarnation = Some(seen.incarnation.shards.clone());
-            source_fingerprint::note(state, self.session, client.address(), seen, &marks);
-            unrestorable_parts::note_none(state);
+            source_fingerprint::record_traits(state, self.session, client.address(), seen, &marks);
+            unrestorable_parts::start_undeclared_note(state);
             seen.record_tenant_selection(state);
-            job_settings::note_wishes(request, state);
+            job_settings::record_lasting_options(request, state);
             if let Some(job) = &plan.filler {
                 FILLER.set(state, &job.to_string());
             }
@@ -634,7 +650,7 @@ impl Operation for BackupOperation<'_> {
             .await;
         let is_done = matches!(outcome, Ok(Some(_)));
         in_use.is_kept = !is_done;
-        let put_back = verb.put_tenants_back(&outcome).await;
+        let put_back = verb.undo_temporary_changes(&outcome).await;
         if let Ok(Some(summary)) = &outcome {
             self.complete_backup(&verb, summary)?;
         }
@@ -650,7 +666,7 @@ impl Operation for BackupOperation<'_> {
         // The guard holds a reference to the folder.
         drop(guard);
         let outcome = outcome.map_err(|error| match &lease {
-            Some(lease) if lease.is_lost() => lease.lost(),
+            Some(lease) if lease.is_lost() => lease.lost_lease_error(),
             _ => error,
         });
         // If the attempt failed, its error is returned instead of a failure to end the lease.
@@ -659,7 +675,7 @@ impl Operation for BackupOperation<'_> {
         let summary = match outcome {
             Ok(Some(summary)) => summary,
             Ok(None) => return ended.map(|()| Outcome::default()),
-            Err(error) if is_lacking(&folder, &error)? => {
+            Err(error) if must_read_again(&folder, &error)? => {
                 let archive = (is_replaceable && has_archive_got_its_final_name(&folder.state()?))
                     .then(|| archive_name(&folder));
                 self.sequel = Some(Sequel::ReadAgain(archive.transpose()?));
@@ -672,7 +688,7 @@ impl Operation for BackupOperation<'_> {
         };
         ended?;
         self.tidy_up(&folder, &summary, had_marks);
-        next_backup::say(session, &before, is_followed);
+        next_backup::announce_earlier_archive(session, &before, is_followed);
         let outcome = Outcome {
             archive: Some(storage.path(&archive_name(&folder)?)),
             unarchived: stage::unarchived(&folder)?,
@@ -683,8 +699,9 @@ impl Operation for BackupOperation<'_> {
     }
 }
 
-fn is_lacking(folder: &JobFolder, error: &Error) -> Result<bool> {
-    Ok(error.kind() == Kind::Exhausted && second_attempt::reason(&folder.state()?)?.is_some())
+fn must_read_again(folder: &JobFolder, error: &Error) -> Result<bool> {
+    Ok(error.kind() == Kind::Exhausted
+        && second_attempt::reason_to_repeat(&folder.state()?)?.is_some())
 }
 
 /// Closes a job whose archive could not be delivered: its reader is gone, so nobody can resume it.

@@ -43,7 +43,7 @@ pub(in crate::commands) fn is_recent(session: &Session, age: Duration) -> bool {
 }
 
 /// Tells the user that an earlier job was only completed, and whether a new backup follows.
-pub(super) fn say(session: &Session, state: &State, is_followed: bool) {
+pub(super) fn announce_earlier_archive(session: &Session, state: &State, is_followed: bool) {
     if !has_archive_got_its_final_name(state) {
         if is_followed {
             let note = format!(
@@ -66,7 +66,7 @@ pub(super) fn say(session: &Session, state: &State, is_followed: bool) {
 
 impl Outcome {
     /// This outcome combined with that of the backup `before` it: the worse exit code, and the notes of both.
-    pub(super) fn after(mut self, before: Outcome) -> Outcome {
+    pub(super) fn combined_with(mut self, before: Outcome) -> Outcome {
         // Of the exit codes 0, 3 and 13, the largest is the worst.
         self.exit_code = self.exit_code.max(before.exit_code);
         self.notes.splice(0..0, before.notes);

@@ -23,7 +23,7 @@ use crate::catalog::{
 };
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::points::HistoryKey;
-use crate::commands::inventory::{Stock, notes_of_point, selection_by_user, unread};
+use crate::commands::inventory::{Stock, notes_of_point, selection_by_user, unread_tenants};
 use crate::commands::live::source::InspectedSource;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::Session;
@@ -292,7 +292,7 @@ impl Backup<'_> {
         tenants: &ArchivedTenants,
     ) -> Result<(BTreeMap<TenantHash, ReadTenant>, BTreeMap<TenantHash, bool>)> {
         let offloaded = BTreeSet::from_iter(self.seen.offloaded.iter().map(String::as_str));
-        let left_out = unread(&self.seen.skipped, &tenants.states).into_iter();
+        let left_out = unread_tenants(&self.seen.skipped, &tenants.states).into_iter();
         let left_out = left_out.map(|it| (TenantHash::from_name(it), offloaded.contains(it)));
         let left_out = BTreeMap::from_iter(left_out);
         let counts = self.archived_objects(job)?;

@@ -28,7 +28,7 @@ impl Backup<'_> {
 
     /// Lists the ids until no replica is seen to be stale, before a backup that cannot read twice: the server repairs
     /// nothing while writes are blocked, and what was sent to a pipe cannot be taken back.
-    pub(super) async fn heal_replicas(&self) -> Result<()> {
+    pub(super) async fn await_replica_repair(&self) -> Result<()> {
         let (client, name) = (&self.client, &self.request.collection);
         let is_needed = self.request.block_writes.is_some() || self.request.delivery.is_some();
         let is_blocked = self.folder.obligations()?.iter().any(is_write_block);
@@ -72,11 +72,11 @@ impl Backup<'_> {
     /// its first page. `is_first` is true if nothing that earlier attempts have read counts.
     pub(super) fn begin_reading(&self, is_first: bool) -> Result<()> {
         self.client.clear_evidence(&self.request.collection);
-        self.note_checks(is_first)
+        self.record_replica_checks(is_first)
     }
 
     /// Records in the job's state whether this attempt compares its pages with other replicas.
-    pub(super) fn note_checks(&self, is_first: bool) -> Result<()> {
+    pub(super) fn record_replica_checks(&self, is_first: bool) -> Result<()> {
         let name = &self.request.collection;
         let is_checked = self.client.checks_replicas(name);
         if self.client.replication(name).is_some() && (is_first || !is_checked) {
@@ -91,7 +91,11 @@ impl Backup<'_> {
     ///
     /// `counted` and `read` are the numbers of objects in the active tenants, the first only if it is the same before
     /// and after the read.
-    pub(super) async fn judge_reading(&self, counted: Option<u64>, read: u64) -> Result<()> {
+    pub(super) async fn record_read_assurance(
+        &self,
+        counted: Option<u64>,
+        read: u64,
+    ) -> Result<()> {
         let (client, name) = (&self.client, &self.request.collection);
         let record = self.assurance();
         if client.replication(name).is_none()

@@ -33,7 +33,7 @@ impl SafetyBackup {
         mut wanted: BackupOptions,
         verb: &str,
     ) -> Result<Self> {
-        let (session, unsaved) = (driver.session, |error| unsaved(error, verb));
+        let (session, unsaved) = (driver.session, |error| backup_failed_error(error, verb));
         // An archive that is a single file is appended to, which object stores do not support.
         let needs_folder = storage::is_remote(&wanted.destination)
             || wanted.encrypt_to.is_some()
@@ -113,11 +113,11 @@ impl SafetyBackup {
         };
         let storage = storage::open(destination, &session.context().policy)?;
         check_destination(storage.check_permitted(), "--backup-to")
-            .map_err(|error| unsaved(error, verb))
+            .map_err(|error| backup_failed_error(error, verb))
     }
 }
 
-fn unsaved(error: Error, verb: &str) -> Error {
+fn backup_failed_error(error: Error, verb: &str) -> Error {
     let is_resumable = matches!(error.kind(), Kind::Interrupted | Kind::Exhausted);
     let error = error
         .within(format!("the backup before the {verb} failed"))

@@ -24,11 +24,13 @@ const LACKING: Note<u64> = Note::named("lacking");
 pub(super) const READ_AGAIN: Flag = Flag::named("read again");
 
 /// Why the job is to be replaced by one that reads all objects again, if it is.
-pub(super) fn reason(state: &State) -> Result<Option<String>> {
-    Ok(REASON.of(state)?.or(LACKING.of(state)?.map(not_returned)))
+pub(super) fn reason_to_repeat(state: &State) -> Result<Option<String>> {
+    Ok(REASON
+        .of(state)?
+        .or(LACKING.of(state)?.map(missed_objects_reason)))
 }
 
-fn not_returned(lost: u64) -> String {
+fn missed_objects_reason(lost: u64) -> String {
     format!(
         "the server did not return {}",
         counted(lost, "existing object")
@@ -43,7 +45,7 @@ fn can_start_over(request: &BackupOptions, state: &State) -> bool {
 
 /// The rule for whether the job continues after all its witnesses were rewritten. Before a clear it never does, because
 /// a clear is confirmed for one collection only.
-pub(super) fn renewal(
+pub(super) fn witness_renewal_rule(
     request: &BackupOptions,
     state: &State,
     is_before_clear: bool,
@@ -83,7 +85,7 @@ impl Backup<'_> {
         if lost == 0 {
             return Ok(());
         }
-        self.repeat_because(not_returned(lost))
+        self.repeat_because(missed_objects_reason(lost))
     }
 }
 

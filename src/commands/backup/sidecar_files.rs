@@ -10,7 +10,7 @@ use crate::journal::State;
 use crate::storage::Storage;
 
 /// Writes a hidden file beside an archive, and returns its path. It is encrypted if the archive is, unless it is a mere mark.
-pub(super) fn put_paper(
+pub(super) fn write_sidecar_file(
     storage: &dyn Storage,
     state: &State,
     (archive, what): (&str, &str),

@@ -22,7 +22,7 @@ pub(super) const TRAITS: Note<String> = Note::named("traits");
 const MOST: usize = 8;
 
 /// Records the traits of a collection with tenants at this address.
-pub(super) fn note(
+pub(super) fn record_traits(
     state: &mut State,
     session: &Session,
     address: &str,

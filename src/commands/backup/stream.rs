@@ -130,7 +130,7 @@ impl Sink for StreamSink {
         let applied = self.sent.apply(&mut batch.sent).await?;
         let sent = delivery.send(self.stream.document.take());
         match &self.watch {
-            Some(watch) => watch.in_time(sent).await?,
+            Some(watch) => watch.within_time_limit(sent).await?,
             None => sent.await?,
         }
         Ok(applied)

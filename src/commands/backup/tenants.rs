@@ -121,7 +121,7 @@ impl Backup<'_> {
 
     /// Reads the current states of the tenants from the server. It must run between two passes over them, not during
     /// one.
-    pub(super) async fn look_at_tenants(&self) -> Result<()> {
+    pub(super) async fn refresh_tenant_states(&self) -> Result<()> {
         let own = temporary_activation::tenants_to_deactivate(
             &self.folder,
             &self.client,
@@ -141,7 +141,9 @@ impl Backup<'_> {
             .0
             .into_iter();
         ArchivedTenants {
-            states: tenants.map(|it| archived(&it.name, it.status)).collect(),
+            states: tenants
+                .map(|it| archived_state(&it.name, it.status))
+                .collect(),
             ..ArchivedTenants::default()
         }
     }
@@ -173,7 +175,7 @@ impl Backup<'_> {
             };
             // A tenant that was read is archived as active or inactive, because one that an archive calls offloaded is
             // not restored.
-            let mut state = archived(
+            let mut state = archived_state(
                 name,
                 if now == TenantStatus::Hot {
                     now
@@ -184,7 +186,7 @@ impl Backup<'_> {
             match self.seen.presence.obstacle_to_reading_tenant(&tenant) {
                 _ if self.seen.chosen.binary_search(&tenant).is_err() => {
                     woken.extend((now == TenantStatus::Hot).then(|| name.clone()));
-                    state = self.unread(name, *status)
+                    state = self.state_of_unread(name, *status)
                 }
                 Some(TenantObstacle::Deleted) => {
                     self.check_not_named(name)?;
@@ -203,7 +205,7 @@ impl Backup<'_> {
                             SKIPPED.clone_into(&mut state.status)
                         }
                         (1.., _) | (_, TenantStatus::Cold) => unfinished.push(name.as_str()),
-                        (0, offloaded) => state = self.unread(name, offloaded),
+                        (0, offloaded) => state = self.state_of_unread(name, offloaded),
                     }
                 }
                 _ => {}
@@ -215,7 +217,7 @@ impl Backup<'_> {
         // only by its objects.
         states.extend(
             held.keys()
-                .map(|it| archived(it.as_str(), TenantStatus::Hot)),
+                .map(|it| archived_state(it.as_str(), TenantStatus::Hot)),
         );
         let patterns = &self.request.tenants;
         now.retain(|name, _| {
@@ -227,18 +229,18 @@ impl Backup<'_> {
             self.repeat_because("a tenant was deactivated while it was read".to_owned())?;
         }
         let notes = [
-            sentence(
+            tenant_sentence(
                 &created,
                 "created while the backup ran, and not in the archive",
             ),
-            sentence(&deleted, "deleted while the backup ran"),
-            sentence(&changed, "activated or deactivated while the backup ran"),
+            tenant_sentence(&deleted, "deleted while the backup ran"),
+            tenant_sentence(&changed, "activated or deactivated while the backup ran"),
         ];
         Ok(Some(ArchivedTenants {
             states,
             woken,
             notes: notes.into_iter().flatten().collect(),
-            doubt: sentence(
+            doubt: tenant_sentence(
                 &unfinished,
                 "deactivated while the backup ran, and possibly incomplete in the archive",
             ),
@@ -247,8 +249,8 @@ impl Backup<'_> {
 
     /// The state that the archive lists for a tenant that the job has not read. Before a clear or a replace, an
     /// offloaded tenant keeps that state, because these must know it.
-    fn unread(&self, name: &str, status: TenantStatus) -> archive::TenantState {
-        let mut state = archived(name, status);
+    fn state_of_unread(&self, name: &str, status: TenantStatus) -> archive::TenantState {
+        let mut state = archived_state(name, status);
         let skips = self.request.skips_offloaded || self.request.inactive == Inactive::Skip;
         if skips
             && !self.is_before_clear
@@ -283,8 +285,8 @@ impl Backup<'_> {
     /// The number of objects that the archive restores in each tenant that has any.
     pub(super) fn archived_objects(&self, job: &Job) -> Result<BTreeMap<Tenant, u64>> {
         let mut counts = BTreeMap::<Tenant, u64>::new();
-        if self.differences()?.is_some() {
-            for entry in self.index(job)? {
+        if self.differential_survey()?.is_some() {
+            for entry in self.index_entries(job)? {
                 *counts.entry(entry?.key.tenant).or_default() += 1;
             }
         } else {
@@ -324,7 +326,7 @@ impl Backup<'_> {
         let mut skipped = self.seen.skipped.len();
         if self.request.inactive == Inactive::Activate {
             let refused = Vec::from_iter(skipped_although_due(&self.seen, self.due.as_ref()));
-            missing.extend(sentence(
+            missing.extend(tenant_sentence(
                 &refused,
                 "inactive and not in the archive, because the server's OPERATIONAL_MODE refuses to activate tenants",
             ));
@@ -362,7 +364,7 @@ impl Backup<'_> {
                 .chosen
                 .iter()
                 .filter(|it| self.seen.presence.is_deleted_or_unreadable(it));
-            missing.extend(sentence(
+            missing.extend(tenant_sentence(
                 &Vec::from_iter(absent.map(Tenant::as_str)),
                 "not compared with the archive",
             ));
@@ -371,7 +373,7 @@ impl Backup<'_> {
     }
 }
 
-fn sentence(names: &[&str], what: &str) -> Option<String> {
+fn tenant_sentence(names: &[&str], what: &str) -> Option<String> {
     (!names.is_empty()).then(|| {
         format!(
             "{} {what}: {}",
@@ -381,7 +383,7 @@ fn sentence(names: &[&str], what: &str) -> Option<String> {
     })
 }
 
-fn archived(name: &str, status: TenantStatus) -> archive::TenantState {
+fn archived_state(name: &str, status: TenantStatus) -> archive::TenantState {
     archive::TenantState {
         name: name.to_owned(),
         status: serde_json::json!(status)

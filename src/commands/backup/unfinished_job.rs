@@ -28,7 +28,7 @@ use crate::storage::{Staging, Storage};
 impl BackupOperation<'_> {
     /// Decides whether the `earlier` job continues or is replaced, and undoes its temporary changes unless it still
     /// needs them.
-    pub(super) async fn decide_on(&self, earlier: &mut Earlier) -> Result<()> {
+    pub(super) async fn decide_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
         if earlier.continues()
             && let Some(why) = self.why_outdated(earlier)?
         {
@@ -188,7 +188,8 @@ impl BackupOperation<'_> {
                 state.job
             )));
         }
-        Ok(second_attempt::reason(state)?.map(|why| format!("{why}; all objects are read again")))
+        Ok(second_attempt::reason_to_repeat(state)?
+            .map(|why| format!("{why}; all objects are read again")))
     }
 
     fn is_too_old(&self, state: &State) -> Result<bool> {
@@ -199,7 +200,7 @@ impl BackupOperation<'_> {
     pub(super) fn is_read_again(&self, earlier: &Earlier) -> Result<bool> {
         let state = &earlier.state;
         Ok(earlier.fate != Fate::Restarts
-            && second_attempt::reason(state)?.is_some()
+            && second_attempt::reason_to_repeat(state)?.is_some()
             && !self.is_too_old(state)?)
     }
 
@@ -246,7 +247,7 @@ impl BackupOperation<'_> {
 
 /// True if the job's unfinished archive was deleted together with its lease, by another backup or with the whole
 /// folder.
-pub(super) fn was_swept(storage: &dyn Storage, state: &State) -> Result<bool> {
+pub(super) fn was_archive_deleted(storage: &dyn Storage, state: &State) -> Result<bool> {
     let Some(archive) = ARCHIVE
         .of(state)?
         .filter(|_| !has_archive_got_its_final_name(state))

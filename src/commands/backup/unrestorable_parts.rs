@@ -30,7 +30,7 @@ const VECTOR: &str = "vector ";
 const MOST_RECORDED: usize = 100;
 
 /// Records that a new job has read no undeclared member yet.
-pub(super) fn note_none(state: &mut State) {
+pub(super) fn start_undeclared_note(state: &mut State) {
     UNDECLARED.set(state, &String::new());
 }
 
@@ -141,14 +141,19 @@ impl Backup<'_> {
     /// The note for an archive whose objects this job has all seen, if none has an undeclared member.
     pub(super) fn note_of_declared_members(&self) -> Result<Option<String>> {
         let state = self.folder.state()?;
-        let has_seen_all =
-            !self.request.schema_only && !SHARES.is_in(&state) && self.differences()?.is_none();
+        let has_seen_all = !self.request.schema_only
+            && !SHARES.is_in(&state)
+            && self.differential_survey()?.is_none();
         let has_none = UNDECLARED.of(&state)?.is_some_and(|it| it.is_empty());
         Ok((has_seen_all && has_none).then(|| Trailer::ONLY_DECLARED.to_owned()))
     }
 
     /// Warns of what a restore will leave out. `definition` is the one at the end, which may have gained properties.
-    pub(super) fn warn_of_misfits(&self, job: &Job, definition: &Definition) -> Result<()> {
+    pub(super) fn warn_of_unrestorable_parts(
+        &self,
+        job: &Job,
+        definition: &Definition,
+    ) -> Result<()> {
         let declared = Declared::of(definition)?;
         let is_undeclared = |member: &&str| match member.strip_prefix(VECTOR) {
             Some(name) => !declared.has_vector(name),

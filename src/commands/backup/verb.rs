@@ -1,7 +1,7 @@
 //! The stages of a backup, and the source and sink that copy its objects.
 
 use crate::commands::backup::FILLER;
-use crate::commands::backup::completeness::{notes, unlisted_aliases};
+use crate::commands::backup::completeness::{notes_on_changes, unlisted_aliases};
 use crate::commands::backup::facts::{BackupFacts, Stage};
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::stream::StreamSink;
@@ -42,7 +42,7 @@ impl Verb for Backup<'_> {
         match stage {
             Stage::Create => {
                 Box::pin(self.add_witnesses()).await?;
-                self.heal_replicas().await?;
+                self.await_replica_repair().await?;
                 Box::pin(self.list_recent_objects()).await?;
                 if !self.request.schema_only {
                     let (live, tenants) = (&self.seen.live, &self.seen.chosen);
@@ -59,7 +59,7 @@ impl Verb for Backup<'_> {
                         .await?;
                 }
                 self.block_writes().await?;
-                Box::pin(self.survey()).await?;
+                Box::pin(self.compare_with_base()).await?;
                 let mut created = self.create_archive()?;
                 if self.request.block_writes.is_some() {
                     // The objects are counted again, because applications may have written until the block began.
@@ -67,20 +67,20 @@ impl Verb for Backup<'_> {
                     let name = &self.request.collection;
                     created.counted = self.client.count_in(name, &active).await?;
                 }
-                facts.create(created);
+                facts.set_created(created);
             }
-            Stage::LookAgain => facts.end(self.look_again(job, &facts).await?),
+            Stage::LookAgain => facts.set_at_end(self.inspect_after_reading(job, &facts).await?),
             // This seal only lets the comparison of the ids read the archive.
             Stage::Seal if self.is_counted_whole(job, &facts)? && !self.is_replicated() => {}
             Stage::Seal => self.seal(job, &facts, None)?,
             Stage::Compare => {
-                facts.compare(self.compare_ids(job, &facts).await?);
+                facts.set_compared(self.compare_ids(job, &facts).await?);
                 facts.tenants = self.tenants_at_end(job).await?;
                 facts.distinct_ids = self.distinct_ids(job, &facts).await?;
             }
             Stage::SealAgain => self.seal(job, &facts, Some(facts.compared()?.census))?,
             Stage::Publish => self.publish(&facts)?,
-            Stage::Verify => facts.verify(self.verify(job, &facts).await?),
+            Stage::Verify => facts.set_verification(self.verify(job, &facts).await?),
             Stage::Deliver => self.deliver(job, &facts).await?,
         }
         Ok(facts)
@@ -91,8 +91,8 @@ impl Verb for Backup<'_> {
         // Writes are blocked here, too, because an earlier attempt may have run the stage that creates the archive.
         self.block_writes().await?;
         let is_often_interrupted = self.resumed > 1;
-        if let Some(survey) = self.differences()? {
-            self.note_checks(false)?;
+        if let Some(survey) = self.differential_survey()? {
+            self.record_replica_checks(false)?;
             let unfinished = self.unfinished_archive(facts)?;
             let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
             let source = self.watching_block(self.wanted_objects()?);
@@ -129,14 +129,14 @@ impl Verb for Backup<'_> {
     fn summary(&self, job: &Job, facts: &BackupFacts) -> Result<Summary> {
         let compared = facts.compared()?;
         let is_filtered = !self.selection.filters.is_empty();
-        let mut notes = notes(job, facts, compared.census, is_filtered);
+        let mut notes = notes_on_changes(job, facts, compared.census, is_filtered);
         let tenants = facts
             .tenants
             .clone()
             .unwrap_or_else(|| self.tenants_at_start());
         let missing_tenants = self.missing_tenants(&tenants, &mut notes);
         let whole = Tally {
-            accepted: job.tally.accepted + self.differences()?.map_or(0, |it| it.unchanged),
+            accepted: job.tally.accepted + self.differential_survey()?.map_or(0, |it| it.unchanged),
             ..job.tally
         };
         notes.extend(
@@ -145,7 +145,7 @@ impl Verb for Backup<'_> {
                 .describe_selection_for_report(whole.accepted),
         );
 
-        let mut left_out = self.doubts(facts)?;
+        let mut left_out = self.incompleteness_reasons(facts)?;
         left_out.extend(
             self.request
                 .subset

@@ -60,7 +60,12 @@ impl ComparedHashes {
         self.listed.add(later.listed);
     }
 
-    fn judge(&mut self, key: &Key, pair: &Pair<Indexed, LiveVersion>, since: &SinceBackup) {
+    fn count_difference(
+        &mut self,
+        key: &Key,
+        pair: &Pair<Indexed, LiveVersion>,
+        since: &SinceBackup,
+    ) {
         let (archived, live, change) = match pair {
             Pair::First(old) => (Some(old), None, Change::Missing),
             Pair::Second(now) => (None, Some(now), Change::Extra),
@@ -106,12 +111,15 @@ impl Backup<'_> {
         }
         let shape = Shape::of(&self.definition_at_start()?)?;
         let live = self.live_versions(Some(shape), &walk, &found.listed)?;
-        let mut pairs = KeyMerge::new(Following::key(walk.cursor(), self.index(job)?), live);
+        let mut pairs = KeyMerge::new(
+            Following::key(walk.cursor(), self.index_entries(job)?),
+            live,
+        );
         let mut step = ComparedHashes::default();
         loop {
             let next = pairs.next().await?;
             if let Some((key, pair)) = &next {
-                step.judge(key, pair, since);
+                step.count_difference(key, pair, since);
                 walk.count_key(key);
                 if !(pair.has_second() && walk.is_step_due()) {
                     continue;
@@ -135,7 +143,7 @@ impl Backup<'_> {
         job: &Job,
         progress: &StageProgress,
     ) -> Result<Verification> {
-        let since = self.since()?;
+        let since = self.since_backup()?;
         let ComparedHashes {
             digests,
             objects,
@@ -148,7 +156,8 @@ impl Backup<'_> {
         let digests = digests.map(Digest);
         let sentence = |key| format!("archive and collection differ in object {key}");
         let mut findings = Vec::from_iter(named.iter().map(sentence));
-        if lacking > 0 && lacking == differences && self.are_late(&since, job, None).await? {
+        if lacking > 0 && lacking == differences && self.were_stored_late(&since, job, None).await?
+        {
             *explained.entry(LATE.to_owned()).or_default() += std::mem::take(&mut differences);
             findings.clear();
         }

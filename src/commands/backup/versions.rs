@@ -80,7 +80,7 @@ impl Backup<'_> {
 }
 
 /// The readable objects of a page with their hashes.
-pub(super) fn hashed(page: &Page, shape: &Arc<Shape>) -> Result<Vec<Indexed>> {
+pub(super) fn hash_objects(page: &Page, shape: &Arc<Shape>) -> Result<Vec<Indexed>> {
     let (mut digester, mut entries) = (Digester::new(shape.clone()), Vec::new());
     page.objects
         .walk(&mut Hashing(&mut digester, &mut entries))?;
@@ -94,7 +94,7 @@ impl LiveVersions<'_> {
     }
 
     fn versions_in(&self, page: Page) -> Result<Vec<(Key, LiveVersion)>> {
-        let hashes = self.shape.as_ref().map(|shape| hashed(&page, shape));
+        let hashes = self.shape.as_ref().map(|shape| hash_objects(&page, shape));
         let mut hashes = hashes.transpose()?.into_iter().flatten();
         let version = |(key, times)| {
             let hash = hashes.next().map(|entry| entry.hash);

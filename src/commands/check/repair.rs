@@ -78,12 +78,12 @@ pub(in crate::commands) async fn cancel(
 ) -> Result<()> {
     let (client, state) = (server.new_client(Role::Target)?, folder.state()?);
     check_server_address_unchanged(session, &state, &client)?;
-    undo(session, &client, &folder).await?;
+    undo_temporary_changes(session, &client, &folder).await?;
     session::cancel::delete_job_folder_and_tell_user(session, folder, &state)
 }
 
 /// Restores the vectors that the repair has left changed by one bit, and deactivates the tenants that it has activated.
-fn undo<'a>(
+fn undo_temporary_changes<'a>(
     session: &'a Session,
     client: &'a Arc<Client>,
     folder: &'a JobFolder,
@@ -156,7 +156,7 @@ impl Operation for RepairOperation<'_> {
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
-        undo(self.session, &self.client, &earlier.folder).await
+        undo_temporary_changes(self.session, &self.client, &earlier.folder).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<ScanPlan> {
@@ -239,7 +239,7 @@ impl Operation for RepairOperation<'_> {
             && (has_nudged_vectors_to_undo(&folder)? || !folder.obligations()?.is_empty())
         {
             let is_undone = self.client.is_ready().await
-                && undo(&session.with_short_retries(), &self.client, &folder)
+                && undo_temporary_changes(&session.with_short_retries(), &self.client, &folder)
                     .await
                     .is_ok();
             if !is_undone {
@@ -312,7 +312,7 @@ impl Verb for Repair<'_> {
         report.mended = mended;
         let summary = Some(summary_of(&report));
         // Changes may be left to undo, because a tenant may have been deactivated between the two writes of an object.
-        undo(self.session, &self.plan.client, &self.mending.folder).await?;
+        undo_temporary_changes(self.session, &self.plan.client, &self.mending.folder).await?;
         Ok(RepairFacts { summary })
     }
 
@@ -337,7 +337,7 @@ fn summary_of(report: &CheckReport) -> Summary {
             counted(report.repairable, "object")
         ));
     }
-    notes.extend(report.holes().take(LISTED).chain(report.notes()));
+    notes.extend(report.describe_misses().take(LISTED).chain(report.notes()));
     notes.push(CheckReport::LIMIT.to_owned());
     Summary {
         verdict: report.verdict(),

@@ -24,7 +24,11 @@ pub(super) struct Mending<'a> {
 
 impl Mending<'_> {
     /// Completes the interrupted writes of earlier attempts in these `tenants`, and flushes their indexes.
-    pub async fn resolve(&self, check: &IndexCheck<'_>, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    pub async fn finish_earlier_writes(
+        &self,
+        check: &IndexCheck<'_>,
+        tenants: &BTreeSet<Tenant>,
+    ) -> Result<()> {
         if self.resolve_doubts(check, tenants).await? || self.follows_another {
             check.await_indexing_queue_and_flush(tenants).await?;
         }
@@ -36,7 +40,7 @@ impl Mending<'_> {
     pub async fn mend(&self, check: &IndexCheck<'_>, misses: Vec<Miss>) -> Result<Vec<Miss>> {
         let keys = keys_of_misses(&misses);
         let tenants: BTreeSet<Tenant> = keys.iter().map(|key| key.tenant.clone()).collect();
-        self.announce(&keys).await?;
+        self.record_in_standby(&keys).await?;
         let is_first = self.is_first_scan.load(Ordering::Relaxed);
         check
             .reindex_until_found(&self.mender, misses, is_first)
@@ -54,12 +58,12 @@ impl Mending<'_> {
     ) -> Result<bool> {
         let mut keys = self.mender.doubted();
         keys.retain(|key| tenants.contains(&key.tenant));
-        self.announce(&keys).await?;
+        self.record_in_standby(&keys).await?;
         check.repair_interrupted_writes(&self.mender, &keys).await?;
         Ok(!keys.is_empty())
     }
 
-    async fn announce(&self, keys: &[Key]) -> Result<()> {
+    async fn record_in_standby(&self, keys: &[Key]) -> Result<()> {
         match &self.standby {
             Some(standby) => Box::pin(standby.intend(keys)).await,
             None => Ok(()),

@@ -97,7 +97,7 @@ impl CheckReport {
     }
 
     /// One line of text for each tenant, index and kind of miss, with the number of objects and their first ids.
-    pub fn holes(&self) -> impl Iterator<Item = String> {
+    pub fn describe_misses(&self) -> impl Iterator<Item = String> {
         self.holes
             .iter()
             .map(|((tenant, index, is_cut_off), holes)| {

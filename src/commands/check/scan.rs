@@ -182,7 +182,7 @@ impl<'a> Scan<'a> {
             self.check.checked_key_count(),
         );
         if let Some(mending) = self.mending {
-            mending.resolve(&self.check, &tenants).await?;
+            mending.finish_earlier_writes(&self.check, &tenants).await?;
         }
         self.check.wait_for_indexing_queue(&tenants).await?;
         let source = self

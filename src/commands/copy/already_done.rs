@@ -20,7 +20,7 @@ use crate::weaviate::Collection;
 
 /// Returns the outcome of the finished job if source and target still agree, and fails if they differ. Returns `None`
 /// if the copy must run, as a merge always does, because it copies what has changed.
-pub(super) async fn answer_again(
+pub(super) async fn outcome_if_unchanged(
     session: &Session,
     group: &[CollectionPlan],
     state: &State,

@@ -197,7 +197,7 @@ pub(super) fn block_writes(state: &State) -> Result<Option<BlockWrites>> {
 }
 
 /// Adds to a request the options that any attempt of the job was given, such as `--verify` and `--switch-alias`.
-pub(in crate::commands) fn with_noted_wishes(
+pub(in crate::commands) fn add_recorded_options(
     request: &mut CopyOptions,
     member: Member,
     state: &State,

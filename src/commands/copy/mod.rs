@@ -57,8 +57,8 @@ use crate::model::{CollectionName, matches_glob};
 pub(super) use cancel::cancel;
 use collection_copy::CollectionCopy;
 use collection_plan::{CollectionPlan, Ends};
+pub(super) use job_settings::add_recorded_options;
 use job_settings::first;
-pub(super) use job_settings::with_noted_wishes;
 use plan::plan;
 pub(super) use sync::index_repair::RepairedStandby;
 pub(super) use sync::lag::StandbyLag;
@@ -307,7 +307,7 @@ impl Operation for CopyOperation<'_> {
         if is_sync_job(finished) {
             return Ok(None);
         }
-        already_done::answer_again(self.session, group, finished).await
+        already_done::outcome_if_unchanged(self.session, group, finished).await
     }
 
     async fn dry_run(&self, group: &Vec<CollectionPlan>, earlier: Option<&Earlier>) -> Result<()> {
@@ -382,7 +382,7 @@ impl Operation for CopyOperation<'_> {
             }
             earlier
                 .folder
-                .update_state(|state| note_wishes(group, state))?;
+                .update_state(|state| record_lasting_options(group, state))?;
         }
         Ok(fate)
     }
@@ -437,7 +437,7 @@ impl Operation for CopyOperation<'_> {
             state.total = group.iter().all(is_known).then(total);
             note_targets(state);
             record_source_address(state, &ends.source, self.source.reached.as_ref());
-            note_wishes(group, state);
+            record_lasting_options(group, state);
             if is_sync_job(state) {
                 first_sync_writes::RECORDS_SENT.set(state);
             }
@@ -487,7 +487,7 @@ impl Operation for CopyOperation<'_> {
     }
 }
 
-fn note_wishes(group: &[CollectionPlan], state: &mut State) {
+fn record_lasting_options(group: &[CollectionPlan], state: &mut State) {
     for (member, planned) in (0..).zip(group) {
         job_settings::note(&planned.request, member, state);
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use crate::catalog::{self, Absence, Choice, RunMember, RunRecord, runs_not_superseded};
 use crate::commands::inventory::chooser::{
-    Chooser, ChosenArchives, Paths, WantedState, choose_cluster, nothing_selected,
+    Chooser, ChosenArchives, Paths, WantedState, cluster_choice_hint, nothing_selected,
 };
 use crate::commands::inventory::runs::{BySeal, Remains};
 use crate::commands::inventory::{describe, minute};
@@ -21,7 +21,7 @@ impl<'a> Chooser<'a> {
     pub(super) fn run_at(&self, point: &WantedState) -> Result<Option<&'a RunRecord>> {
         Ok(match point {
             WantedState::Run(id) if id == "latest" => {
-                Some(self.last_run()?.ok_or_else(|| self.no_run())?)
+                Some(self.last_run()?.ok_or_else(|| self.no_run_error())?)
             }
             WantedState::Run(id) => Some(self.run_with(id)?),
             WantedState::At(_) => self.last_run()?.filter(|run| !self.has_later_backup(run)),
@@ -62,7 +62,7 @@ impl<'a> Chooser<'a> {
         }
     }
 
-    fn no_run(&self) -> Error {
+    fn no_run_error(&self) -> Error {
         if let Err(error) = self.stock.check_names(&self.choices, &self.selector.names) {
             return error;
         }
@@ -77,7 +77,7 @@ impl<'a> Chooser<'a> {
     }
 
     /// The first name or pattern of the user that matches no collection of the run.
-    fn unmatched(&self, run: &RunRecord) -> Option<&String> {
+    fn first_unmatched_name(&self, run: &RunRecord) -> Option<&String> {
         let saved = || {
             run.collections
                 .iter()
@@ -91,7 +91,7 @@ impl<'a> Chooser<'a> {
     fn last_run(&self) -> Result<Option<&'a RunRecord>> {
         let fits = |run: &&RunRecord| {
             !run.is_partial
-                && self.unmatched(run).is_none()
+                && self.first_unmatched_name(run).is_none()
                 && run.collections.iter().any(|it| self.is_selected(it))
         };
         let (ended, open): (Vec<&RunRecord>, Vec<&RunRecord>) = self
@@ -114,7 +114,7 @@ impl<'a> Chooser<'a> {
             return Ok(None);
         };
         if let Some(other) = last.iter().find(|it| it.cluster != newest.cluster) {
-            return Err(several_clusters(&newest.cluster, &other.cluster));
+            return Err(several_clusters_error(&newest.cluster, &other.cluster));
         }
         let has_most = |run: &&&RunRecord| {
             last.iter()
@@ -122,7 +122,7 @@ impl<'a> Chooser<'a> {
         };
         let chosen = last.iter().find(has_most);
         let chosen = chosen.or_else(|| last.iter().find(|it| it.selector.all));
-        let chosen = *chosen.ok_or_else(|| several_selections(&last))?;
+        let chosen = *chosen.ok_or_else(|| several_selections_error(&last))?;
         if newest.id != chosen.id {
             self.note(&format!(
                 "the later {} has only `{}`",
@@ -167,7 +167,7 @@ impl<'a> Chooser<'a> {
         run: &RunRecord,
         chosen: &mut ChosenArchives,
     ) -> Result<Paths> {
-        if let Some(name) = self.unmatched(run) {
+        if let Some(name) = self.first_unmatched_name(run) {
             let message = format!("{} has no collection `{name}`", describe(run));
             return Err(Error::new(Kind::NotFound, message).with_hint(
                 "run `elysiactl backups ls --runs` with this name for the runs that have it",
@@ -205,12 +205,12 @@ impl<'a> Chooser<'a> {
             describe(run),
             run.cluster
         ));
-        self.name_the_others(run, chosen);
+        self.warn_of_other_collections(run, chosen);
         Ok(paths)
     }
 
     /// Adds warnings to `chosen` that name the selected collections which have archives and are not in the run.
-    fn name_the_others(&self, run: &RunRecord, chosen: &mut ChosenArchives) {
+    fn warn_of_other_collections(&self, run: &RunRecord, chosen: &mut ChosenArchives) {
         let Some(choice) = self.choice_of(run).filter(|_| !run.is_partial) else {
             return;
         };
@@ -231,8 +231,8 @@ impl<'a> Chooser<'a> {
         let left_out = format!("not in {}", describe(run));
         chosen
             .warnings
-            .extend(self.not_restored(choice, &present, &left_out));
-        chosen.warnings.extend(self.not_restored(
+            .extend(self.not_restored_warning(choice, &present, &left_out));
+        chosen.warnings.extend(self.not_restored_warning(
             choice,
             &deleted,
             "deleted before a later backup",
@@ -258,7 +258,8 @@ impl<'a> Chooser<'a> {
                 remains.name(),
                 code.unwrap_or_default()
             ));
-            match nearest(&choice, run, name).map(|at| choice.holdings.entry_of_archive(at)) {
+            match nearest_archive(&choice, run, name).map(|at| choice.holdings.entry_of_archive(at))
+            {
                 Some(entry) => {
                     remedies.push(format!("`{name}` as of {}", minute(entry.timestamp)));
                     flags.push(Flag::use_archive(&self.stock.storage.path(&entry.file)));
@@ -291,7 +292,7 @@ impl<'a> Chooser<'a> {
 }
 
 /// The last good archive of a collection up to the end of the run, or else the first one after it.
-fn nearest(choice: &Choice<'_>, run: &RunRecord, name: &str) -> Option<usize> {
+fn nearest_archive(choice: &Choice<'_>, run: &RunRecord, name: &str) -> Option<usize> {
     let holdings = choice.holdings;
     let next = holdings
         .runs
@@ -310,12 +311,12 @@ fn nearest(choice: &Choice<'_>, run: &RunRecord, name: &str) -> Option<usize> {
     usable.clone().rfind(is_in_time).or(usable.next())
 }
 
-fn several_clusters(last: &str, other: &str) -> Error {
+fn several_clusters_error(last: &str, other: &str) -> Error {
     let message = format!("there are runs of several clusters: {last} and {other}");
-    Error::new(Kind::Usage, message).with_hint(choose_cluster(last, other))
+    Error::new(Kind::Usage, message).with_hint(cluster_choice_hint(last, other))
 }
 
-fn several_selections(runs: &[&RunRecord]) -> Error {
+fn several_selections_error(runs: &[&RunRecord]) -> Error {
     let each = runs
         .iter()
         .map(|run| format!("{} (`{}`)", describe(run), run.selector));

@@ -9,9 +9,10 @@ use jiff::Timestamp;
 
 use crate::catalog::{self, Absence, Choice, CollectionChoice, RunMember};
 use crate::commands::inventory::chooser::{
-    ArchiveChoice, Chooser, ChosenArchives, Paths, WantedState, choose_cluster, nothing_selected,
+    ArchiveChoice, Chooser, ChosenArchives, Paths, WantedState, cluster_choice_hint,
+    nothing_selected,
 };
-use crate::commands::inventory::listing::none_at;
+use crate::commands::inventory::listing::no_archives_error;
 use crate::commands::inventory::replacement::Replacement;
 use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::Stock;
@@ -46,10 +47,10 @@ pub(crate) fn choose_archives(
         WantedState::Latest | WantedState::Run(_) => None,
     };
     let mut stock = Stock::read(session, from)?;
-    stock.listing.warn(session);
+    stock.listing.warn_of_unusable(session);
     for (name, error) in &stock.listing.unreadable {
         if error.kind() == Kind::Difference && !session.is_dry_run {
-            record::unreadable(&stock.storage.path(name));
+            record::remove_from_catalogue(&stock.storage.path(name));
         }
     }
     stock
@@ -80,11 +81,11 @@ pub(crate) fn choose_archives(
         selector,
         replacements: Replacement::at(session, &stock, &wanted.replacements)?,
     };
-    chooser.warn_of_idle_patterns();
+    chooser.warn_of_unmatched_excludes();
     chooser.warn_of_same_minute();
     let mut chosen = ChosenArchives::default();
     let paths = match &wanted.point {
-        WantedState::Everything(_) => chooser.everything(&mut chosen)?,
+        WantedState::Everything(_) => chooser.archives_of_server(&mut chosen)?,
         point => match chooser.run_at(point)? {
             Some(run) => chooser.archives_of(run, &mut chosen)?,
             None => chooser.last_archives()?,
@@ -93,7 +94,7 @@ pub(crate) fn choose_archives(
     (chosen.collections, chosen.paths) = paths.into_iter().unzip();
     let mut unused = chooser.replacements.iter();
     if let Some(unused) = unused.find(|it| !chosen.paths.contains(&it.path)) {
-        return Err(unused.not_restored());
+        return Err(unused.not_restored_error());
     }
     let files = BTreeSet::from_iter(
         chosen
@@ -107,7 +108,7 @@ pub(crate) fn choose_archives(
         }
     }
     let is_everything = matches!(wanted.point, WantedState::Everything(_));
-    chooser.remark_on(&mut chosen, is_everything);
+    chooser.add_remarks(&mut chosen, is_everything);
     if !matches!(
         wanted.point,
         WantedState::Latest | WantedState::Everything(None)
@@ -121,7 +122,7 @@ pub(crate) fn choose_archives(
 impl Chooser<'_> {
     /// Warns of each `--exclude` pattern that matches no collection, because a misspelled one would restore what was to
     /// be left out.
-    fn warn_of_idle_patterns(&self) {
+    fn warn_of_unmatched_excludes(&self) {
         let holdings = &self.stock.holdings;
         let members = holdings.runs.iter().flat_map(|run| &run.collections);
         let mut known = BTreeSet::from_iter(members.flat_map(RunMember::requested_and_saved_names));
@@ -187,14 +188,14 @@ impl Chooser<'_> {
                 }
             }
         }
-        if let Some(error) = self.nothing_before().filter(|_| names.is_empty()) {
+        if let Some(error) = self.nothing_before_error().filter(|_| names.is_empty()) {
             return Err(error);
         }
         self.stock
             .check_names(&self.choices, &self.selector.names)?;
         if names.is_empty() {
             return Err(match self.selector.exclude.is_empty() {
-                true => none_at(&*self.stock.storage),
+                true => no_archives_error(&*self.stock.storage),
                 false => nothing_selected(),
             });
         }
@@ -211,7 +212,7 @@ impl Chooser<'_> {
                 .filter_map(|it| Some(it.collection_by_name_or_alias(name)?.collection));
             let path = match self.replacement([name].into_iter().chain(behind)) {
                 Some(path) => path,
-                None => self.path(self.latest(name)?),
+                None => self.path(self.latest_archive(name)?),
             };
             paths.insert(name.to_owned(), path);
         }
@@ -234,7 +235,7 @@ impl Chooser<'_> {
         Ok(paths)
     }
 
-    fn latest(&self, name: &str) -> Result<usize> {
+    fn latest_archive(&self, name: &str) -> Result<usize> {
         let found = catalog::find_latest_archive(&self.choices, name);
         let (choice, chosen, place) = found.map_err(|error| self.with_remedy(error, name))?;
         self.stock.check_newer(choice, chosen, place)?;
@@ -289,7 +290,7 @@ impl Chooser<'_> {
                 "name the collections that you want, or pass --exclude {name}"
             )),
             (Kind::Usage, &[.., other, last]) => {
-                error.with_hint(choose_cluster(cluster(last), cluster(other)))
+                error.with_hint(cluster_choice_hint(cluster(last), cluster(other)))
             }
             _ => error,
         }

@@ -102,14 +102,14 @@ impl Chooser<'_> {
     }
 
     /// The error that there is no archive from before the time of `--at`; `None` without that flag.
-    pub fn nothing_before(&self) -> Option<Error> {
+    pub fn nothing_before_error(&self) -> Option<Error> {
         let message = format!("there is no run and no archive from before {}", self.until?);
         let hint = "run `elysiactl backups ls` for a list of archives; its times are in UTC";
         Some(Error::new(Kind::NotFound, message).with_hint(hint))
     }
 }
 
-pub(super) fn choose_cluster(last: &str, other: &str) -> String {
+pub(super) fn cluster_choice_hint(last: &str, other: &str) -> String {
     format!(
         "for the cluster that was backed up last, run `{}`; for the other one, pass{}",
         PrintedCommand::same().with([Flag::ClusterLabel(last.to_owned())]),

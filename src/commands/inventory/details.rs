@@ -43,13 +43,13 @@ pub(crate) fn details_at(path: &Path) -> Result<Details> {
 }
 
 fn query(archive: &Archive, base: Option<&Archive>) -> String {
-    let own = format!("read_parquet({})", files(archive, PARTS, "parquet"));
+    let own = format!("read_parquet({})", sql_file_list(archive, PARTS, "parquet"));
     let Some(base) = base else {
         return format!("SELECT * FROM {own}");
     };
     let (base, deleted) = (
-        files(base, PARTS, "parquet"),
-        files(archive, "deleted", "csv"),
+        sql_file_list(base, PARTS, "parquet"),
+        sql_file_list(archive, "deleted", "csv"),
     );
     let key = "concat_ws('/', id, tenant)";
     format!(
@@ -60,7 +60,7 @@ fn query(archive: &Archive, base: Option<&Archive>) -> String {
 
 /// An SQL expression for the files of the archive's subfolder: a pattern, or a list if the folder also has files that
 /// do not belong to the archive.
-fn files(archive: &Archive, folder: &str, extension: &str) -> String {
+fn sql_file_list(archive: &Archive, folder: &str, extension: &str) -> String {
     let text = |file: &str| {
         let path = archive.path().join(file).display().to_string();
         format!("'{}'", path.replace('\'', "''"))

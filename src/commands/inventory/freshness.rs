@@ -10,7 +10,7 @@ use crate::catalog::{
     self, Absence, Choice, CollectionChoice, is_over_an_hour_in_future, runs_not_superseded,
 };
 use crate::commands::inventory::archived::Archived;
-use crate::commands::inventory::listing::none_at;
+use crate::commands::inventory::listing::no_archives_error;
 use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::Stock;
@@ -85,9 +85,9 @@ pub(crate) fn check_collections(
 ) -> Result<Vec<CheckedCollection>> {
     let stock = Stock::read(session, from)?;
     let holdings = &stock.holdings;
-    stock.listing.warn(session);
+    stock.listing.warn_of_unusable(session);
     if holdings.archives.is_empty() && holdings.runs.is_empty() && scope.collections.is_empty() {
-        return Err(none_at(&*stock.storage));
+        return Err(no_archives_error(&*stock.storage));
     }
     let selector = Selector {
         names: scope.collections.clone(),

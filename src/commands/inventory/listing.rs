@@ -48,7 +48,7 @@ pub(super) type Outlines = BTreeMap<String, Outline>;
 impl Listing {
     /// Opens every archive at the destination.
     pub(super) fn read(storage: &Arc<dyn Storage>) -> Result<Self> {
-        Listing::with(storage, &[], |_| true)
+        Listing::read_matching(storage, &[], |_| true)
     }
 
     /// Lists the archives that have the names which backups of this collection give. Opens only those that the catalogue
@@ -73,7 +73,7 @@ impl Listing {
         };
         let mut names = BTreeMap::from_iter(storage.list_starting(&format!("{start}_"))?);
         names.extend(storage.list_starting(&format!(".{start}_"))?);
-        let mut listing = Listing::among(storage, names, known, is_wanted)?;
+        let mut listing = Listing::read_among_names(storage, names, known, is_wanted)?;
         listing
             .archives
             .retain(|it| it.entry.collection == collection);
@@ -81,12 +81,12 @@ impl Listing {
     }
 
     /// Lists the archives whose names are wanted. Opens all except the `known` ones.
-    pub(super) fn with(
+    pub(super) fn read_matching(
         storage: &Arc<dyn Storage>,
         known: &[Entry],
         is_wanted: impl Fn(&str) -> bool,
     ) -> Result<Self> {
-        Listing::among(
+        Listing::read_among_names(
             storage,
             storage.list("")?.into_iter().collect(),
             known,
@@ -94,7 +94,7 @@ impl Listing {
         )
     }
 
-    pub(super) fn among(
+    pub(super) fn read_among_names(
         storage: &Arc<dyn Storage>,
         names: BTreeMap<String, u64>,
         known: &[Entry],
@@ -197,7 +197,7 @@ impl Listing {
             let cluster = scope.cluster.as_ref();
             cluster.is_none_or(|cluster| archived.entry.cluster == *cluster)
         });
-        let chosen = self.choose(&scope.collections)?;
+        let chosen = self.selected_collections(&scope.collections)?;
         self.archives
             .retain(|archived| chosen.contains(&archived.entry.collection));
         Ok(())
@@ -216,14 +216,14 @@ impl Listing {
     }
 
     /// The collections that the names or `patterns` select, or all collections if there are none.
-    fn choose(&self, patterns: &[String]) -> Result<BTreeSet<String>> {
+    fn selected_collections(&self, patterns: &[String]) -> Result<BTreeSet<String>> {
         let all = self.archives.iter().map(|it| it.entry.collection.as_str());
         let all: BTreeSet<&str> = all.collect();
         let mut chosen = BTreeSet::new();
         for pattern in patterns {
             let found = Vec::from_iter(all.iter().copied().filter(|it| is_meant(pattern, it)));
             if found.is_empty() {
-                return Err(no_archive_of(pattern));
+                return Err(unknown_collection_error(pattern));
             }
             chosen.extend(found.into_iter().map(str::to_owned));
         }
@@ -234,7 +234,7 @@ impl Listing {
     }
 
     /// Warns about the archives that cannot be opened, and about differentials without a base.
-    pub(super) fn warn(&self, session: &Session) {
+    pub(super) fn warn_of_unusable(&self, session: &Session) {
         for (_, error) in &self.unreadable {
             session.warn(&format!("an archive is ignored: {error}"));
         }
@@ -244,7 +244,7 @@ impl Listing {
     /// Warns if the destination has no archives, because it may be the wrong one.
     pub(super) fn warn_if_empty(&self, session: &Session, storage: &dyn Storage) {
         if self.archives.is_empty() {
-            session.warn(none_at(storage).message());
+            session.warn(no_archives_error(storage).message());
         }
     }
 }
@@ -310,7 +310,7 @@ impl ArchiveReader<'_> {
         let known = self
             .known
             .get(name)
-            .filter(|it| is_as_known(it, length) && !is_deleted);
+            .filter(|it| has_cached_length(it, length) && !is_deleted);
         let found = match known {
             Some(entry) => Some(((*entry).clone(), Outline::default(), None)),
             None => Description::read(storage, name, self.has_summary_file(name))?.map(|mut it| {
@@ -322,7 +322,7 @@ impl ArchiveReader<'_> {
             let reports = Staging::of(&**storage, name).reports();
             let was_finished = reports.iter().any(|key| self.names.contains_key(key));
             if !is_deleted && (was_finished || is_cut_short(&**storage, name, length)?) {
-                return Err(unrecognisable(&storage.path(name)));
+                return Err(missing_header_error(&storage.path(name)));
             }
             return Ok(None);
         };
@@ -359,7 +359,7 @@ fn is_cut_short(storage: &dyn Storage, name: &str, length: u64) -> Result<bool> 
 }
 
 /// The error for an archive that was finished once, and no longer looks like one.
-fn unrecognisable(path: &Path) -> Error {
+fn missing_header_error(path: &Path) -> Error {
     let message = format!(
         "`{}` is damaged: its header or its manifest is missing",
         path.display()
@@ -369,7 +369,7 @@ fn unrecognisable(path: &Path) -> Error {
 
 /// True if the cached `entry` may still describe an archive of this `length`. A single file that was written again has
 /// another length; the length of a folder says nothing.
-fn is_as_known(entry: &Entry, length: u64) -> bool {
+fn has_cached_length(entry: &Entry, length: u64) -> bool {
     entry.format != "json" || entry.size == length
 }
 
@@ -421,7 +421,7 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
     let mut known = catalog::cached(&*storage)?;
     // Folder archives are always opened, because only that shows whether one has lost a file.
     known.retain(|entry| entry.format == "json");
-    let mut listing = Listing::with(&storage, &known, |_| true)?;
+    let mut listing = Listing::read_matching(&storage, &known, |_| true)?;
     let mut entries: Vec<Entry> = listing.archives.iter().map(|it| it.entry.clone()).collect();
     // Archives of version 2.0 are not cached, because an entry cannot express their features.
     entries.retain(|entry| !listing.outlines.contains_key(&entry.file));
@@ -430,7 +430,7 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
     if let Err(error) = updated {
         session.warn(&format!("the catalogue is not updated: {error}"));
     }
-    listing.warn(session);
+    listing.warn_of_unusable(session);
     listing.drills = DrillMark::read_marks_among_file_names(
         &*storage,
         listing.names.keys().map(String::as_str),
@@ -449,14 +449,14 @@ pub(crate) fn list_drills(session: &Session, from: &Path) -> Result<Vec<DrillMar
 }
 
 /// The error for a destination without archives.
-pub(super) fn none_at(storage: &dyn Storage) -> Error {
+pub(super) fn no_archives_error(storage: &dyn Storage) -> Error {
     let path = storage.path("");
     let message = format!("there are no archives in `{}`", path.display());
     Error::new(Kind::NotFound, message).with_hint("check the destination that --from names")
 }
 
 /// The error for a name or a pattern that matches no archive.
-pub(super) fn no_archive_of(pattern: &str) -> Error {
+pub(super) fn unknown_collection_error(pattern: &str) -> Error {
     if pattern.contains('/') {
         let message = format!("`{pattern}` is not the name of a collection");
         return Error::new(Kind::Usage, message).with_hint("pass a destination with --from");

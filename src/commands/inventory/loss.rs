@@ -76,7 +76,7 @@ impl fmt::Display for Shrinkage {
 }
 
 /// Warns of each loss that nobody has accepted and that comes before the archive at index `taken`.
-pub(super) fn warn_before(
+pub(super) fn warn_of_earlier_losses(
     session: &Session,
     storage: &dyn Storage,
     holdings: &Holdings,
@@ -120,7 +120,7 @@ pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
         {
             continue;
         }
-        let Ok(listing) = Listing::among(&storage, names, &[], is_related) else {
+        let Ok(listing) = Listing::read_among_names(&storage, names, &[], is_related) else {
             continue;
         };
         let Ok(Stock { holdings, .. }) = Stock::of(storage.clone(), listing, Vec::new()) else {
@@ -128,7 +128,7 @@ pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
         };
         for place in 0..holdings.archives.len() {
             if files.contains(holdings.entry_of_archive(place).file.as_str()) {
-                warn_before(session, &*storage, &holdings, place);
+                warn_of_earlier_losses(session, &*storage, &holdings, place);
             }
         }
     }
@@ -204,7 +204,7 @@ pub(crate) fn accept_losses(
                 .into_iter()
                 .map(|at| &holdings.entry_of_archive(at).file),
         );
-        let of_source = groups.iter().flat_map(|it| it.ending_with(file));
+        let of_source = groups.iter().flat_map(|it| it.source_ending_with(file));
         others.extend(of_source.map(|at| &listing.archives[at].entry.file));
         others.remove(file);
         // The archive that the user has named is marked last, so that an interrupted command can be repeated.

@@ -64,7 +64,7 @@ pub(crate) use runs::{ListedRun, Remains, list_runs};
 pub(super) use stock::Stock;
 pub use stock::{find_archives, find_exactly, show_archive};
 pub(super) use tenants::{
-    left_out, note_of_left_out, notes_of_point, point_summary, shows_names, unread,
+    left_out, note_of_left_out, notes_of_point, point_summary, shows_names, unread_tenants,
 };
 
 /// Which archives at a destination are meant.

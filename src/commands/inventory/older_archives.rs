@@ -76,7 +76,7 @@ impl Folder {
     }
 
     /// The good archives of a collection whose names have an earlier stamp, newest first. Opens at most `most`.
-    fn before(
+    fn good_archives_before(
         &self,
         collection: &str,
         stamp: &str,
@@ -126,7 +126,7 @@ impl Folder {
     ) -> impl Iterator<Item = Description> + use<'_> {
         let (start, later) = (stamp(later.timestamp), later.clone());
         let own = stamp_of(&later.file, &later.collection).unwrap_or(&start);
-        let earlier = self.before(&later.collection, own, most);
+        let earlier = self.good_archives_before(&later.collection, own, most);
         earlier.filter(move |Description { entry, .. }| {
             (&entry.collection, &entry.cluster, &entry.contents)
                 == (&later.collection, &later.cluster, &later.contents)
@@ -211,7 +211,8 @@ pub(in crate::commands) fn next_older(session: &Session, path: &Path) -> Option<
         // from.
         None => {
             let (collection, _) = split_collection_from_archive_name(name)?;
-            let earlier = folder.before(collection, stamp_of(name, collection)?, usize::MAX);
+            let earlier =
+                folder.good_archives_before(collection, stamp_of(name, collection)?, usize::MAX);
             let earlier = earlier.map(|it| it.entry);
             let mut earlier =
                 earlier.filter(|it| it.contents == "full" && it.selection_by_user().is_empty());

@@ -14,7 +14,7 @@ pub(super) type Reasons = Vec<(usize, String)>;
 /// The archives of `group` that are kept because a recipient may be mistyped, or its key lost: the last one that
 /// somebody has decrypted or that is not encrypted, and the last one for each earlier set of recipients. `group` has
 /// the oldest archive first.
-pub(super) fn for_their_keys(
+pub(super) fn kept_for_keys(
     archives: &[Archived],
     group: &[usize],
     outlines: &Outlines,
@@ -50,7 +50,7 @@ pub(super) fn for_their_keys(
 
 /// The bases of all differentials except the `deleted` ones, each with its last differential. A differential that
 /// cannot be opened is assumed to need the last base before it.
-pub(super) fn bases<'a>(
+pub(super) fn needed_bases<'a>(
     outlines: &'a Outlines,
     unreadable: &'a [(String, Error)],
     deleted: &BTreeSet<&str>,

@@ -105,7 +105,7 @@ pub(crate) fn plan_removal(
     now: Timestamp,
 ) -> Result<PrunePlan> {
     let mut stock = Stock::read(session, &request.from)?;
-    stock.listing.warn(session);
+    stock.listing.warn_of_unusable(session);
     if stock
         .listing
         .unreadable
@@ -138,7 +138,7 @@ pub(crate) fn plan_removal(
         .retain(|it| it.entry.group() == named.entry.group());
     let is_replaced =
         !named.status().is_good() && listing.archives.iter().any(|it| it.status().is_good());
-    let mut fates = by_policy(
+    let mut fates = fates_by_policy(
         session,
         &*storage,
         Some(&request.policy),
@@ -192,7 +192,7 @@ fn plan(
         session.reporter.event(&Event::Note(&others));
     }
     let (storage, mut listing) = (stock.storage.clone(), stock.take_archives());
-    listing.warn(session);
+    listing.warn_of_unusable(session);
     listing.warn_if_empty(session, &*storage);
     listing.file_under_aliases(&request.scope.collections);
     listing.narrow(&request.scope)?;
@@ -206,7 +206,7 @@ fn plan(
     }
     let leftovers = catalog::leftovers(listing.names.keys().map(String::as_str));
     check_kept_tags(session, request, &listing)?;
-    let mut fates = by_policy(session, &*storage, policy, (&listing, &needed), now);
+    let mut fates = fates_by_policy(session, &*storage, policy, (&listing, &needed), now);
     keep_restore_points(&stock, &listing, &mut fates)?;
     let verdicts = keep_needed(session, &*storage, request, fates, listing, now)?;
     if verdicts.iter().any(|verdict| verdict.fate == Fate::Deleted) {
@@ -222,7 +222,7 @@ fn plan(
 fn needed_archives(session: &Session, stock: &Stock) -> Result<BTreeMap<String, String>> {
     let mut needed =
         BTreeMap::from_iter(catalog::archives_of_vanished_access(&stock.holdings.runs));
-    needed.extend(stock.needed(session)?);
+    needed.extend(stock.archives_to_keep(session)?);
     Ok(needed)
 }
 
@@ -253,7 +253,7 @@ fn check_kept_tags(session: &Session, request: &PruneRequest, listing: &Listing)
 }
 
 /// The fate of each archive by the policy and by the history of its group. `needed` has those that a restore needs.
-fn by_policy(
+fn fates_by_policy(
     session: &Session,
     storage: &dyn Storage,
     policy: Option<&Policy>,
@@ -279,10 +279,10 @@ fn by_policy(
         }
         for group in GroupHistory::all(listing, storage, now) {
             group.warn_of_sources(session);
-            let mut held = group.held(session);
+            let mut held = group.protected_archives(session);
             for places in group.of_each_source() {
                 keep_by_policy(listing, &places, policy, &mut fates);
-                held.extend(protected::for_their_keys(
+                held.extend(protected::kept_for_keys(
                     &listing.archives,
                     &places,
                     &listing.outlines,
@@ -344,7 +344,7 @@ fn keep_needed(
             continue;
         }
         let file = &archived.entry.file;
-        let needed = match jobs.needs(file) {
+        let needed = match jobs.job_that_needs(file) {
             Some(job) => Some(job),
             None if request.groups_of.contains(file) => Some("this command has made it".to_owned()),
             None if used.contains(file) => catalog::reader_of(storage, file, now)?,
@@ -359,7 +359,7 @@ fn keep_needed(
         .iter()
         .zip(&fates)
         .filter(|it| *it.1 == Fate::Deleted);
-    let bases = protected::bases(
+    let bases = protected::needed_bases(
         &outlines,
         &unreadable,
         &deleted.map(|it| it.0.entry.file.as_str()).collect(),
@@ -480,7 +480,7 @@ impl Jobs {
 
     /// A phrase that names an unfinished job which needs the archive `file`, if there is one. The whole text of each
     /// state is searched, because a job may name its archives in many places, and the names are unique.
-    fn needs(&self, file: &str) -> Option<String> {
+    fn job_that_needs(&self, file: &str) -> Option<String> {
         let file = serde_json::Value::from(file).to_string();
         let file = file.trim_matches('"');
         let job = self.0.iter().find(|(_, state)| state.contains(file));
@@ -516,7 +516,7 @@ pub fn prune(
             session.stop.check()?;
             let file = archived.entry.file.as_str();
             let dependant = bases.get(file).map(|it| format!("the base of `{it}`"));
-            match jobs.needs(file).or(dependant) {
+            match jobs.job_that_needs(file).or(dependant) {
                 Some(reader) => Ok(Removal::Read(reader)),
                 None => catalog::remove(&*storage, file, now),
             }
@@ -537,11 +537,11 @@ pub fn prune(
     let mut outcome = remove_all(&differentials, BTreeMap::new());
     if !others.is_empty() {
         // A differential may have stayed, or may have been made since the plan.
-        let left = Listing::with(&storage, &[], catalog::is_differential_archive_name);
+        let left = Listing::read_matching(&storage, &[], catalog::is_differential_archive_name);
         let removed = left.and_then(|it| {
             remove_all(
                 &others,
-                protected::bases(&it.outlines, &it.unreadable, &BTreeSet::new()),
+                protected::needed_bases(&it.outlines, &it.unreadable, &BTreeSet::new()),
             )
         });
         outcome = outcome.and(removed);
@@ -558,7 +558,7 @@ pub fn prune(
             }
         });
     }
-    forget(session, &storage, &pruned.deleted);
+    remove_from_catalogue(session, &storage, &pruned.deleted);
     if outcome.is_ok()
         && let Err(error) = prune_runs(session, &*storage)
     {
@@ -636,7 +636,7 @@ impl PrunedArchives {
 }
 
 /// Removes deleted archives from the catalogue file.
-fn forget(session: &Session, storage: &Arc<dyn Storage>, deleted: &[Archived]) {
+fn remove_from_catalogue(session: &Session, storage: &Arc<dyn Storage>, deleted: &[Archived]) {
     if deleted.is_empty() {
         return;
     }

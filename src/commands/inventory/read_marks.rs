@@ -111,7 +111,7 @@ impl Drop for ArchivesInUse {
 }
 
 /// Removes the marks by which the restore with this `identity` has kept its `archives` from a prune.
-pub(in crate::commands) fn forget<'a>(
+pub(in crate::commands) fn release_archives<'a>(
     identity: &Identity,
     archives: impl IntoIterator<Item = &'a Path>,
 ) -> Result<()> {

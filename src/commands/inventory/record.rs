@@ -14,7 +14,7 @@ use crate::error::{Kind, Result};
 use crate::storage::{self, Storage, hurried};
 
 /// Records the result of a verification beside one of our archives.
-pub(in crate::commands) fn verified(archive: &Archive, is_good: bool) -> Result<()> {
+pub(in crate::commands) fn save_verification(archive: &Archive, is_good: bool) -> Result<()> {
     verified_with(
         archive,
         is_good,
@@ -22,8 +22,8 @@ pub(in crate::commands) fn verified(archive: &Archive, is_good: bool) -> Result<
     )
 }
 
-/// Records the result of a verification like [`verified`], but is told whether the archive `is_decrypted`. That is
-/// needed for an archive that was opened again without its key.
+/// Records the result of a verification like [`save_verification`], but is told whether the archive `is_decrypted`.
+/// That is needed for an archive that was opened again without its key.
 pub(in crate::commands) fn verified_with(
     archive: &Archive,
     is_good: bool,
@@ -33,44 +33,44 @@ pub(in crate::commands) fn verified_with(
         return Ok(());
     }
     if is_good {
-        clear_base(archive)?;
+        unmark_repaired_base(archive)?;
     } else {
-        blame_base(archive)?;
+        mark_damaged_base(archive)?;
     }
-    let earlier = last(archive)?;
+    let earlier = last_verification(archive)?;
     let differs = earlier.as_ref().is_some_and(|it| it.differs_from_source);
     let is_decrypted = is_decrypted || earlier.is_some_and(|it| it.is_decrypted());
     save(
         archive,
-        &result(archive, is_good, differs).with_decrypted(is_decrypted),
+        &new_verification(archive, is_good, differs).with_decrypted(is_decrypted),
     )
 }
 
 /// Records that a new archive has failed its verification: it is damaged, or differs from its collection.
-pub(in crate::commands) fn differs(archive: &Archive) -> Result<()> {
+pub(in crate::commands) fn mark_different(archive: &Archive) -> Result<()> {
     if is_damaged(archive) {
-        return verified(archive, false);
+        return save_verification(archive, false);
     }
-    save(archive, &result(archive, true, true))
+    save(archive, &new_verification(archive, true, true))
 }
 
 /// Removes the mark of an intact archive that once differed from its collection, and now equals it.
 pub(in crate::commands) fn equals_source(archive: &Archive) -> Result<()> {
-    match last(archive)?.filter(|it| it.is_intact) {
+    match last_verification(archive)?.filter(|it| it.is_intact) {
         Some(earlier) => save(
             archive,
-            &result(archive, true, false).with_decrypted(earlier.is_decrypted()),
+            &new_verification(archive, true, false).with_decrypted(earlier.is_decrypted()),
         ),
         None => Ok(()),
     }
 }
 
-fn last(archive: &Archive) -> Result<Option<Verification>> {
+fn last_verification(archive: &Archive) -> Result<Option<Verification>> {
     let (storage, name) = archive.place();
     Verification::of(&**storage, name, archive.hash())
 }
 
-fn result(archive: &Archive, is_intact: bool, differs: bool) -> Verification {
+fn new_verification(archive: &Archive, is_intact: bool, differs: bool) -> Verification {
     let mut found = Verification::new(archive.hash(), is_intact && !differs, Timestamp::now());
     (found.differs_from_source, found.is_intact) = (differs, is_intact && differs);
     found
@@ -99,10 +99,12 @@ fn is_damaged(archive: &Archive) -> bool {
 }
 
 /// Removes the mark of a base that was damaged and has been repaired.
-fn clear_base(archive: &Archive) -> Result<()> {
+fn unmark_repaired_base(archive: &Archive) -> Result<()> {
     match archive.base()? {
-        Some(base) if last(&base)?.is_some_and(|it| !it.is_good) && base.verify().is_ok() => {
-            verified(&base, true)
+        Some(base)
+            if last_verification(&base)?.is_some_and(|it| !it.is_good) && base.verify().is_ok() =>
+        {
+            save_verification(&base, true)
         }
         _ => Ok(()),
     }
@@ -113,8 +115,8 @@ pub(in crate::commands) fn damaged_base(archive: &Archive) -> Option<Archive> {
     archive.base().ok().flatten().filter(is_damaged)
 }
 
-fn blame_base(archive: &Archive) -> Result<()> {
-    damaged_base(archive).map_or(Ok(()), |base| verified(&base, false))
+fn mark_damaged_base(archive: &Archive) -> Result<()> {
+    damaged_base(archive).map_or(Ok(()), |base| save_verification(&base, false))
 }
 
 /// Writes the summary file of a large archive, which must have been opened without its key.
@@ -140,7 +142,7 @@ pub(in crate::commands) fn add(archive: &Archive) -> Result<()> {
 }
 
 /// Removes an archive that cannot be opened from the catalogue file, so that `backups ls` no longer shows it as good.
-pub(in crate::commands) fn unreadable(archive: &Path) {
+pub(in crate::commands) fn remove_from_catalogue(archive: &Path) {
     let is_it = |entry: &Entry| archive.file_name() == Some(entry.file.as_ref());
     let forget = || -> Result<()> {
         let storage = storage::open(archive.parent().unwrap_or(Path::new("")), &hurried())?;

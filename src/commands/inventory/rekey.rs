@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::archive::Archive;
 use crate::archive::encryption::Recipients;
-use crate::commands::inventory::listing::{Listing, none_at};
+use crate::commands::inventory::listing::{Listing, no_archives_error};
 use crate::commands::inventory::{Scope, open, record};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -23,9 +23,9 @@ pub(crate) fn rekey(
 ) -> Result<Vec<Rekeyed>> {
     let storage = open(from, &session.context().policy)?;
     let mut listing = Listing::read(&storage)?;
-    listing.warn(session);
+    listing.warn_of_unusable(session);
     if listing.archives.is_empty() {
-        return Err(none_at(&*storage));
+        return Err(no_archives_error(&*storage));
     }
     listing.narrow(scope)?;
     let add = |file: &str| {

@@ -47,7 +47,7 @@ impl Replacement {
         self.entry.collection == name || self.entry.alias_used_for_backup() == Some(name)
     }
 
-    pub fn not_restored(&self) -> Error {
+    pub fn not_restored_error(&self) -> Error {
         let name = &self.entry.collection;
         let message = format!("--use-archive: `{name}` is not among the restored collections");
         Error::new(Kind::Usage, message).with_kept("nothing was changed")
@@ -76,7 +76,7 @@ pub(crate) fn replace_archives(
             }
         };
         let place = archives.iter_mut().find(|path| holds_it(path));
-        let place = place.ok_or_else(|| replacement.not_restored())?;
+        let place = place.ok_or_else(|| replacement.not_restored_error())?;
         **place = replacement.path;
     }
     Ok(())

@@ -6,10 +6,10 @@ use jiff::Timestamp;
 
 use crate::catalog::{Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS, OpenLoss};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives};
-use crate::commands::inventory::loss::{Shrinkage, warn_before};
+use crate::commands::inventory::loss::{Shrinkage, warn_of_earlier_losses};
 use crate::commands::inventory::minute;
 use crate::commands::inventory::points::restore_of_points;
-use crate::commands::inventory::stock::passed_over;
+use crate::commands::inventory::stock::passed_over_warnings;
 use crate::count::{counted, grouped, some_of};
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 
@@ -20,7 +20,7 @@ impl Chooser<'_> {
     /// Warns about the chosen archives, and adds their losses and moved aliases to `result`. An alias that has moved is
     /// withheld if its new collection is restored, too; with `is_everything` and from a deleted collection, in any
     /// case.
-    pub(super) fn remark_on(&self, result: &mut ChosenArchives, is_everything: bool) {
+    pub(super) fn add_remarks(&self, result: &mut ChosenArchives, is_everything: bool) {
         let (holdings, paths) = (self.holdings, BTreeSet::from_iter(&result.paths));
         let files = BTreeSet::from_iter(paths.iter().filter_map(|it| it.file_name()?.to_str()));
         let mut taken = BTreeMap::new();
@@ -41,10 +41,10 @@ impl Chooser<'_> {
                 continue;
             };
             passed.extend(self.stock.warning_of_missing(choice, chosen, place));
-            passed.extend(passed_over(choice, chosen, place, |it| {
+            passed.extend(passed_over_warnings(choice, chosen, place, |it| {
                 taken.contains_key(it)
             }));
-            warn_before(self.session, &*self.stock.storage, holdings, place);
+            warn_of_earlier_losses(self.session, &*self.stock.storage, holdings, place);
             let is_typed = self.replacements.iter().any(|it| it.path == path);
             if let Some(intact) = holdings
                 .losses
@@ -58,7 +58,7 @@ impl Chooser<'_> {
                 result.emptied.push(Shrinkage::of(holdings, loss));
             }
             if !is_typed && chosen.newest == Some(place) {
-                let broken = self.stock.broken_promise(choice, chosen);
+                let broken = self.stock.lost_later_archive(choice, chosen);
                 result
                     .superseded
                     .extend(broken.map(|why| (path.clone(), why)));
@@ -84,7 +84,7 @@ impl Chooser<'_> {
                 "newer archives of {more} more collections are passed over"
             ));
         }
-        self.warn_of_mixed(&taken);
+        self.warn_of_mixed_runs(&taken);
         if is_everything {
             self.warn_of_old(&taken);
             self.warn_of_missing_records(&taken);
@@ -125,7 +125,7 @@ impl Chooser<'_> {
         }
     }
 
-    fn warn_of_mixed(&self, taken: &BTreeMap<&str, usize>) {
+    fn warn_of_mixed_runs(&self, taken: &BTreeMap<&str, usize>) {
         let (holdings, mut mixed) = (self.holdings, BTreeSet::new());
         for (&name, &place) in taken {
             let run = holdings.timeline.run_that_made_archive(place);
@@ -150,7 +150,7 @@ impl Chooser<'_> {
     }
 
     /// The warning for collections that are left out for one reason, with the command that brings them back.
-    pub(super) fn not_restored(
+    pub(super) fn not_restored_warning(
         &self,
         choice: &Choice<'_>,
         all: &[&CollectionChoice<'_>],

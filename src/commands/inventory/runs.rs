@@ -54,7 +54,7 @@ impl Runs {
 }
 
 /// Returns the `archives`, of which only the names are known, each with the cluster of the run that has made it.
-pub(super) fn attributed(
+pub(super) fn with_clusters_from_runs(
     mut archives: Vec<CatalogArchive>,
     runs: &[RunRecord],
 ) -> Vec<CatalogArchive> {
@@ -227,7 +227,11 @@ pub(super) fn prune_runs(session: &Session, storage: &dyn Storage) -> Result<()>
             Condition::Unreadable,
         ))
     });
-    let holdings = Holdings::new(attributed(by_name.collect(), &runs), runs, Timestamp::now());
+    let holdings = Holdings::new(
+        with_clusters_from_runs(by_name.collect(), &runs),
+        runs,
+        Timestamp::now(),
+    );
     let (runs, mut witnesses) = (&holdings.runs, BTreeSet::new());
     for choice in catalog::choose_archives_for_each_server(&holdings) {
         for chosen in choice.collections.values() {

@@ -75,16 +75,16 @@ impl<'a> GroupHistory<'a> {
     /// The lists of archives that can replace each other, each with the oldest one first.
     pub fn of_each_source(&self) -> Vec<Vec<usize>> {
         self.sources
-            .lists_of_interchangeable_archives(|at| self.by_alias(at))
+            .lists_of_interchangeable_archives(|at| self.collection_behind_alias(at))
     }
 
     fn is_switched(&self) -> bool {
         self.sources
-            .has_alias_moved_between_sources(|at| self.by_alias(at))
+            .has_alias_moved_between_sources(|at| self.collection_behind_alias(at))
     }
 
     /// The collection of the archive at index `place`, if it was saved by an alias.
-    fn by_alias(&self, place: usize) -> Option<&'a str> {
+    fn collection_behind_alias(&self, place: usize) -> Option<&'a str> {
         let entry = self.entry(place);
         let origin = entry
             .alias_used_for_backup()
@@ -93,7 +93,7 @@ impl<'a> GroupHistory<'a> {
     }
 
     /// The last good archives of sources that may only seem to be replaced, because their next backup is still to come.
-    fn awaited(&self, session: &Session) -> Vec<usize> {
+    fn awaiting_next_backup(&self, session: &Session) -> Vec<usize> {
         let Some(newest) = self.dated.last().copied() else {
             return Vec::new();
         };
@@ -124,7 +124,7 @@ impl<'a> GroupHistory<'a> {
     }
 
     /// The archives of this group that no policy deletes, each with the reason.
-    pub fn held(&self, session: &Session) -> Reasons {
+    pub fn protected_archives(&self, session: &Session) -> Reasons {
         let until_accepted = |at: usize, why: &str| {
             (
                 at,
@@ -140,7 +140,7 @@ impl<'a> GroupHistory<'a> {
         {
             held.push((at, "it shows that two clusters share its name".to_owned()));
         }
-        for at in self.awaited(session) {
+        for at in self.awaiting_next_backup(session) {
             let why = if self.is_switched() {
                 "the alias now leads to another collection"
             } else {
@@ -181,7 +181,7 @@ impl<'a> GroupHistory<'a> {
 
     /// The indexes of all archives of a source that exists beside another one, if `file` is its last archive; otherwise
     /// none.
-    pub fn ending_with(&self, file: &str) -> Vec<usize> {
+    pub fn source_ending_with(&self, file: &str) -> Vec<usize> {
         let mut histories = self.of_each_source();
         if histories.len() < 2 {
             return Vec::new();

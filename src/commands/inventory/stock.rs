@@ -13,8 +13,10 @@ use crate::catalog::{
     RunRecord, accepted_loss_file_name, split_collection_from_archive_name,
 };
 use crate::commands::inventory::archived::{Archived, Status, links, stamp_of};
-use crate::commands::inventory::listing::{Listing, in_parallel, no_archive_of, none_at};
-use crate::commands::inventory::runs::{Runs, attributed};
+use crate::commands::inventory::listing::{
+    Listing, in_parallel, no_archives_error, unknown_collection_error,
+};
+use crate::commands::inventory::runs::{Runs, with_clusters_from_runs};
 use crate::commands::inventory::tenants::tenants;
 use crate::commands::inventory::{accept_command, open, quoted};
 use crate::commands::session::Session;
@@ -41,7 +43,7 @@ impl Stock {
     }
 
     /// Reads only the archives that may belong to the restore points of these ones. They lie at one destination.
-    pub fn around<'a>(
+    pub fn read_related<'a>(
         session: &Session,
         archives: impl Iterator<Item = &'a Archive> + Clone,
     ) -> Result<Self> {
@@ -57,7 +59,7 @@ impl Stock {
                     .is_none_or(|it| collections.contains(it.0))
         };
         let Runs(runs) = Runs::read(session, &*storage, None)?;
-        let listing = Listing::with(&storage, &[], is_related)?;
+        let listing = Listing::read_matching(&storage, &[], is_related)?;
         Stock::of(storage, listing, runs)
     }
 
@@ -89,7 +91,12 @@ impl Stock {
         listing: Listing,
         runs: Vec<RunRecord>,
     ) -> Result<Self> {
-        let mut archives = Vec::from_iter(listing.archives.iter().map(|it| holding(&listing, it)));
+        let mut archives = Vec::from_iter(
+            listing
+                .archives
+                .iter()
+                .map(|it| catalog_archive(&listing, it)),
+        );
         for holding in &mut archives {
             let file = &holding.entry.file;
             if listing
@@ -102,7 +109,10 @@ impl Stock {
                 };
             }
         }
-        archives.extend(attributed(unreadable(&listing), &runs));
+        archives.extend(with_clusters_from_runs(
+            unreadable_archives(&listing),
+            &runs,
+        ));
         Ok(Stock {
             holdings: Holdings::new(archives, runs, Timestamp::now()),
             storage,
@@ -204,7 +214,7 @@ impl Stock {
     /// A phrase that says which later archive is lost, if the newest usable archive of a collection was made with
     /// `--activate-every`. Such backups promise a recovery of all that the last one has seen, so a restore of that
     /// archive is incomplete.
-    pub fn broken_promise(
+    pub fn lost_later_archive(
         &self,
         choice: &Choice<'_>,
         chosen: &CollectionChoice<'_>,
@@ -236,7 +246,7 @@ impl Stock {
     fn reported_after(&self, entry: &Entry) -> Option<&str> {
         let own = stamp_of(&entry.file, &entry.collection)?;
         let (stamp, file) = self
-            .only_reported(&entry.collection)
+            .missing_but_reported(&entry.collection)
             .filter_map(|it| Some((stamp_of(it, &entry.collection)?, it)))
             .max()?;
         // A report does not show its server, so it counts only if the destination has archives of a single one.
@@ -245,7 +255,10 @@ impl Stock {
 
     /// The names of the archives with objects of which only the report is left, among those that begin with the name of
     /// this `collection`.
-    pub(super) fn only_reported(&self, collection: &str) -> impl Iterator<Item = &str> + use<'_> {
+    pub(super) fn missing_but_reported(
+        &self,
+        collection: &str,
+    ) -> impl Iterator<Item = &str> + use<'_> {
         let names = &self.listing.names;
         let start = format!(".{}_", short_name(collection));
         let hidden = names
@@ -264,7 +277,7 @@ impl Stock {
 
     /// The archives that a restore needs, each with the reason: what it would take, what shows a loss, and what has
     /// tenants that a server still awaits or has just got back. Their restore points are not included.
-    pub(super) fn needed(&self, session: &Session) -> Result<BTreeMap<String, String>> {
+    pub(super) fn archives_to_keep(&self, session: &Session) -> Result<BTreeMap<String, String>> {
         let (holdings, mut needed) = (&self.holdings, BTreeMap::new());
         let file = |at: usize| holdings.entry_of_archive(at).file.clone();
         for choice in catalog::choose_archives_for_each_server(holdings) {
@@ -332,7 +345,7 @@ impl Stock {
                 for warning in
                     missing
                         .into_iter()
-                        .chain(passed_over(&choice, chosen, place, |_| false))
+                        .chain(passed_over_warnings(&choice, chosen, place, |_| false))
                 {
                     session.warn(&warning);
                 }
@@ -386,7 +399,7 @@ impl Stock {
         let unknown = names
             .iter()
             .find(|name| !choices.iter().any(|it| has_archives(it, name)));
-        unknown.map_or(Ok(()), |name| Err(no_archive_of(name)))
+        unknown.map_or(Ok(()), |name| Err(unknown_collection_error(name)))
     }
 
     /// The error with which the archive of this `entry` could not be opened, if there is one.
@@ -420,7 +433,7 @@ impl Stock {
     }
 }
 
-fn holding(listing: &Listing, archived: &Archived) -> CatalogArchive {
+fn catalog_archive(listing: &Listing, archived: &Archived) -> CatalogArchive {
     let condition = match archived.status() {
         Status::Verified | Status::Complete => Condition::Good,
         Status::Incomplete => Condition::Incomplete,
@@ -443,7 +456,7 @@ fn holding(listing: &Listing, archived: &Archived) -> CatalogArchive {
 
 /// The archives that cannot be opened. Each belongs to the collection whose other archives have such names, and to their
 /// server if they have only one.
-fn unreadable(listing: &Listing) -> Vec<CatalogArchive> {
+fn unreadable_archives(listing: &Listing) -> Vec<CatalogArchive> {
     let mut known: BTreeMap<String, (&str, &str)> = BTreeMap::new();
     let entries = listing.archives.iter().map(|it| &it.entry);
     for entry in entries.filter(|_| !listing.unreadable.is_empty()) {
@@ -468,7 +481,7 @@ fn unreadable(listing: &Listing) -> Vec<CatalogArchive> {
 
 /// The warnings for an archive that is taken although there is a newer one, or a newer part. Those of another collection behind the same
 /// alias do not count if that `is_restored`, too.
-pub(super) fn passed_over(
+pub(super) fn passed_over_warnings(
     choice: &Choice<'_>,
     chosen: &CollectionChoice<'_>,
     taken: usize,
@@ -526,9 +539,9 @@ fn why_passed_over(holdings: &Holdings, taken: usize, place: usize) -> String {
 /// The paths of the archives that a user names at a destination: by id, by file name, `latest` or `latest:COLLECTION`.
 pub fn find_archives(session: &Session, from: &Path, wanted: &[String]) -> Result<Vec<PathBuf>> {
     let stock = Stock::read(session, from)?;
-    stock.listing.warn(session);
+    stock.listing.warn_of_unusable(session);
     if stock.listing.archives.is_empty() {
-        return Err(none_at(&*stock.storage));
+        return Err(no_archives_error(&*stock.storage));
     }
     let find = |wanted: &String| Ok(stock.storage.path(&stock.find(session, wanted)?.entry.file));
     wanted.iter().map(find).collect()
@@ -550,7 +563,7 @@ pub fn find_exactly(session: &Session, from: &Path, word: &str) -> Result<Option
 /// An archive as a user names it, and its path.
 pub fn show_archive(session: &Session, from: &Path, wanted: &str) -> Result<(Archived, PathBuf)> {
     let stock = Stock::read(session, from)?;
-    stock.listing.warn(session);
+    stock.listing.warn_of_unusable(session);
     let found = stock.find(session, wanted)?;
     Ok((found.clone(), stock.storage.path(&found.entry.file)))
 }

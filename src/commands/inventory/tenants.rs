@@ -16,7 +16,7 @@ fn was_readable(tenant: &TenantState) -> bool {
 
 /// The names of the tenants whose objects a backup has not read. `skipped` is the list in the header of its archive,
 /// and `states` that in the table of contents.
-pub(in crate::commands) fn unread<'a>(
+pub(in crate::commands) fn unread_tenants<'a>(
     skipped: &'a [String],
     states: &'a [TenantState],
 ) -> Vec<&'a str> {
@@ -30,7 +30,7 @@ pub(in crate::commands) fn left_out(archive: &Archive) -> Vec<&str> {
     let header = archive.header();
     match header.contents {
         Contents::SchemaOnly => Vec::new(),
-        Contents::Full => unread(&header.options.skipped_tenants, archive.tenants()),
+        Contents::Full => unread_tenants(&header.options.skipped_tenants, archive.tenants()),
     }
 }
 
@@ -41,7 +41,7 @@ pub(in crate::commands) fn note_of_left_out(
     states: &[TenantState],
 ) -> Option<String> {
     let hashes = BTreeSet::from_iter(
-        unread(skipped, states)
+        unread_tenants(skipped, states)
             .into_iter()
             .map(TenantHash::from_name),
     );
@@ -50,7 +50,7 @@ pub(in crate::commands) fn note_of_left_out(
 }
 
 /// The hashes in the archive's note of left-out tenants. Archives of earlier releases have no such note.
-fn noted(archive: &Archive) -> Option<BTreeSet<TenantHash>> {
+fn noted_left_out(archive: &Archive) -> Option<BTreeSet<TenantHash>> {
     let words = archive.trailer()?.note_after(Trailer::LEFT_OUT)?;
     words.split(' ').map(TenantHash::parse).collect()
 }
@@ -126,7 +126,7 @@ fn listed_tenants(archive: &Archive) -> TenantsOfArchive {
         left_out: if shows_names(archive) || names.is_empty() {
             Some(names.iter().copied().map(TenantHash::from_name).collect())
         } else {
-            noted(archive)
+            noted_left_out(archive)
         },
         held: shows_names(archive).then(|| held.collect()),
         ..TenantsOfArchive::default()

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use crate::catalog::{Absence, Choice, CollectionChoice, Obstacle};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives, Paths, nothing_selected};
-use crate::commands::inventory::listing::none_at;
+use crate::commands::inventory::listing::no_archives_error;
 use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::{accept_command, describe, minute};
 use crate::count::{counted, some_of};
@@ -14,7 +14,7 @@ use crate::error::{Error, Kind, Result};
 use crate::printed::{Flag, PrintedCommand};
 
 impl<'a> Chooser<'a> {
-    pub(super) fn everything(&self, result: &mut ChosenArchives) -> Result<Paths> {
+    pub(super) fn archives_of_server(&self, result: &mut ChosenArchives) -> Result<Paths> {
         let choice = self.only_choice()?;
         let selected = Vec::from_iter(
             choice
@@ -25,8 +25,8 @@ impl<'a> Chooser<'a> {
         if selected.is_empty() {
             return Err(match choice.collections.is_empty() {
                 true => self
-                    .nothing_before()
-                    .unwrap_or_else(|| none_at(&*self.stock.storage)),
+                    .nothing_before_error()
+                    .unwrap_or_else(|| no_archives_error(&*self.stock.storage)),
                 false => nothing_selected(),
             });
         }
@@ -35,7 +35,7 @@ impl<'a> Chooser<'a> {
         let mut told = BTreeSet::new();
         for chosen in selected {
             let (name, obstacle) = (chosen.collection, choice.obstacle_to_restore(chosen));
-            if let Some((name, path)) = self.decision(chosen, obstacle) {
+            if let Some((name, path)) = self.user_chosen_archive(chosen, obstacle) {
                 paths.insert(name, path);
             } else if chosen.archive.is_some_and(|at| told.contains(&at))
                 && !chosen.is_included_in_restore()
@@ -45,9 +45,10 @@ impl<'a> Chooser<'a> {
                 if let Obstacle::Deleted(last) = obstacle {
                     told.extend(choice.archives_of_collections_deleted_together(last));
                 }
-                result
-                    .held
-                    .push((name.to_owned(), self.refusal(choice, chosen, obstacle)));
+                result.held.push((
+                    name.to_owned(),
+                    self.obstacle_error(choice, chosen, obstacle),
+                ));
             } else if let Some(place) = chosen.archive.filter(|_| chosen.is_included_in_restore()) {
                 if let Some(other) = chosen.needed_by {
                     self.note(&format!("`{name}` is restored although it was deleted or replaced, because `{other}` refers to it"));
@@ -76,7 +77,7 @@ impl<'a> Chooser<'a> {
         ] {
             result
                 .warnings
-                .extend(self.not_restored(choice, &left_out, why));
+                .extend(self.not_restored_warning(choice, &left_out, why));
         }
         if paths.is_empty() && result.held.is_empty() {
             for warning in &result.warnings {
@@ -140,7 +141,7 @@ impl<'a> Chooser<'a> {
 
     /// The collection and the path of the archive that `--use-archive` gives for the `chosen` collection. After a
     /// switch of an alias, that can be an archive of another collection.
-    fn decision(
+    fn user_chosen_archive(
         &self,
         chosen: &CollectionChoice<'_>,
         obstacle: Option<Obstacle>,
@@ -158,7 +159,7 @@ impl<'a> Chooser<'a> {
         Some((found.entry.collection.clone(), found.path.clone()))
     }
 
-    fn refusal(
+    fn obstacle_error(
         &self,
         choice: &Choice<'_>,
         chosen: &CollectionChoice<'_>,

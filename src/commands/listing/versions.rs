@@ -300,7 +300,7 @@ impl VersionReader<'_> {
         if self.peeked.is_some() {
             return Ok(self.peeked.take());
         }
-        while let Some(key) = self.smallest()? {
+        while let Some(key) = self.next_smallest_key()? {
             if self.until.as_ref().is_some_and(|until| key > *until) {
                 break;
             }
@@ -322,7 +322,7 @@ impl VersionReader<'_> {
     }
 
     /// The next key, after every run that may have it was opened.
-    fn smallest(&mut self) -> Result<Option<Key>> {
+    fn next_smallest_key(&mut self) -> Result<Option<Key>> {
         loop {
             let heads = self.open.iter().filter_map(|(_, entries)| entries.front());
             let smallest = heads.map(|(key, _)| key).min();

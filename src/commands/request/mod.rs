@@ -228,7 +228,7 @@ impl Work {
             }
             hasher.update(&ids.to_bytes());
         }
-        let mut by_verb = serde_json::to_value(&work).map_err(unrecorded)?;
+        let mut by_verb = serde_json::to_value(&work).map_err(recording_error)?;
         let mut all = BTreeSet::new();
         for (verb, members) in by_verb.as_object_mut().into_iter().flatten() {
             for options in members.as_array_mut().into_iter().flatten() {
@@ -338,7 +338,7 @@ impl Request {
             own_ids: ids.iter().filter_map(|(place, _)| *place).collect(),
             ..Request::new(work, self.limits.clone())
         };
-        let text = serde_json::to_vec_pretty(&request).map_err(unrecorded)?;
+        let text = serde_json::to_vec_pretty(&request).map_err(recording_error)?;
         save(FILE, &text)
     }
 
@@ -389,6 +389,6 @@ fn file_of_ids(place: Option<usize>) -> String {
     place.map_or("ids".to_owned(), |at| format!("ids-{at}"))
 }
 
-fn unrecorded(cause: serde_json::Error) -> Error {
+fn recording_error(cause: serde_json::Error) -> Error {
     Error::new(Kind::Failed, "cannot record the request").with_cause(cause)
 }

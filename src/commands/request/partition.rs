@@ -91,7 +91,7 @@ impl Work {
         let ids = work.subsets().iter().find_map(|it| it.ids.clone());
         let ids = ids.map(|ids| blake3::hash(&ids.to_bytes()).to_hex()[..16].to_owned());
         let mut all = std::collections::BTreeMap::from([("ids".into(), ids.unwrap_or_default())]);
-        let by_verb = serde_json::to_value(&work).map_err(super::unrecorded)?;
+        let by_verb = serde_json::to_value(&work).map_err(super::recording_error)?;
         let members = by_verb.as_object().into_iter().flat_map(|it| it.values());
         let members = members.filter_map(|it| it.as_array()).flatten();
         for (name, value) in members.filter_map(|it| it.as_object()).flatten() {

@@ -168,7 +168,7 @@ impl RestoreOptions {
     }
 
     /// Everything that says how a file of another program is read.
-    pub(crate) fn told(&self) -> Told {
+    pub(crate) fn reading_options(&self) -> Told {
         let patch = self.reshape.patch.as_ref();
         Told {
             reading: self.reading.clone(),

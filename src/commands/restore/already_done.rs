@@ -19,7 +19,7 @@ use crate::weaviate::Collection;
 /// The outcome of the finished job with this `state`, or `None` if the restore must run again because a target has
 /// changed. Unlike a live source, an archive never changes, so the driver does not simply repeat a merge over what
 /// applications have written since.
-pub(super) async fn answer_again(
+pub(super) async fn outcome_if_unchanged(
     session: &Session,
 
     group: &[ArchivePlan],
@@ -40,7 +40,7 @@ pub(super) async fn answer_again(
                 planned.request.merge,
                 planned.target.rules.may_keep_existing(),
             );
-            let found = compare(session, planned, state, allowed).await?;
+            let found = compare_finished_target(session, planned, state, allowed).await?;
             if is_merge && found.verdict_of_job() == Verdict::Different {
                 return Ok(None);
             }
@@ -56,7 +56,7 @@ pub(super) async fn answer_again(
             .iter()
             .map(Path::new)
             .chain(holders.iter().map(Path::new));
-        let _ = read_marks::forget(&state.spec.identity, archives);
+        let _ = read_marks::release_archives(&state.spec.identity, archives);
     }
     let done = match group {
         [_] => "restored this archive",
@@ -82,7 +82,7 @@ pub(super) async fn answer_again(
 /// Compares the target of a finished job with its archive, because objects may have changed although their number has
 /// not. With `merged`, the target may have further objects; with `keeps`, it may have other versions of the archived
 /// ones.
-pub(super) async fn compare(
+pub(super) async fn compare_finished_target(
     session: &Session,
     planned: &ArchivePlan,
     state: &State,
@@ -113,7 +113,7 @@ pub(super) async fn compare(
         rejected,
         merged,
         keeps,
-        ..planned.part(selection)
+        ..planned.part_to_compare(selection)
     };
     let comparison = diff::verify_restore(session, part);
     session.stop.cuts_short(comparison).await

@@ -22,14 +22,18 @@ use crate::job::Job;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::TenantStatus;
 
-fn hashes<'a>(names: impl IntoIterator<Item = &'a str>) -> BTreeSet<TenantHash> {
+fn tenant_hashes<'a>(names: impl IntoIterator<Item = &'a str>) -> BTreeSet<TenantHash> {
     names.into_iter().map(TenantHash::from_name).collect()
 }
 
 impl RestoreOptions {
     /// True if this restore writes whole tenants of `archive`, under their own names, to a `target` with the name of
     /// the archived collection.
-    pub(super) fn returns_tenants(&self, archive: &Archive, target: &CollectionName) -> bool {
+    pub(super) fn restores_tenants_in_place(
+        &self,
+        archive: &Archive,
+        target: &CollectionName,
+    ) -> bool {
         let is_part = self.subset.selects_objects() || self.skip_data || self.retry.is_some();
         !is_part
             && archive.is_ours()
@@ -58,7 +62,7 @@ impl ArchivePlan {
         let Some(sources) = &request.tenant_sources else {
             return;
         };
-        if !request.returns_tenants(&self.archive, &self.target.name)
+        if !request.restores_tenants_in_place(&self.archive, &self.target.name)
             || request.is_copy(&self.archive, address)
         {
             return;
@@ -66,10 +70,10 @@ impl ArchivePlan {
         // A tenant that is named for a merge may exist already, so it is not marked as awaited.
         let named = request.tenants.iter().filter(|_| request.merge);
         let existing = named.chain(&sources.merged).map(String::as_str);
-        let mut awaited = &hashes(sources.supplied()) - &hashes(existing);
+        let mut awaited = &tenant_hashes(sources.supplied_tenants()) - &tenant_hashes(existing);
         if !request.merge || request.fills {
             let all = archived_tenants(&self.archive, &self.selection).unwrap_or_default();
-            awaited.extend(hashes(all.iter().map(Tenant::as_str)));
+            awaited.extend(tenant_hashes(all.iter().map(Tenant::as_str)));
         }
         // Many restores have no write access to the destination, so a failure is ignored here. Such a job warns if it
         // ends with missing tenants.
@@ -82,18 +86,18 @@ impl CollectionRestore<'_> {
     /// that exist, but have lost half of their objects or more.
     pub(super) async fn update_awaited_tenants(&self, job: &Job) -> Result<BTreeSet<String>> {
         let (request, archive) = (&self.request, &self.archive);
-        if !request.returns_tenants(archive, &self.target.name) {
+        if !request.restores_tenants_in_place(archive, &self.target.name) {
             return Ok(BTreeSet::new());
         }
         let address = self.target.client.address();
         let (mut missing, mut dwindled) = (BTreeSet::new(), BTreeSet::new());
         if !request.is_copy(archive, address) {
             missing = self.missing_tenants().await?;
-            dwindled.extend(Box::pin(self.dwindled_tenants(job)).await?);
+            dwindled.extend(Box::pin(self.shrunken_tenants(job)).await?);
         }
-        let missing = hashes(missing.union(&dwindled).map(String::as_str));
+        let missing = tenant_hashes(missing.union(&dwindled).map(String::as_str));
         let restored = archived_tenants(archive, &self.selection)?;
-        let restored = hashes(restored.iter().map(Tenant::as_str));
+        let restored = tenant_hashes(restored.iter().map(Tenant::as_str));
         if let Err(error) = note_restored_tenants(archive, address, &restored, &missing)
             && !missing.is_empty()
         {
@@ -111,7 +115,7 @@ impl CollectionRestore<'_> {
         if !request.is_restore_point && (request.merge || !request.tenants.is_empty()) {
             return Ok(BTreeSet::new());
         }
-        let mut missing = self.addable();
+        let mut missing = self.addable_tenants();
         if request.merge && !request.fills {
             let server = self.session.server_handle(client);
             for existing in existing_tenants(&server, name, &missing).await? {
@@ -126,7 +130,7 @@ impl CollectionRestore<'_> {
     ///
     /// Counting activates an inactive tenant, so that is done only in a recovery: if the plan has found a loss, or if the
     /// server lacked half of the merged objects.
-    async fn dwindled_tenants(&self, job: &Job) -> Result<Vec<String>> {
+    async fn shrunken_tenants(&self, job: &Job) -> Result<Vec<String>> {
         let is_recovery = self.request.tenant_sources.iter().any(|it| it.is_recovery)
             || MergeOutcomeCounts::from_receipts(job, self.number).has_added_half();
         let sources = self.request.tenant_sources.iter();

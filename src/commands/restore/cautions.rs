@@ -39,7 +39,10 @@ impl ArchivePlan {
                 .caution_about_new_timestamps(target)?
                 .filter(|_| !is_scratch(&self.target.name)),
         );
-        let (computed, models) = (precheck.computed_again(there)?, precheck.new_models(there)?);
+        let (computed, models) = (
+            precheck.recomputed_vectors(there)?,
+            precheck.changed_models(there)?,
+        );
         for model in models.iter().filter(|it| !computed.contains(&it.vector)) {
             all.push(model.old_vectors_kept_warning("--revectorize"));
         }

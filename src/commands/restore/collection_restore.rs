@@ -53,7 +53,7 @@ pub(super) struct CollectionRestore<'a> {
 impl CollectionRestore<'_> {
     /// Checks the archive and returns the part of it that is restored. Refuses objects that the collection would change
     /// or lose.
-    pub async fn inspect(&self) -> Result<SelectedPart> {
+    pub async fn check_selected_part(&self) -> Result<SelectedPart> {
         let precheck = Precheck {
             session: self.session,
             request: &self.request,
@@ -72,7 +72,7 @@ impl CollectionRestore<'_> {
         Ok(Selection {
             ids: self.selection.ids.clone(),
             filters: self.selection.filters.clone(),
-            ..facts.taken()?.selection.clone()
+            ..facts.selected_part()?.selection.clone()
         })
     }
 
@@ -92,8 +92,8 @@ impl CollectionRestore<'_> {
         Versions::open(&self.target.folder.versions_path(self.number)?)
     }
 
-    pub fn sinks<'s>(&'s self, facts: &'s MemberFacts) -> Result<SinkFactory<'s>> {
-        let (target, taken) = (&self.target, facts.taken()?);
+    pub fn sink_factory<'s>(&'s self, facts: &'s MemberFacts) -> Result<SinkFactory<'s>> {
+        let (target, taken) = (&self.target, facts.selected_part()?);
         // The objects in the archive refer to the old names.
         let archived = with_names(&target.definition, &target.renames.reversed())?;
         let shape = Shape::stored(&archived, target.renames.clone())?;
@@ -124,7 +124,7 @@ impl CollectionRestore<'_> {
 
     /// The tenants that the restore of the part `taken` changes. With `--replace`, these include the tenants without
     /// archived objects, which it empties.
-    pub fn filled_by(&self, taken: &SelectedPart) -> Result<BTreeSet<Tenant>> {
+    pub fn tenants_changed_by(&self, taken: &SelectedPart) -> Result<BTreeSet<Tenant>> {
         if self.request.replace {
             return archived_tenants(&self.archive, &taken.selection);
         }
@@ -135,7 +135,7 @@ impl CollectionRestore<'_> {
     /// Fails if an existing object differs from its archived version. `--on-conflict fail` runs this check before
     /// anything is written.
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
-        let comparison = self.compare(facts, "check conflicts", None);
+        let comparison = self.compare_with_archive(facts, "check conflicts", None);
         let found = self.session.stop.cuts_short(comparison).await?;
         let differs = |difference: &Difference| match difference {
             Difference::Object {
@@ -161,7 +161,7 @@ impl CollectionRestore<'_> {
 
     /// Checks that the target is still the same collection, counts the objects of each tenant, and records the counts
     /// in `facts`.
-    pub async fn count(&self, facts: &mut MemberFacts) -> Result<()> {
+    pub async fn record_object_counts(&self, facts: &mut MemberFacts) -> Result<()> {
         let target = &self.target;
         let early = async {
             // A collection with tenants is counted later, because tenants may have to be deactivated first.
@@ -185,17 +185,17 @@ impl CollectionRestore<'_> {
         });
         counts.extend(target.count_inactive_tenants(&inactive).await?);
         lookup::warn_of_slow_counts(self.session, &target.client);
-        let restored = archived_tenants(&self.archive, &facts.taken()?.selection)?;
-        let mut uncounted = facts.uncounted(&counts)?;
+        let restored = archived_tenants(&self.archive, &facts.selected_part()?.selection)?;
+        let mut uncounted = facts.uncounted_tenants(&counts)?;
         uncounted.retain(|it| !self.request.replace || restored.contains(it));
-        facts.count_others(&counts, restored)?;
+        facts.record_extra_objects(&counts, restored)?;
         if !uncounted.is_empty() {
             // A deleted tenant is a loss; an inactive one may be complete.
             let tenants = target.client.tenants(&target.name).await?;
             let existing: BTreeSet<&str> = tenants.iter().map(|it| it.name.as_str()).collect();
             uncounted.retain(|tenant| existing.contains(tenant.as_str()));
         }
-        facts.count(&counts, uncounted)
+        facts.record_counts(&counts, uncounted)
     }
 
     /// True if the target is to be compared with the archive, because some attempt of the job was given `--verify`.
@@ -208,7 +208,7 @@ impl CollectionRestore<'_> {
         let comparison = async {
             match self.target.take_early_comparison().await? {
                 Some(early) => Ok(early),
-                None => Box::pin(self.compare(facts, VERIFY_STAGE, None)).await,
+                None => Box::pin(self.compare_with_archive(facts, VERIFY_STAGE, None)).await,
             }
         };
         let made = stage::make(self.session, &self.target.folder, comparison).await;
@@ -221,19 +221,19 @@ impl CollectionRestore<'_> {
         facts: &MemberFacts,
         visitor: WindowVisitor,
     ) -> Result<Comparison> {
-        let comparison = self.compare(facts, VERIFY_STAGE, Some(visitor));
+        let comparison = self.compare_with_archive(facts, VERIFY_STAGE, Some(visitor));
         let compared = self.session.stop.cuts_short(comparison).await;
         compared.map_err(|error| error.within(NOT_COMPARED))
     }
 
     /// Compares the target with the archive, from where an earlier attempt of the named stage has stopped.
-    async fn compare(
+    async fn compare_with_archive(
         &self,
         facts: &MemberFacts,
         stage: &str,
         visitor: Option<WindowVisitor>,
     ) -> Result<Comparison> {
-        let taken = facts.taken()?;
+        let taken = facts.selected_part()?;
         let progress = self
             .target
             .open_progress(stage, taken.expected, taken.tenants.len());

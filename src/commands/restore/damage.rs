@@ -52,14 +52,14 @@ pub(crate) fn has_waiting_restore(state: &StateDir) -> bool {
 }
 
 /// Stores a new identity and new `archives` in the job's state, and frees its old archives for `backups prune`.
-fn switch(folder: &JobFolder, identity: Identity, archives: &[&Path]) -> Result<()> {
+fn switch_archives(folder: &JobFolder, identity: Identity, archives: &[&Path]) -> Result<()> {
     let old = folder.state()?;
     folder.update_state(|state| {
         state.spec.identity = identity;
         state.archives = archives.iter().map(|it| it.display().to_string()).collect();
     })?;
     // A failure is ignored: a remaining mark keeps the archives for some days and does no other harm.
-    let _ = read_marks::forget(&old.spec.identity, old.archives.iter().map(Path::new));
+    let _ = read_marks::release_archives(&old.spec.identity, old.archives.iter().map(Path::new));
     Ok(())
 }
 
@@ -98,7 +98,7 @@ pub(crate) fn use_other_archives(
         identity.archive_hash = job.spec.identity.archive_hash;
     }
     let archives: Vec<&Path> = all.iter().map(|it| it.archive.as_path()).collect();
-    switch(&folder, identity, &archives)?;
+    switch_archives(&folder, identity, &archives)?;
     request.save(request.work.clone(), |name, bytes| folder.save(name, bytes))
 }
 
@@ -139,7 +139,7 @@ impl RestoreOperation<'_> {
                     .iter()
                     .map(|it| it.archive.as_path())
                     .collect();
-                return switch(&folder, identity, &archives);
+                return switch_archives(&folder, identity, &archives);
             }
         }
         Ok(())
@@ -164,7 +164,7 @@ impl RestoreOperation<'_> {
             let archive = base.as_ref().unwrap_or(&part.archive);
             let path = archive.path();
             if !session.is_dry_run
-                && let Err(failed) = record::verified(archive, false)
+                && let Err(failed) = record::save_verification(archive, false)
             {
                 session.warn(&format!(
                     "cannot mark `{}` as damaged: {failed}",
@@ -172,7 +172,7 @@ impl RestoreOperation<'_> {
                 ));
             }
             if let Some((older, path)) = next_older(session, &path) {
-                described.push(describe(&older));
+                described.push(describe_archive(&older));
                 flags.push(Flag::use_archive(&path));
                 is_written |= job.as_ref().is_some_and(|job| !is_damaged(job, member));
             }
@@ -196,25 +196,25 @@ impl RestoreOperation<'_> {
             _ if has_waiting_restore(&session.state) => PrintedCommand::same().resuming(),
             _ => PrintedCommand::same(),
         };
-        error.with_hint(remedy(&described, &command.with(flags)))
+        error.with_hint(older_archive_hint(&described, &command.with(flags)))
     }
 }
 
 /// The hint for a damaged archive that cannot even be opened, if there is an older one.
 pub(super) fn remedy_for_unreadable(session: &Session, path: &Path) -> Option<String> {
     if !session.is_dry_run {
-        record::unreadable(path);
+        record::remove_from_catalogue(path);
     }
     let (older, path) = next_older(session, path)?;
     let command = PrintedCommand::same().with([Flag::use_archive(&path)]);
-    Some(remedy(&describe(&older), &command))
+    Some(older_archive_hint(&describe_archive(&older), &command))
 }
 
-fn describe(older: &Entry) -> String {
+fn describe_archive(older: &Entry) -> String {
     let count = counted(older.object_count, "object");
     format!("`{}` of {}, {count}", older.file, minute(older.timestamp))
 }
 
-fn remedy(older: &str, command: &PrintedCommand) -> String {
+fn older_archive_hint(older: &str, command: &PrintedCommand) -> String {
     format!("to finish the restore from the next older archive ({older}), run `{command}`")
 }

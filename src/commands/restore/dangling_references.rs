@@ -49,7 +49,7 @@ pub(super) async fn find_dangling(
                 .request
                 .tenant_sources
                 .iter()
-                .flat_map(|it| it.supplied())
+                .flat_map(|it| it.supplied_tenants())
             {
                 read.remove(&Tenant::named(older));
             }
@@ -85,7 +85,7 @@ pub(super) async fn count_dangling(
     });
     let (existing, mut count) = (
         member
-            .sinks(facts)?
+            .sink_factory(facts)?
             .existing_objects_reader(target.rules.with_vectors)?,
         0,
     );

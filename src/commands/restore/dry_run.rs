@@ -7,7 +7,7 @@ use crate::commands::compare::diff::{self, RestoredPart};
 use crate::commands::earlier::Earlier;
 use crate::commands::receiver::{ConflictCounts, check_handwritten_schema};
 use crate::commands::restore::precheck::SelectedPart;
-use crate::commands::restore::retry::recognise;
+use crate::commands::restore::retry::identify_retry_target;
 use crate::commands::restore::{ArchivePlan, plan};
 use crate::commands::session::{Session, estimate};
 use crate::error::Result;
@@ -22,10 +22,10 @@ pub(super) async fn dry_run(
     earlier: Option<&Earlier>,
 ) -> Result<()> {
     let request = &planned.request;
-    let decided = decide(session, identity, planned, earlier).await;
+    let decided = run_checks(session, identity, planned, earlier).await;
     let conflicts = match &decided {
         Ok(Some(conflicts)) => conflicts.describe_counts_for_plan(request.on_conflict),
-        _ => plan::conflicts(planned).to_owned(),
+        _ => plan::describe_conflicts(planned).to_owned(),
     };
     let selects = request.subset.selects_objects();
     let selected = planned
@@ -35,7 +35,7 @@ pub(super) async fn dry_run(
         .map(|it| it.count);
     let mut plan = plan::plan_with(planned, &conflicts, selected);
     let (archive, selection) = (&planned.archive, &planned.selection);
-    let objects = selected.unwrap_or_else(|| planned.expected());
+    let objects = selected.unwrap_or_else(|| planned.expected_object_count());
     estimate::add_restore_estimate_to_plan(session, &mut plan, archive, selection, objects).await;
     session.show_plan(&plan);
     decided?.map_or(Ok(()), |it| {
@@ -45,7 +45,7 @@ pub(super) async fn dry_run(
 
 /// Refuses what the real run would refuse before its first write. Returns the counts of conflicts for a merge of
 /// objects into an existing collection, and `None` if it has counted none.
-async fn decide(
+async fn run_checks(
     session: &Session,
     identity: &Identity,
     planned: &ArchivePlan,
@@ -62,7 +62,7 @@ async fn decide(
         .await?;
     if let Some(retry) = &planned.request.retry {
         let folder = session.state.open_job(&retry.job)?;
-        recognise(session, identity, &folder, planned).await?;
+        identify_retry_target(session, identity, &folder, planned).await?;
     }
     let mut taken = planned.precheck(session).inspect().await?;
     let Collection::Found(found) = &planned.target.current_collection else {
@@ -98,7 +98,7 @@ async fn count_conflicts(
     };
     let part = RestoredPart {
         merged: true,
-        ..planned.part(taken.selection)
+        ..planned.part_to_compare(taken.selection)
     };
     let comparison = diff::verify_restore(&quiet, part);
     let found = session.stop.cuts_short(comparison).await;

@@ -68,13 +68,13 @@ pub(super) struct Deleted {
 
 impl MemberFacts {
     /// The part of the archive that is restored.
-    pub fn taken(&self) -> Result<&SelectedPart> {
+    pub fn selected_part(&self) -> Result<&SelectedPart> {
         require_stage_result(Stage::Create, self.created.as_ref()).map(|(taken, _)| taken)
     }
 
     /// The number of objects to write in each tenant; empty if it is not known.
     pub fn objects_by_tenant(&self) -> Result<&[(Tenant, u64)]> {
-        let taken = self.taken()?;
+        let taken = self.selected_part()?;
         Ok(if taken.repeated == 0 {
             &taken.tenants[..]
         } else {
@@ -83,8 +83,12 @@ impl MemberFacts {
     }
 
     /// The tenants that should be active but are missing from `counts`. Others have deactivated or deleted them.
-    pub fn uncounted(&self, counts: &BTreeMap<Tenant, u64>) -> Result<BTreeSet<Tenant>> {
-        let filled = self.taken()?.tenants.iter().filter(|(_, count)| *count > 0);
+    pub fn uncounted_tenants(&self, counts: &BTreeMap<Tenant, u64>) -> Result<BTreeSet<Tenant>> {
+        let filled = self
+            .selected_part()?
+            .tenants
+            .iter()
+            .filter(|(_, count)| *count > 0);
         let expected = filled
             .map(|(tenant, _)| tenant)
             .chain(&self.creation_result()?.active);
@@ -95,7 +99,7 @@ impl MemberFacts {
     }
 
     /// Records the number of objects in each active tenant after all were written.
-    pub fn count(
+    pub fn record_counts(
         &mut self,
         counts: &BTreeMap<Tenant, u64>,
         deactivated: BTreeSet<Tenant>,
@@ -107,7 +111,12 @@ impl MemberFacts {
                 && !self.shared.deleted_tenants.contains(tenant);
             is_short.then(|| (tenant.clone(), expected - found))
         };
-        self.shortfalls = self.taken()?.tenants.iter().filter_map(shortfall).collect();
+        self.shortfalls = self
+            .selected_part()?
+            .tenants
+            .iter()
+            .filter_map(shortfall)
+            .collect();
         self.counted = Some(counts.values().sum());
         self.deactivated = deactivated;
         Ok(())
@@ -115,12 +124,12 @@ impl MemberFacts {
 
     /// Records by how many objects the `counts` exceed the archive, in these `tenants` and in those that the restore
     /// has filled.
-    pub fn count_others(
+    pub fn record_extra_objects(
         &mut self,
         counts: &BTreeMap<Tenant, u64>,
         tenants: BTreeSet<Tenant>,
     ) -> Result<()> {
-        let taken = self.taken()?;
+        let taken = self.selected_part()?;
         let mut archived = BTreeMap::from_iter(tenants.into_iter().map(|it| (it, 0)));
         archived.extend(taken.tenants.iter().cloned());
         archived.insert(Tenant::NONE, taken.expected.saturating_sub(taken.repeated));
@@ -132,12 +141,12 @@ impl MemberFacts {
     }
 
     /// The number of objects in the collection after all were written.
-    pub fn counted(&self) -> Result<u64> {
+    pub fn final_count(&self) -> Result<u64> {
         require_stage_result(Stage::Count, self.counted.as_ref()).copied()
     }
 
     /// The aliases that were not created.
-    pub fn aliases(&self) -> Result<&SkippedAliases> {
+    pub fn skipped_aliases(&self) -> Result<&SkippedAliases> {
         require_stage_result(Stage::Settle, self.aliases.as_ref())
     }
 }
@@ -165,14 +174,14 @@ mod tests {
     fn a_lost_count_is_damage_instead_of_zero() {
         let facts = MemberFacts::default();
         let missing = [
-            facts.taken().err(),
+            facts.selected_part().err(),
             facts.creation_result().err(),
-            facts.counted().err(),
+            facts.final_count().err(),
             facts
                 .shared
                 .verdict_from_verify_and_deleted_tenants(true, &mut Vec::new())
                 .err(),
-            facts.aliases().err(),
+            facts.skipped_aliases().err(),
         ];
         for error in missing {
             assert_eq!(error.unwrap().kind(), Kind::JournalDamaged);

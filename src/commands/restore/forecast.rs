@@ -12,7 +12,7 @@ use crate::commands::receiver::{
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::group::Group;
-use crate::commands::restore::triage::{awaited_target, is_decision, possible_cost};
+use crate::commands::restore::triage::{first_missing_target, needs_user_decision, possible_cost};
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::Silent;
@@ -62,7 +62,9 @@ impl<'a> Forecaster<'a> {
     pub async fn add(&mut self, archive: Archive, live: Option<&Definition>) -> Result<()> {
         let name = archive.header().collection.to_string();
         match self.check(archive, live).await {
-            Err(error) if is_decision(&error) => drop(self.forecast.refusals.insert(name, error)),
+            Err(error) if needs_user_decision(&error) => {
+                drop(self.forecast.refusals.insert(name, error))
+            }
             checked => checked?,
         }
         Ok(())
@@ -106,11 +108,11 @@ impl<'a> Forecaster<'a> {
         );
         let planned = BTreeSet::from_iter(all.iter().map(|it| it.0.as_str()));
         for (name, definition) in &all {
-            if let Some(target) = awaited_target(definition, |it| !archived.contains(it))? {
+            if let Some(target) = first_missing_target(definition, |it| !archived.contains(it))? {
                 self.forecast
                     .lacking_targets
                     .insert(name.to_string(), target.to_string());
-            } else if awaited_target(definition, |it| !planned.contains(it))?.is_none()
+            } else if first_missing_target(definition, |it| !planned.contains(it))?.is_none()
                 && let Some((target, why)) = find_reference_property_server_refuses(
                     &self.session,
                     &self.client,

@@ -8,7 +8,7 @@ use crate::weaviate::Collection;
 
 /// A warning that names the properties which existing objects lose, because a merge replaces them by rows with fewer
 /// columns. `None` if they lose nothing.
-pub(super) fn erased(planned: &ArchivePlan) -> Option<String> {
+pub(super) fn erased_properties_warning(planned: &ArchivePlan) -> Option<String> {
     let (request, archive) = (&planned.request, &planned.archive);
     let (columns, Collection::Found(there)) =
         (archive.columns()?, &planned.target.current_collection)
@@ -36,7 +36,7 @@ pub(super) fn erased(planned: &ArchivePlan) -> Option<String> {
 }
 
 /// Refuses a merge of selected properties that would erase other properties, or vectors, of existing objects.
-pub(super) async fn check(session: &Session, planned: &ArchivePlan) -> Result<()> {
+pub(super) async fn check_partial_merge(session: &Session, planned: &ArchivePlan) -> Result<()> {
     let (target, precheck) = (&planned.target, planned.precheck(session));
     let Some(there) = target.schema_to_merge_into() else {
         return Ok(());
@@ -51,7 +51,7 @@ pub(super) async fn check(session: &Session, planned: &ArchivePlan) -> Result<()
 
 /// One warning for each column that only the name of a folder has, such as `year=2024` of a partitioned table. Such a
 /// column is not restored.
-pub(super) fn partitions(planned: &ArchivePlan) -> Vec<String> {
+pub(super) fn partition_column_warnings(planned: &ArchivePlan) -> Vec<String> {
     let Some(columns) = planned.archive.columns().filter(|it| !it.lines.is_empty()) else {
         return Vec::new();
     };

@@ -6,7 +6,7 @@ use crate::archive::Archive;
 use crate::commands::receiver::check_reference_properties_of_targets;
 use crate::commands::restore::job_identity::{Part, identity};
 use crate::commands::restore::replacement_checks::check_archive;
-use crate::commands::restore::tenant_move::moved;
+use crate::commands::restore::tenant_move::with_moved_tenant;
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -33,7 +33,7 @@ impl Group {
         for request in requests {
             let archive = match &request.opened {
                 Some(archive) => archive.clone(),
-                None => Archive::open_with(&request.archive, &policy, &request.told())?,
+                None => Archive::open_with(&request.archive, &policy, &request.reading_options())?,
             };
             // The check, both passes and --verify each read the archive, so downloads are kept in a scratch file. If
             // there is no room for it, each of them downloads the archive again.
@@ -44,7 +44,7 @@ impl Group {
                 archive.place().0.keep_downloads(file);
             }
             check_archive(request, &archive)?;
-            let name = request.name_for(&archive);
+            let name = request.target_name(&archive);
             pairs.push((archive.header().collection.clone(), name.clone()));
             archives.push((archive, name));
         }
@@ -61,7 +61,7 @@ impl Group {
         let mut parts = Vec::new();
         for (request, (archive, name)) in requests.iter().zip(archives) {
             let mut definition = with_names(archive.last_definition(), &renames)?;
-            let archive = moved(request, archive)?;
+            let archive = with_moved_tenant(request, archive)?;
             if request.reading.tenant_for_all.is_some() {
                 definition = with_tenants(definition)?;
             }
@@ -132,7 +132,7 @@ impl RestoreOperation<'_> {
     /// on the server. Each is returned as its index in the job, with the error. They have to wait if other archives of
     /// the same command cannot be read.
     pub async fn without_targets(&self) -> Result<Vec<(usize, Error)>> {
-        let (mut group, mut found) = (self.look().await?, Vec::new());
+        let (mut group, mut found) = (self.look_up_targets().await?, Vec::new());
         while let Err(error) =
             check_reference_properties_of_targets(self.session, &super::targets(&group)).await
         {

@@ -49,7 +49,7 @@ struct PendingSearch {
 
 impl RestoreOptions {
     /// The tenants that this restore selects and that the archive has left out.
-    pub(super) fn left_out_of(&self, archive: &Archive) -> BTreeSet<String> {
+    pub(super) fn left_out_tenants(&self, archive: &Archive) -> BTreeSet<String> {
         if !archive.is_ours() {
             return BTreeSet::new();
         }
@@ -74,7 +74,7 @@ impl RestoreOptions {
         self.is_restore_point
             && !self.skip_data
             && self.tenant_sources.is_none()
-            && !self.left_out_of(archive).is_empty()
+            && !self.left_out_tenants(archive).is_empty()
     }
 }
 
@@ -85,12 +85,12 @@ impl RestoreOperation<'_> {
         let mut searches = Vec::new();
         for (member, archive) in self.group.stored.iter().enumerate() {
             let request = &self.requests[member];
-            if request.skip_data || request.left_out_of(archive).is_empty() {
+            if request.skip_data || request.left_out_tenants(archive).is_empty() {
                 continue;
             }
             let continued = earlier.filter(|it| it.continues()).map(|it| &it.state);
             if let Some(sources) = self.recorded_sources(member, continued)? {
-                let parts = reopen(archive, &sources)?;
+                let parts = reopen_holders(archive, &sources)?;
                 found.push((member, Some((sources, parts))));
             } else if self.may_search(member, continued)? {
                 searches.push(self.prepare_search(member, earlier).await?);
@@ -170,7 +170,7 @@ impl RestoreOperation<'_> {
         let archive = self.group.stored[member].clone();
         let server = self.session.server_handle(&self.client);
         let there = server.clone().collection(name).await?;
-        let mut wanted = request.left_out_of(&archive);
+        let mut wanted = request.left_out_tenants(&archive);
         let mut existing = ExistingTenants::default();
         if let Collection::Found(found) = &there
             && request.merge
@@ -183,7 +183,11 @@ impl RestoreOperation<'_> {
             };
             let started_over = earlier.and_then(|it| read(it).ok()?);
             let mut agreed = BTreeSet::from_iter(request.tenants.iter().map(String::as_str));
-            agreed.extend(started_over.iter().flat_map(TenantSources::supplied));
+            agreed.extend(
+                started_over
+                    .iter()
+                    .flat_map(TenantSources::supplied_tenants),
+            );
             if wanted.iter().any(|it| !agreed.contains(it.as_str())) {
                 let listed = archive.tenants().iter().map(|it| it.name.as_str());
                 let listed =
@@ -192,7 +196,7 @@ impl RestoreOperation<'_> {
                 let numbers = (listed.len() as u64, present.len() as u64);
                 let unnamed = present.into_iter().filter(|it| !agreed.contains(&*it.name));
                 let states = unnamed.filter_map(|it| Some((wanted.take(&it.name)?, it.status)));
-                let is_return = request.returns_tenants(&archive, name);
+                let is_return = request.restores_tenants_in_place(&archive, name);
                 existing = ExistingTenants::new(request, is_return, states.collect(), numbers);
                 self.client.address().clone_into(&mut existing.address);
             }
@@ -215,7 +219,7 @@ impl RestoreOperation<'_> {
 }
 
 /// Opens the holders that `sources` has recorded for `archive`, and returns the tenants that are read from each.
-fn reopen(archive: &Archive, sources: &TenantSources) -> Result<Vec<HeldTenants>> {
+fn reopen_holders(archive: &Archive, sources: &TenantSources) -> Result<Vec<HeldTenants>> {
     let mut parts = Vec::new();
     for holder in &sources.holders {
         let opened = open_holder(archive, &holder.file, &holder.seal)?;
@@ -235,7 +239,7 @@ fn search_all(session: &Session, searches: Vec<PendingSearch>) -> Result<Vec<(us
     }
     let mut found = Vec::new();
     for searches in by_folder.into_values() {
-        let stock = Stock::around(session, searches.iter().map(|it| &it.archive))?;
+        let stock = Stock::read_related(session, searches.iter().map(|it| &it.archive))?;
         for search in searches {
             if !session.is_dry_run && !search.wanted.is_empty() {
                 let name = &search.archive.header().collection;
@@ -262,7 +266,7 @@ impl PendingSearch {
             holder_search(session, stock, &self.archive, self.check).run(&wanted)?;
         sources.merged = merged;
         sources.is_recovery = self.existing.is_recovery();
-        let counted = BTreeMap::from_iter(self.existing.to_count().map(by_hash));
+        let counted = BTreeMap::from_iter(self.existing.tenants_to_count().map(by_hash));
         if !counted.is_empty() {
             let search = holder_search(session, stock, &self.archive, HolderCheck::Outline);
             let (_, held) = search.run(&counted)?;
@@ -315,14 +319,14 @@ pub(in crate::commands) fn holder_search<'a>(
         stock,
         newest,
         check,
-        misfit,
+        misfit: schema_mismatch,
     }
 }
 
 /// The reason why the objects of a holder do not fit the `newest` schema, or `None` if they fit. They fit if that
 /// schema has their properties and vectors, with the same types and models.
-fn misfit(holder: &Definition, newest: &Definition) -> Result<Option<String>> {
-    if let Some(name) = first_misfit(&holder.properties()?, &newest.properties()?) {
+fn schema_mismatch(holder: &Definition, newest: &Definition) -> Result<Option<String>> {
+    if let Some(name) = first_mismatched_property(&holder.properties()?, &newest.properties()?) {
         return Ok(Some(format!(
             "property `{name}` is gone or has another type"
         )));
@@ -347,12 +351,12 @@ fn misfit(holder: &Definition, newest: &Definition) -> Result<Option<String>> {
 }
 
 /// The first of the `old` properties whose values the `new` ones cannot take. An object may have gained nested properties.
-fn first_misfit<'a>(old: &'a [PropertyType], new: &[PropertyType]) -> Option<&'a str> {
+fn first_mismatched_property<'a>(old: &'a [PropertyType], new: &[PropertyType]) -> Option<&'a str> {
     let fits = |old: &PropertyType| {
         new.iter().any(|it| {
             stored_name(&it.name) == stored_name(&old.name)
                 && (&it.data_type, it.is_list) == (&old.data_type, old.is_list)
-                && first_misfit(&old.nested, &it.nested).is_none()
+                && first_mismatched_property(&old.nested, &it.nested).is_none()
         })
     };
     old.iter().find(|it| !fits(it)).map(|it| it.name.as_str())
@@ -426,7 +430,7 @@ mod tests {
                 Some("property `o` is gone or has another type"),
             ),
         ] {
-            let found = misfit(&holder, &schema(properties.clone(), vectors)).unwrap();
+            let found = schema_mismatch(&holder, &schema(properties.clone(), vectors)).unwrap();
             assert_eq!(found.as_deref(), expected);
         }
     }

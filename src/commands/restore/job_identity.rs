@@ -37,7 +37,7 @@ pub(super) struct Part {
 impl Part {
     /// This part with its final schema and the conversion of its objects. A file without a schema takes that of the
     /// collection `there`, into which it is merged, and is refused if there is no such collection.
-    pub fn completed(&self, request: &RestoreOptions, there: &Collection) -> Result<Part> {
+    pub fn with_final_schema(&self, request: &RestoreOptions, there: &Collection) -> Result<Part> {
         let mut part = self.clone();
         let (archived, reshape) = (self.archive.last_definition(), &request.reshape);
         reshape.complete_and_validate_wanted_schema(archived, &mut part.wanted)?;
@@ -86,7 +86,7 @@ impl Part {
                 .with_nothing_written()
                 .with_hint("its values get the types of the collection; rename or drop columns with --column"));
         }
-        let mut told = request.told();
+        let mut told = request.reading_options();
         told.reading.definitions = vec![definition.clone()];
         told.reading.collections = vec![self.archive.header().collection.clone()];
         part.archive = self.archive.defined_by(&told)?;
@@ -276,7 +276,7 @@ fn reading_settings(reading: &Reading, columns: &ColumnOptions) -> Result<Vec<(S
 }
 
 /// Turns on `--verify` in `request` if any attempt of the job with this `state` has asked for it.
-pub(in crate::commands) fn with_noted_wishes(request: &mut RestoreOptions, state: &State) {
+pub(in crate::commands) fn add_recorded_options(request: &mut RestoreOptions, state: &State) {
     // The backup of `--backup-to` records the restore as its request, and always verifies.
     request.verify |= state.spec.identity.kind == JobKind::Restore && stage::WANTED.is_in(state);
 }

@@ -111,7 +111,7 @@ impl ExistingTenants {
     }
 
     /// The tenants whose objects the job may count at its end, to see whether they are awaited.
-    pub fn to_count(&self) -> impl Iterator<Item = &String> {
+    pub fn tenants_to_count(&self) -> impl Iterator<Item = &String> {
         let with_inactive =
             self.lacks_half || self.states.len() + self.unread.len() <= MOST_COUNTED;
         let counted = self.states.iter().filter(move |(_, status)| match status {

@@ -31,7 +31,7 @@ pub(super) fn some_names(names: &BTreeSet<String>) -> String {
 impl RestoreOptions {
     /// The flags of this restore that change its objects, which every printed command that restores more of them must
     /// repeat.
-    pub(super) fn flags_of_part(&self) -> Vec<Flag> {
+    pub(super) fn flags_to_repeat(&self) -> Vec<Flag> {
         let patch = Flag::Open("schema-patch", "FILE");
         let flags = [
             (self.skip_vectors, Flag::SkipVectors),
@@ -44,7 +44,7 @@ impl RestoreOptions {
     }
 
     /// The part of a printed command that restores these `tenants` of `archive` into `target`.
-    fn restore_of(
+    fn tenant_restore(
         &self,
         archive: &Archive,
         target: &CollectionName,
@@ -64,28 +64,32 @@ impl RestoreOptions {
 
 impl CollectionRestore<'_> {
     /// The selected tenants that are missing because the archive is restored without its holders.
-    fn not_searched(&self) -> BTreeSet<String> {
+    fn tenants_without_holders(&self) -> BTreeSet<String> {
         match self.request.tenant_sources {
-            None if self.archive.tenant_move().is_none() => self.request.left_out_of(&self.archive),
+            None if self.archive.tenant_move().is_none() => {
+                self.request.left_out_tenants(&self.archive)
+            }
             _ => BTreeSet::new(),
         }
     }
 
     /// The tenants that are not restored from a holder, for a cause for which `is_meant` is true.
-    pub(super) fn in_gaps(&self, is_meant: fn(&GapCause) -> bool) -> BTreeSet<String> {
+    pub(super) fn tenants_in_gaps(&self, is_meant: fn(&GapCause) -> bool) -> BTreeSet<String> {
         let sources = self.request.tenant_sources.as_ref();
-        sources.map(|it| it.in_gaps(is_meant)).unwrap_or_default()
+        sources
+            .map(|it| it.tenants_in_gaps(is_meant))
+            .unwrap_or_default()
     }
 
     /// The missing tenants that a later restore of the whole restore point may add.
-    pub(super) fn addable(&self) -> BTreeSet<String> {
-        let unusable = self.in_gaps(|it| matches!(it, GapCause::UnusableHolder(_)));
-        &unusable | &self.not_searched()
+    pub(super) fn addable_tenants(&self) -> BTreeSet<String> {
+        let unusable = self.tenants_in_gaps(|it| matches!(it, GapCause::UnusableHolder(_)));
+        &unusable | &self.tenants_without_holders()
     }
 
     /// Adds to `notes` where the inactive tenants come from and which do not come back, and returns the verdict on
     /// them. `group` has all collections of the job.
-    pub(super) fn judge_inactive_tenants(
+    pub(super) fn verdict_on_inactive_tenants(
         &self,
         group: &[CollectionRestore<'_>],
         notes: &mut Vec<String>,
@@ -93,7 +97,7 @@ impl CollectionRestore<'_> {
         if self.request.retry.is_some() {
             return Ok(Verdict::Complete);
         }
-        let not_searched = self.not_searched();
+        let not_searched = self.tenants_without_holders();
         if !not_searched.is_empty() {
             notes.push(format!(
                 "inactive or offloaded tenants are not in the archive and are not restored: {}",
@@ -123,8 +127,11 @@ impl CollectionRestore<'_> {
                 true => "to add them once their archives can be used",
                 false => "to add them from older archives",
             };
-            let adding =
-                self.command(group, CollectionRestore::addable, &TenantRestore::adding())?;
+            let adding = self.tenant_restore_command(
+                group,
+                CollectionRestore::addable_tenants,
+                &TenantRestore::merge_flags(),
+            )?;
             notes.extend(adding.map(|command| format!("{when}, run {command}")));
             let mode = match self.request.replace {
                 true => vec![Flag::Replace, Flag::Verify],
@@ -133,8 +140,9 @@ impl CollectionRestore<'_> {
                     vec![Flag::Merge, policy, Flag::Verify]
                 }
             };
-            let left_alone =
-                |it: &CollectionRestore<'_>| it.in_gaps(|cause| *cause == GapCause::OnServer);
+            let left_alone = |it: &CollectionRestore<'_>| {
+                it.tenants_in_gaps(|cause| *cause == GapCause::OnServer)
+            };
             let all = BTreeSet::from_iter(group.iter().flat_map(left_alone));
             let named = BTreeSet::from_iter(all.iter().take(MAX_PRINTED_TENANTS).cloned());
             let on_server = |it: &CollectionRestore<'_>| &left_alone(it) & &named;
@@ -143,7 +151,7 @@ impl CollectionRestore<'_> {
             } else {
                 "them"
             };
-            let consent = self.command(group, on_server, &mode)?;
+            let consent = self.tenant_restore_command(group, on_server, &mode)?;
             notes.extend(consent.map(|command| {
                 format!("to restore the existing tenants from their older archives all the same, name {them}: {command}")
             }));
@@ -167,19 +175,19 @@ impl CollectionRestore<'_> {
             some_names(dwindled)
         ));
         // The note about the gap has a command for the others.
-        let unreported = dwindled - &self.in_gaps(|cause| *cause == GapCause::OnServer);
+        let unreported = dwindled - &self.tenants_in_gaps(|cause| *cause == GapCause::OnServer);
         let own = |it: &CollectionRestore<'_>| match it.number == self.number {
             true => unreported.clone(),
             false => BTreeSet::new(),
         };
-        let adding = self.command(group, own, &TenantRestore::adding())?;
+        let adding = self.tenant_restore_command(group, own, &TenantRestore::merge_flags())?;
         notes.extend(adding.map(|command| format!("to add their archived objects, run {command}")));
         Ok(Verdict::Incomplete)
     }
 
     /// The printed command that restores the `tenants` of this collection. `None` if there are none, or if an earlier
     /// collection of the `group` prints the same command.
-    fn command<'m>(
+    fn tenant_restore_command<'m>(
         &self,
         group: &[CollectionRestore<'m>],
         tenants: impl Fn(&CollectionRestore<'m>) -> BTreeSet<String>,
@@ -191,10 +199,13 @@ impl CollectionRestore<'_> {
             let own = tenants(it);
             let mut listed = it.archive.tenants().iter();
             if !own.is_empty() || listed.any(|tenant| wanted.contains(&tenant.name)) {
-                all.push(it.request.restore_of(&it.archive, &it.target.name, own)?);
+                all.push(
+                    it.request
+                        .tenant_restore(&it.archive, &it.target.name, own)?,
+                );
             }
         }
-        let mut flags = [mode, &self.request.flags_of_part()].concat();
+        let mut flags = [mode, &self.request.flags_to_repeat()].concat();
         if wanted.len() > MAX_PRINTED_TENANTS {
             flags.push(Flag::Tenants(self.request.tenants.clone()));
         }
@@ -225,7 +236,7 @@ pub(super) async fn warn_of_missing_tenants(
         {
             continue;
         }
-        let mut absent = planned.request.left_out_of(archive);
+        let mut absent = planned.request.left_out_tenants(archive);
         if !absent.is_empty() {
             let server = session.server_handle(&target.client);
             for existing in existing_tenants(&server, &target.name, &absent).await? {
@@ -243,10 +254,15 @@ pub(super) async fn warn_of_missing_tenants(
         return Ok(false);
     };
     let address = first.target.client.address().to_owned();
-    let flags = [TenantRestore::adding(), first.request.flags_of_part()].concat();
+    let flags = [
+        TenantRestore::merge_flags(),
+        first.request.flags_to_repeat(),
+    ]
+    .concat();
     let own = session.clone();
     let warnings =
-        run_on_blocking_thread(move || warnings_of(&own, &address, &lacking, &flags)).await?;
+        run_on_blocking_thread(move || missing_tenant_warnings(&own, &address, &lacking, &flags))
+            .await?;
     warnings.iter().for_each(|it| session.warn(it));
     Ok(!warnings.is_empty())
 }
@@ -263,13 +279,13 @@ struct LackingCollection {
 
 /// The warnings about the tenants that `all` these collections lack, with the commands that add them. Reads the
 /// destination of the first archive, and blocks meanwhile.
-fn warnings_of(
+fn missing_tenant_warnings(
     session: &Session,
     address: &str,
     all: &[LackingCollection],
     flags: &[Flag],
 ) -> Result<Vec<String>> {
-    let mut stock = Stock::around(session, all.iter().map(|it| &it.archive))?;
+    let mut stock = Stock::read_related(session, all.iter().map(|it| &it.archive))?;
     stock.open_links(None, |_| true);
     let target_of = |collection: &str| {
         let found = all
@@ -298,7 +314,7 @@ fn warnings_of(
         });
         warnings.extend(gaps.map(|gap| format!("`{}`: {}", it.target, gap.sentence())));
         if it.is_refused {
-            let mut names = Vec::from_iter(sources.supplied());
+            let mut names = Vec::from_iter(sources.supplied_tenants());
             let is_awaited = |name| awaited.iter().any(|it| it.tenants.contains(&name));
             names.retain(|it| !is_awaited(TenantHash::from_name(it)));
             warnings.extend((!names.is_empty()).then(|| {
@@ -310,8 +326,12 @@ fn warnings_of(
             }));
             continue;
         }
-        let tenants =
-            BTreeSet::from_iter(sources.supplied().into_iter().map(TenantHash::from_name));
+        let tenants = BTreeSet::from_iter(
+            sources
+                .supplied_tenants()
+                .into_iter()
+                .map(TenantHash::from_name),
+        );
         let place = stock.place_of(&it.archive).filter(|_| !tenants.is_empty());
         awaited.extend(place.map(|place| AwaitedTenants {
             place,

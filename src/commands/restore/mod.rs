@@ -73,7 +73,7 @@ use crate::weaviate::{Client, Collection, Role};
 use collection_restore::CollectionRestore;
 pub(crate) use damage::{has_waiting_restore, use_other_archives};
 use group::Group;
-pub(super) use job_identity::with_noted_wishes;
+pub(super) use job_identity::add_recorded_options;
 use plan::plan;
 use precheck::{Precheck, contents, selection};
 pub(super) use questions::{cost_questions, merge_questions};
@@ -85,7 +85,7 @@ use verb::Restore;
 
 impl RestoreOptions {
     /// The name of the target collection.
-    fn name_for(&self, archive: &Archive) -> CollectionName {
+    fn target_name(&self, archive: &Archive) -> CollectionName {
         let archived = || archive.header().collection.clone();
         self.name.clone().unwrap_or_else(archived)
     }
@@ -108,7 +108,7 @@ impl RestoreOptions {
 
     /// The rules for writing this archive to the target collection, such as whether to merge and whether only some
     /// objects or properties are written.
-    fn rules(&self, archive: &Archive) -> TargetRules {
+    fn target_rules(&self, archive: &Archive) -> TargetRules {
         TargetRules {
             words: if self.switch_alias.is_some() {
                 RestoreOrCopyWording::SWITCH
@@ -137,7 +137,7 @@ impl RestoreOptions {
 
     /// Refuses an API key that may not read the collection, because the restore could not count what it has written. A
     /// restore of some tenants is not checked, because its key need not read the whole collection.
-    async fn check_reads(&self, client: &Client, name: &CollectionName) -> Result<()> {
+    async fn check_read_permission(&self, client: &Client, name: &CollectionName) -> Result<()> {
         if self.skip_data || !self.tenants.is_empty() {
             return Ok(());
         }
@@ -198,9 +198,9 @@ impl ArchivePlan {
     /// computing vectors.
     async fn check(&self, session: &Session, earlier: Option<&Earlier>) -> Result<()> {
         let (request, client, name) = (&self.request, &self.target.client, &self.target.name);
-        for warning in foreign_file_gaps::partitions(self)
+        for warning in foreign_file_gaps::partition_column_warnings(self)
             .into_iter()
-            .chain(foreign_file_gaps::erased(self))
+            .chain(foreign_file_gaps::erased_properties_warning(self))
         {
             session.warn(&warning);
         }
@@ -221,18 +221,18 @@ impl ArchivePlan {
             .await?;
         if !self.is_known_readable {
             let (policy, look) = (session.context().policy, || {
-                request.check_reads(client, name)
+                request.check_read_permission(client, name)
             });
             policy.run("check the permissions of the key", look).await?;
         }
         if writes && self.target.rules.is_narrowed && !earlier.is_some_and(Earlier::continues) {
-            Box::pin(foreign_file_gaps::check(session, self)).await?;
+            Box::pin(foreign_file_gaps::check_partial_merge(session, self)).await?;
         }
-        refuse_unconfirmed_vectorization(questions::cost(session, self, earlier).await?)
+        refuse_unconfirmed_vectorization(questions::unconfirmed_cost(session, self, earlier).await?)
     }
 
     /// Describes the part of the archive in `selection` for a comparison with the target collection.
-    fn part(&self, selection: Selection) -> RestoredPart<'_> {
+    fn part_to_compare(&self, selection: Selection) -> RestoredPart<'_> {
         let target = &self.target;
         RestoredPart {
             archive: self.archive.clone(),
@@ -248,7 +248,7 @@ impl ArchivePlan {
     }
 
     /// The tenants that the restore writes objects to. Reads the archive only if its table of contents does not tell.
-    async fn filled(&self, session: &Session) -> Result<BTreeSet<Tenant>> {
+    async fn tenants_to_fill(&self, session: &Session) -> Result<BTreeSet<Tenant>> {
         let (request, archive, target) = (&self.request, &self.archive, &self.target);
         if !request.has_work() || !target.fitted.definition.has_tenants()? {
             return Ok(BTreeSet::new());
@@ -285,17 +285,17 @@ impl ArchivePlan {
     }
 
     /// The expected number of objects to restore.
-    fn expected(&self) -> u64 {
+    fn expected_object_count(&self) -> u64 {
         if self.request.skip_data {
             return 0;
         }
-        selection::count_of(&self.archive, &self.selection)
+        selection::listed_object_count(&self.archive, &self.selection)
     }
 }
 
 /// The plans of the archives that the job reads. With `--retry-rejects`, an archive without rejected objects is
 /// skipped; it is only needed for the new names in references.
-fn at_work(group: &[ArchivePlan]) -> impl Iterator<Item = &ArchivePlan> {
+fn plans_with_work(group: &[ArchivePlan]) -> impl Iterator<Item = &ArchivePlan> {
     group.iter().filter(|planned| planned.request.has_work())
 }
 
@@ -319,7 +319,7 @@ pub(super) async fn cancel(
         session.warn("what the job has replaced stays, so the collection may differ from the archive and from its earlier state; to make it equal to the archive, repeat the restore");
     }
     let archives = archives.iter().chain(&holders).map(PathBuf::as_path);
-    if let Err(error) = read_marks::forget(&identity, archives) {
+    if let Err(error) = read_marks::release_archives(&identity, archives) {
         session.warn(&format!(
             "`backups prune` will keep the archives of this job for another week: {error}"
         ));
@@ -426,7 +426,7 @@ impl<'a> RestoreOperation<'a> {
     }
 
     /// Looks up the target collection of every archive on the server, and returns a plan for each archive.
-    pub(super) async fn look(&self) -> Result<Vec<ArchivePlan>> {
+    pub(super) async fn look_up_targets(&self) -> Result<Vec<ArchivePlan>> {
         let (client, group) = (&self.client, &self.group);
         let policy = self.session.context().policy;
         let find_all = Box::pin(async {
@@ -434,7 +434,7 @@ impl<'a> RestoreOperation<'a> {
             for (request, part) in self.requests.iter().zip(&group.parts) {
                 let look = || {
                     let there = client.collection(&part.name);
-                    client.ask_ahead(there, request.check_reads(client, &part.name))
+                    client.ask_ahead(there, request.check_read_permission(client, &part.name))
                 };
                 found.push(policy.run("find the collection", look).await?);
             }
@@ -458,7 +458,7 @@ impl Group {
     ) -> Result<Vec<ArchivePlan>> {
         let (mut all, parts) = (Vec::new(), requests.iter().zip(&self.parts));
         for (member, ((request, part), (there, readable))) in (0..).zip(parts.zip(found)) {
-            let part = part.completed(request, &there)?;
+            let part = part.with_final_schema(request, &there)?;
             let request = &request.for_shown_tenants(&part.archive);
             let mut fitted = adapt_schema_to_server_version(&part.wanted.definition, version)?;
             if let (Collection::Found(found), true) = (&there, request.replace) {
@@ -480,7 +480,7 @@ impl Group {
                     version: version.to_owned(),
                     name: part.name,
                     renames: self.renames.clone(),
-                    rules: request.rules(&part.archive),
+                    rules: request.target_rules(&part.archive),
                     wanted: part.wanted,
                     compares_schema: self.identity.is_group() || request.replace,
                     filled: BTreeSet::new(),
@@ -556,22 +556,22 @@ impl Operation for RestoreOperation<'_> {
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
-        replace::activation::put_back(self.session, &self.client, earlier).await?;
+        replace::activation::undo_provisional_job(self.session, &self.client, earlier).await?;
         receiver::undo_earlier_nudges_and_activations(self.session, &self.client, earlier).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<ArchivePlan>> {
         Box::pin(self.add_holders(earlier)).await?;
-        let mut group = self.look().await?;
+        let mut group = self.look_up_targets().await?;
         for warning in group.iter().flat_map(|planned| planned.archive.warnings()) {
             self.session.warn(&warning);
         }
-        group.iter().try_for_each(questions::check_flat)?;
+        group.iter().try_for_each(questions::refuse_flat_objects)?;
         if !earlier.is_some_and(|it| it.continues() || it.is_refused()) {
             for planned in &mut group {
                 Box::pin(planned.add_cautions(self.session)).await?;
                 Box::pin(planned.plan_switch(self.session)).await?;
-                planned.target.filled = Box::pin(planned.filled(self.session)).await?;
+                planned.target.filled = Box::pin(planned.tenants_to_fill(self.session)).await?;
             }
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
             Box::pin(receiver::plan_tenant_activation_for_all_targets(
@@ -599,12 +599,12 @@ impl Operation for RestoreOperation<'_> {
         {
             return Ok(None);
         }
-        already_done::answer_again(self.session, group, finished).await
+        already_done::outcome_if_unchanged(self.session, group, finished).await
     }
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
         receiver::refuse_earlier_job_if_targets_in_use(self.session, &self.client, earlier).await?;
-        for planned in at_work(group) {
+        for planned in plans_with_work(group) {
             let shown = dry_run::dry_run(self.session, self.job_key(), planned, earlier).await;
             shown.map_err(|error| error.of_member(planned.target.member))?;
         }
@@ -653,7 +653,7 @@ impl Operation for RestoreOperation<'_> {
             .insert(ArchivesInUse::of_restore(&self.group.identity, archives)?);
         in_use.warnings.iter().for_each(|why| session.warn(why));
         receiver::refuse_earlier_job_if_targets_in_use(session, &self.client, earlier).await?;
-        for planned in at_work(group) {
+        for planned in plans_with_work(group) {
             session.show_plan(&plan(planned));
             planned.check(session, earlier).await?;
         }
@@ -666,9 +666,9 @@ impl Operation for RestoreOperation<'_> {
         earlier: &Earlier,
     ) -> Result<Fate> {
         let mut fate = Fate::Continues;
-        for planned in at_work(group) {
+        for planned in plans_with_work(group) {
             if let replaced @ Fate::Replaced(_) =
-                unfinished_job::recognise(self.session, planned, earlier).await?
+                unfinished_job::decide_fate(self.session, planned, earlier).await?
             {
                 fate = replaced;
             }
@@ -757,7 +757,8 @@ impl Operation for RestoreOperation<'_> {
             let is_known = !requests
                 .iter()
                 .any(|request| request.subset.selects_objects());
-            state.total = is_known.then(|| group.iter().map(ArchivePlan::expected).sum());
+            state.total =
+                is_known.then(|| group.iter().map(ArchivePlan::expected_object_count).sum());
             note_targets(state);
             group.iter().for_each(|it| it.note_holders(state));
             let archives = requests.iter().map(|request| request.archive.display());
@@ -772,11 +773,11 @@ impl Operation for RestoreOperation<'_> {
 
     async fn run_job(&mut self, group: Vec<ArchivePlan>, claimed: ClaimedJob) -> Result<Outcome> {
         let session = self.session;
-        let names: Vec<&str> = at_work(&group)
+        let names: Vec<&str> = plans_with_work(&group)
             .map(|planned| planned.target.name.as_str())
             .collect();
         let subject = join_collection_names_for_display(&names);
-        let verb = verb(session, group, &claimed)?;
+        let verb = build_verb(session, group, &claimed)?;
         // In a partitioned job, the task that has planned it has already marked the tenants, so a share does not.
         for member in verb
             .receiver
@@ -812,7 +813,7 @@ impl Operation for RestoreOperation<'_> {
     }
 }
 
-fn verb<'a>(
+fn build_verb<'a>(
     session: &'a Session,
     mut group: Vec<ArchivePlan>,
     claimed: &ClaimedJob,

@@ -75,7 +75,7 @@ impl Wishes<'_> {
             assign_aliases(self.switch_aliases, &archived, &mut all.requests)?;
             rename_in_schemas(&archived, &mut all.requests)?;
         }
-        share_patch(&mut all.requests)?;
+        divide_schema_patch(&mut all.requests)?;
         Ok(all)
     }
 
@@ -125,7 +125,11 @@ impl Wishes<'_> {
         if self.has_one_name() || !is_incompatible {
             return vec![whole];
         }
-        let all = match Archive::collections_at(file, &session.context().policy, &request.told()) {
+        let all = match Archive::collections_at(
+            file,
+            &session.context().policy,
+            &request.reading_options(),
+        ) {
             Ok(all) if !all.is_empty() => all,
             _ => return vec![whole],
         };
@@ -141,8 +145,11 @@ impl Wishes<'_> {
 
     fn open_one(&self, session: &Session, mut request: RestoreOptions) -> Opened {
         let definitions = request.reading.definitions.clone();
-        let archive =
-            Archive::open_with(&request.archive, &session.context().policy, &request.told())?;
+        let archive = Archive::open_with(
+            &request.archive,
+            &session.context().policy,
+            &request.reading_options(),
+        )?;
         let archived = archive.header().collection.clone();
         let schema =
             (!definitions.is_empty()).then(|| Definition::choose(definitions, Some(&archived)));
@@ -188,7 +195,10 @@ impl Wishes<'_> {
             return CollectionName::parse(&format!("{archived}{suffix}")).map(Some);
         }
         let mut names = self.names.iter();
-        let new = names.find(|(old, _)| old.as_deref().is_none_or(|old| is_name(old, archived)));
+        let new = names.find(|(old, _)| {
+            old.as_deref()
+                .is_none_or(|old| means_collection(old, archived))
+        });
         new.map(|(_, new)| CollectionName::parse(new)).transpose()
     }
 
@@ -211,7 +221,8 @@ impl Wishes<'_> {
     /// name.
     fn check_old_names(&self, archived: &[CollectionName]) -> Result<()> {
         let mut old = self.names.iter().filter_map(|(old, _)| old.as_deref());
-        let Some(old) = old.find(|old| !archived.iter().any(|name| is_name(old, name))) else {
+        let Some(old) = old.find(|old| !archived.iter().any(|name| means_collection(old, name)))
+        else {
             return Ok(());
         };
         let names: Vec<String> = archived.iter().map(|name| format!("`{name}`")).collect();
@@ -240,7 +251,7 @@ impl OpenedArchives {
     }
 
     /// When only some tenants are restored: drops the collections without tenants, unless the user has `named` them.
-    pub async fn spare_untouched(
+    pub async fn drop_untouched_collections(
         &mut self,
         session: &Session,
         server: &Server,
@@ -253,7 +264,9 @@ impl OpenedArchives {
         let mut places = BTreeSet::new();
         for place in operation.untouched_by_tenants().await? {
             let archived = archived_name(&self.requests[place]);
-            if let Some(name) = archived.filter(|it| !named.iter().any(|word| is_name(word, it))) {
+            if let Some(name) =
+                archived.filter(|it| !named.iter().any(|word| means_collection(word, it)))
+            {
                 let note = format!("`{name}` has no tenants, and stays as it is");
                 session.reporter.event(&Event::Note(&note));
                 places.insert(place);
@@ -319,7 +332,7 @@ fn assign_aliases(
                 .name
                 .iter()
                 .chain([*old])
-                .any(|it| is_name(named, it)),
+                .any(|it| means_collection(named, it)),
             None => archived.len() == 1,
         });
         match found {
@@ -340,7 +353,7 @@ fn assign_aliases(
 }
 
 /// Gives each collection the part of `--schema-patch` that fits it.
-fn share_patch(requests: &mut [RestoreOptions]) -> Result<()> {
+fn divide_schema_patch(requests: &mut [RestoreOptions]) -> Result<()> {
     let group = requests.iter_mut().filter_map(|request| {
         let archived = request.opened.as_ref()?.last_definition();
         let schema = request.reshape.schema.as_ref().unwrap_or(archived).clone();
@@ -367,6 +380,6 @@ fn rename_in_schemas(archived: &[CollectionName], requests: &mut [RestoreOptions
 
 /// True if the `typed` text means the collection `name`. The server capitalises the first letter of a name, so the two
 /// may differ in that.
-fn is_name(typed: &str, name: &CollectionName) -> bool {
+fn means_collection(typed: &str, name: &CollectionName) -> bool {
     CollectionName::parse(typed).is_ok_and(|typed| typed == *name)
 }

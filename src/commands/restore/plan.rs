@@ -1,18 +1,18 @@
 //! The plan of a restore, as the user sees it.
 
 use crate::commands::live::lookup;
-use crate::commands::restore::report::words_of_others;
+use crate::commands::restore::report::other_tenants_note;
 use crate::commands::restore::{ArchivePlan, RestoreOptions, foreign_file_gaps};
 use crate::count::grouped;
 use crate::event::Plan;
 
 /// The plan that is shown before the restore of one archive, and with its questions.
 pub(super) fn plan(planned: &ArchivePlan) -> Plan {
-    plan_with(planned, conflicts(planned), None)
+    plan_with(planned, describe_conflicts(planned), None)
 }
 
 /// The text for the plan about possible conflicts with existing objects, as far as they are known without a comparison.
-pub(super) fn conflicts(planned: &ArchivePlan) -> &'static str {
+pub(super) fn describe_conflicts(planned: &ArchivePlan) -> &'static str {
     let is_merged = planned.target.schema_to_merge_into().is_some();
     if is_merged && !planned.request.moves_objects(&planned.archive) {
         return "none: no objects are restored";
@@ -51,9 +51,13 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
         plan.words("column", column);
     }
     let subset = &request.subset;
-    subset.add_selection_and_count_to_plan(&mut plan, planned.expected(), selected);
+    subset.add_selection_and_count_to_plan(&mut plan, planned.expected_object_count(), selected);
     planned.target.add_schema_lines_to_plan(&mut plan);
-    plan.typed("tenants", tenants(request, planned), tenant_count(planned));
+    plan.typed(
+        "tenants",
+        describe_tenants(request, planned),
+        tenant_count(planned),
+    );
     if let Some(sources) = &request.tenant_sources {
         if let Some(summary) = sources.summary() {
             plan.words("older archives", summary);
@@ -95,7 +99,7 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
     if let Some(destination) = &request.backup_to {
         plan.words("backup first", destination.display());
     }
-    if let Some(erased) = foreign_file_gaps::erased(planned) {
+    if let Some(erased) = foreign_file_gaps::erased_properties_warning(planned) {
         plan.words("erased", erased);
     }
     for caution in &planned.target.cautions {
@@ -117,7 +121,7 @@ fn tenant_count(planned: &ArchivePlan) -> usize {
 }
 
 /// The text for the plan that says how many tenants are created, and why others are not.
-fn tenants(request: &RestoreOptions, planned: &ArchivePlan) -> String {
+fn describe_tenants(request: &RestoreOptions, planned: &ArchivePlan) -> String {
     let archive = &planned.archive;
     if let Some(moved) = archive.tenant_move().filter(|it| it.from.name().is_some()) {
         return moved.words();
@@ -136,7 +140,7 @@ fn tenants(request: &RestoreOptions, planned: &ArchivePlan) -> String {
             format!("{selected} of {all}, selected by {}", patterns.join(", "))
         }
     };
-    if let Some(others) = words_of_others(archive) {
+    if let Some(others) = other_tenants_note(archive) {
         words.push_str(&format!(" ({others})"));
     }
     words

@@ -94,7 +94,7 @@ pub(in crate::commands) async fn cost_questions(
 ) -> Result<Vec<Question>> {
     let mut questions = Vec::new();
     for planned in group {
-        if let Some(cost) = cost(session, planned, earlier).await? {
+        if let Some(cost) = unconfirmed_cost(session, planned, earlier).await? {
             questions.push(vectorization_cost_question(plan(planned), cost));
         }
     }
@@ -103,7 +103,7 @@ pub(in crate::commands) async fn cost_questions(
 
 /// A description of the vectors that the server would compute. `None` if there are none, or if the user has confirmed
 /// the cost.
-pub(super) async fn cost(
+pub(super) async fn unconfirmed_cost(
     session: &Session,
     planned: &ArchivePlan,
     earlier: Option<&Earlier>,
@@ -136,7 +136,7 @@ pub(super) async fn cost(
     }
     // A yes counts as --revectorize, which also replaces the vectors of an old model.
     cost(VectorModelChange::outdated_vector_names(
-        &precheck.new_models(there)?,
+        &precheck.changed_models(there)?,
     ))
 }
 
@@ -150,7 +150,7 @@ fn flat_objects(planned: &ArchivePlan) -> Option<String> {
 
 /// Refuses objects without `properties` unless the user has confirmed that their other members are their properties,
 /// because they might be anything.
-pub(super) fn check_flat(planned: &ArchivePlan) -> Result<()> {
+pub(super) fn refuse_flat_objects(planned: &ArchivePlan) -> Result<()> {
     let Some(objects) = flat_objects(planned) else {
         return Ok(());
     };
@@ -190,6 +190,11 @@ impl RestoreOperation<'_> {
             );
             Some(Risk::FlatObjects(text).into_question(plan(planned)))
         };
-        Ok(self.look().await?.iter().filter_map(question).collect())
+        Ok(self
+            .look_up_targets()
+            .await?
+            .iter()
+            .filter_map(question)
+            .collect())
     }
 }

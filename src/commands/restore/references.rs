@@ -30,7 +30,7 @@ impl CollectionRestore<'_> {
         let lanes = Vec::from_iter(lanes.map(|lane| WrittenLane::of(job, lane)));
         let rejected = reconcile::read_rejected(&self.target.folder, self.number)?;
         Ok(SecondPassMember {
-            sinks: self.sinks(facts)?,
+            sinks: self.sink_factory(facts)?,
             source: ReferenceSource {
                 source: self.archive.source().only(self.selection(facts)?),
                 lanes: lanes.iter().map(|it| it.bounds.clone()).collect(),

@@ -9,7 +9,7 @@ use crate::count::some_of;
 use crate::error::{AdvisedOption, Error, Kind, Remedy, Result};
 use crate::job::ConflictPolicy;
 
-fn flag(request: &RestoreOptions) -> Option<&'static str> {
+fn replacing_flag(request: &RestoreOptions) -> Option<&'static str> {
     let switch = request.switch_alias.as_ref().map(|_| "--switch-alias");
     request.replace.then_some("--replace").or(switch)
 }
@@ -18,7 +18,7 @@ const RESHAPING: &str = "changes of the schema";
 
 /// The options that cannot be used with `--replace` or `--switch-alias`, each as a pair of whether the request has it
 /// and its name.
-fn excluded(request: &RestoreOptions) -> Vec<(bool, &'static str)> {
+fn excluded_options(request: &RestoreOptions) -> Vec<(bool, &'static str)> {
     let mut excluded = vec![
         (request.skip_data, "--skip-data"),
         (request.subset.selects_objects(), "--where or --ids"),
@@ -47,8 +47,8 @@ fn excluded(request: &RestoreOptions) -> Vec<(bool, &'static str)> {
     excluded
 }
 
-/// True if this restore refuses an option that a hint advises. It follows the list of [`excluded`].
-fn refuses(request: &RestoreOptions, option: AdvisedOption) -> bool {
+/// True if this restore refuses an option that a hint advises. It follows the list of [`excluded_options`].
+fn refuses_option(request: &RestoreOptions, option: AdvisedOption) -> bool {
     match option {
         AdvisedOption::Property | AdvisedOption::SkipVectors => true,
         AdvisedOption::SkipReferences
@@ -65,12 +65,13 @@ fn refuses(request: &RestoreOptions, option: AdvisedOption) -> bool {
 /// If the hint of `error` advises options that this restore would refuse, adds how to use them all the same. The checks
 /// that write such hints do not know that, because they serve every kind of restore and copy.
 pub(super) fn complete_hint(request: &RestoreOptions, error: Error) -> Error {
-    let (Some(_), Some(Remedy::UseOptions(advised))) = (flag(request), error.remedy()) else {
+    let (Some(_), Some(Remedy::UseOptions(advised))) = (replacing_flag(request), error.remedy())
+    else {
         return error;
     };
     // A restore with `--switch-alias` may leave the vectors out if the server computes new ones.
     let is_usable = !request.replace && advised.contains(&AdvisedOption::Revectorize);
-    let mut refused = Vec::from_iter(advised.iter().filter(|it| refuses(request, **it)));
+    let mut refused = Vec::from_iter(advised.iter().filter(|it| refuses_option(request, **it)));
     if is_usable || refused.is_empty() {
         return error;
     }
@@ -94,8 +95,8 @@ pub(super) fn check_options(request: &RestoreOptions) -> Result<()> {
     if request.backup_to.is_some() && !request.replace {
         return refuse("--backup-to needs --replace".to_owned());
     }
-    let excluded = excluded(request);
-    match flag(request).zip(excluded.iter().find(|(is_set, _)| *is_set)) {
+    let excluded = excluded_options(request);
+    match replacing_flag(request).zip(excluded.iter().find(|(is_set, _)| *is_set)) {
         Some((flag, (_, other))) => {
             let refused = refuse(format!("{flag} cannot be used with {other}"));
             refused.map_err(|error| match *other == RESHAPING {
@@ -111,7 +112,7 @@ pub(super) fn check_options(request: &RestoreOptions) -> Result<()> {
 }
 
 pub(super) fn check_archive(request: &RestoreOptions, archive: &Archive) -> Result<()> {
-    let Some(flag) = flag(request) else {
+    let Some(flag) = replacing_flag(request) else {
         return Ok(());
     };
     let (header, (storage, name)) = (archive.header(), archive.place());

@@ -19,7 +19,7 @@ use crate::model::Tenant;
 
 impl CollectionRestore<'_> {
     /// The verdict on the restore of this collection. Adds a sentence for each finding to `notes`.
-    pub(super) fn judge(
+    pub(super) fn verdict_with_notes(
         &self,
         (tally, references): (Tally, Tally),
         conflicts: MergeOutcomeCounts,
@@ -27,8 +27,8 @@ impl CollectionRestore<'_> {
         group: &[CollectionRestore<'_>],
         notes: &mut Vec<String>,
     ) -> Result<Verdict> {
-        let mut verdict = self.judge_counts(tally, facts, notes)?;
-        verdict = verdict.max(self.judge_absent(notes)?);
+        let mut verdict = self.verdict_on_counts(tally, facts, notes)?;
+        verdict = verdict.max(self.verdict_on_vanished_objects(notes)?);
         notes.extend(dangling_references_note(facts.dangling));
         if references.rejected > facts.dangling {
             let what = match self.target.rules.may_overwrite_existing() {
@@ -40,7 +40,7 @@ impl CollectionRestore<'_> {
                 counted(references.rejected, "object")
             ));
             if tally.rejected == 0 {
-                notes.extend(self.reasons()?);
+                notes.extend(self.rejection_sentences()?);
             }
             verdict = verdict.max(Verdict::Incomplete);
         }
@@ -49,7 +49,7 @@ impl CollectionRestore<'_> {
                 .subset
                 .describe_selection_for_report(tally.accepted),
         );
-        let distinct = facts.taken()?.distinct_ids;
+        let distinct = facts.selected_part()?.distinct_ids;
         if let Some(missing) = self.request.subset.missing_ids_sentence(tally, distinct) {
             notes.push(missing);
             verdict = verdict.max(Verdict::Incomplete);
@@ -59,10 +59,10 @@ impl CollectionRestore<'_> {
         let expired = self
             .target
             .rules
-            .expired_objects_warning(facts.taken()?.expired);
+            .expired_objects_warning(facts.selected_part()?.expired);
         notes.extend(expired.map(|it| it.text));
         notes.extend(conflicts.summary_sentence());
-        verdict = verdict.max(self.judge_others(tally, conflicts, facts, notes));
+        verdict = verdict.max(self.verdict_on_extra_objects(tally, conflicts, facts, notes));
         let has_vectorizer = !facts
             .creation_result()?
             .definition
@@ -79,7 +79,7 @@ impl CollectionRestore<'_> {
             ));
             verdict = verdict.max(Verdict::Incomplete);
         }
-        for left_out in self.left_out(facts)? {
+        for left_out in self.omission_sentences(facts)? {
             notes.push(left_out);
             verdict = verdict.max(Verdict::Incomplete);
         }
@@ -93,9 +93,9 @@ impl CollectionRestore<'_> {
                 .shared
                 .verdict_from_verify_and_deleted_tenants(self.is_to_be_verified()?, notes)?,
         );
-        verdict = verdict.max(self.judge_switch(facts, notes)?);
+        verdict = verdict.max(self.verdict_on_alias_switch(facts, notes)?);
         let with_tenants = verdict
-            .max(self.judge_inactive_tenants(group, notes)?)
+            .max(self.verdict_on_inactive_tenants(group, notes)?)
             .max(self.judge_dwindled(&facts.dwindled, group, notes)?);
         self.note_own_verdict(verdict, with_tenants)?;
         Ok(with_tenants)
@@ -120,7 +120,7 @@ impl CollectionRestore<'_> {
     }
 
     /// The verdict on the restored objects that have vanished during the job. Names them in `notes`.
-    fn judge_absent(&self, notes: &mut Vec<String>) -> Result<Verdict> {
+    fn verdict_on_vanished_objects(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let (absent, request) = (self.target.objects_recorded_as_missing()?, &self.request);
         if absent.count == 0 {
             return Ok(Verdict::Complete);
@@ -139,7 +139,7 @@ impl CollectionRestore<'_> {
 
     /// The verdict on the objects of the target that the archive lacks. Adds to `notes` whether they stay or were
     /// deleted.
-    fn judge_others(
+    fn verdict_on_extra_objects(
         &self,
         tally: Tally,
         conflicts: MergeOutcomeCounts,
@@ -181,20 +181,24 @@ impl CollectionRestore<'_> {
         verdict
     }
 
-    fn judge_counts(
+    fn verdict_on_counts(
         &self,
         tally: Tally,
         facts: &MemberFacts,
         notes: &mut Vec<String>,
     ) -> Result<Verdict> {
         let (accepted, rejected) = (tally.accepted, tally.rejected);
-        let (taken, made, after) = (facts.taken()?, facts.creation_result()?, facts.counted()?);
+        let (taken, made, after) = (
+            facts.selected_part()?,
+            facts.creation_result()?,
+            facts.final_count()?,
+        );
         let was_empty = made.before == 0 && made.inactive.is_empty();
         let absent = self.target.objects_recorded_as_missing()?.count;
         let stored = accepted.saturating_sub(taken.repeated + absent);
         let mut verdict = Verdict::Complete;
         if rejected > 0 {
-            notes.extend(self.reasons()?);
+            notes.extend(self.rejection_sentences()?);
             verdict = Verdict::Incomplete;
         }
         if accepted + rejected != taken.expected {
@@ -242,7 +246,7 @@ impl CollectionRestore<'_> {
     }
 
     /// One sentence for each reason for which objects of this collection, or their references, were rejected.
-    fn reasons(&self) -> Result<Vec<String>> {
+    fn rejection_sentences(&self) -> Result<Vec<String>> {
         let reasons = rejects::read_grouped_by_reason(&self.target.folder, Some(self.number))?;
         let mut sentences: Vec<String> = reasons.iter().map(|some| some.to_sentence()).collect();
         // `--retry-rejects` is not advised if it would bring deleted objects back.
@@ -277,7 +281,7 @@ impl CollectionRestore<'_> {
                 counted(unreadable, "object")
             ));
         }
-        remarks.extend(words_of_others(&self.archive));
+        remarks.extend(other_tenants_note(&self.archive));
         Ok(remarks)
     }
 
@@ -291,13 +295,13 @@ impl CollectionRestore<'_> {
     }
 
     /// What was not restored although the server refused nothing, one sentence each.
-    fn left_out(&self, facts: &MemberFacts) -> Result<Vec<String>> {
-        let mut left_out = facts.taken()?.left_out.clone();
+    fn omission_sentences(&self, facts: &MemberFacts) -> Result<Vec<String>> {
+        let mut left_out = facts.selected_part()?.left_out.clone();
         if self.request.retry.is_some() {
             return Ok(left_out);
         }
         left_out.extend(self.archive.doubt().map(str::to_owned));
-        left_out.extend(facts.aliases()?.explanations());
+        left_out.extend(facts.skipped_aliases()?.explanations());
         Ok(left_out)
     }
 }
@@ -320,7 +324,7 @@ fn shortfall_note(facts: &MemberFacts, rejected: u64) -> Option<String> {
 }
 
 /// A note if the backup covered only some of the collection's tenants.
-pub(super) fn words_of_others(archive: &Archive) -> Option<String> {
+pub(super) fn other_tenants_note(archive: &Archive) -> Option<String> {
     let others = match archive.other_tenants() {
         0 => return None,
         others => counted(others, "other tenant"),

@@ -11,7 +11,7 @@ use crate::commands::live::identity::{
     moved_flag_vouches_for_collection,
 };
 use crate::commands::request::Retry;
-use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions, at_work};
+use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions, plans_with_work};
 use crate::commands::session::Session;
 use crate::commands::session::notes::SERVER_START_TIME;
 use crate::count::{counted, grouped};
@@ -56,11 +56,11 @@ pub(in crate::commands) fn for_rejects(
 ) -> Result<()> {
     let folder = session.state.open_job(id)?;
     let state = folder.state()?;
-    restrict(requests, id, &state, &rejects_of(&folder, &state)?)?;
+    restrict_to_rejects(requests, id, &state, &rejects_of(&folder, &state)?)?;
     let policy = session.context().policy;
     for request in requests {
         request.verify = false;
-        let opened = Archive::open_with(&request.archive, &policy, &request.told());
+        let opened = Archive::open_with(&request.archive, &policy, &request.reading_options());
         request.opened = Some(opened.map_err(|error| {
             match error.kind() {
                 Kind::NotFound => error
@@ -86,7 +86,7 @@ pub(in crate::commands) fn with_own_rejects(
     let rejects = jobs
         .read_about(&state.job, "retried.jsonl")?
         .unwrap_or_default();
-    restrict(
+    restrict_to_rejects(
         requests,
         &JobId::parse(job)?,
         state,
@@ -96,7 +96,7 @@ pub(in crate::commands) fn with_own_rejects(
 
 /// Restricts the requests to the rejects of `job`. `state` is that of the earlier job, or that of a job that has begun to
 /// send the rejects again.
-fn restrict(
+fn restrict_to_rejects(
     requests: &mut [RestoreOptions],
     job: &JobId,
     state: &State,
@@ -149,7 +149,7 @@ fn rejects_of(folder: &JobFolder, state: &State) -> Result<String> {
 }
 
 /// Checks that archive and target are those of the earlier job. Returns what identifies the target for the new job.
-pub(super) async fn recognise(
+pub(super) async fn identify_retry_target(
     session: &Session,
     identity: &Identity,
     folder: &JobFolder,
@@ -219,8 +219,8 @@ impl Copied {
         let folder = session.state.open_job(&retry.job)?;
         let state = folder.state()?;
         let mut marks = Vec::new();
-        for planned in at_work(group) {
-            marks.push(recognise(session, identity, &folder, planned).await?);
+        for planned in plans_with_work(group) {
+            marks.push(identify_retry_target(session, identity, &folder, planned).await?);
         }
         Ok(Some(Copied {
             rejects: rejects_of(&folder, &state)?,

@@ -55,9 +55,12 @@ impl CollectionRestore<'_> {
     }
 
     pub(super) fn first_pass(&self, job: &Job, facts: &MemberFacts) -> Result<impl Sink + use<>> {
-        let (sinks, totals) = (self.sinks(facts)?, facts.objects_by_tenant()?);
-        let sink =
-            sinks.first_pass_sink(job, Some(facts.taken()?.expected), self.has_references())?;
+        let (sinks, totals) = (self.sink_factory(facts)?, facts.objects_by_tenant()?);
+        let sink = sinks.first_pass_sink(
+            job,
+            Some(facts.selected_part()?.expected),
+            self.has_references(),
+        )?;
         let (sink, source) = (
             sink.recording_accepted_keys_in(self.stored_keys()?),
             self.source_training()?,
@@ -85,8 +88,11 @@ impl CollectionRestore<'_> {
         if target.has_replicas() {
             target.guard.require_same_collection().await?;
             replicas::record_missing_replicas(self.session, &target.client, &target.folder)?;
-            let progress =
-                target.open_progress("spread", restored.accepted, facts.taken()?.tenants.len());
+            let progress = target.open_progress(
+                "spread",
+                restored.accepted,
+                facts.selected_part()?.tenants.len(),
+            );
             let written = restored.written_keys().await?.between(None, None);
             // The replicas of an inactive tenant are checked when it is activated for its indexes.
             target
@@ -113,7 +119,7 @@ impl CollectionRestore<'_> {
         );
         let in_tenants: u64 = facts.shortfalls.iter().map(|it| it.1).sum();
         let is_short = in_tenants > tally.rejected + absent
-            || facts.counted()? + facts.taken()?.repeated + absent < tally.accepted;
+            || facts.final_count()? + facts.selected_part()?.repeated + absent < tally.accepted;
         if !is_short || !self.has_objects() {
             return Ok(());
         }
@@ -143,7 +149,7 @@ impl Restored<'_> {
     async fn read_keys(&self) -> Result<Versions> {
         let (member, policy) = (self.member, self.member.session.context().policy);
         let rejected = reconcile::read_rejected(&member.target.folder, member.number)?;
-        let (keys, taken) = (member.stored_keys()?, self.facts.taken()?);
+        let (keys, taken) = (member.stored_keys()?, self.facts.selected_part()?);
         if keys.count().await? + taken.repeated >= self.accepted {
             return Ok(keys);
         }
@@ -196,7 +202,7 @@ impl IndexStageJob for Restored<'_> {
                 objects: Some(keys.iter().cloned().collect()),
                 ..member.selection(self.facts)?
             });
-            let sinks = member.sinks(self.facts)?;
+            let sinks = member.sink_factory(self.facts)?;
             let (objects, references) = (
                 sinks.sink_for_objects_without_references()?,
                 sinks.reference_sink()?,

@@ -84,7 +84,7 @@ impl ArchivePlan {
 }
 
 impl CollectionRestore<'_> {
-    fn previous(&self) -> Result<Option<CollectionName>> {
+    fn previous_alias_target(&self) -> Result<Option<CollectionName>> {
         let noted = self
             .target
             .recorded_alias_switch()?
@@ -95,7 +95,7 @@ impl CollectionRestore<'_> {
     /// Activates the restored tenants that are active in the collection which the alias leaves. Applications expect the
     /// tenants that they use now to be active, whatever their states were during the backup.
     pub(super) async fn activate_used_tenants(&self) -> Result<()> {
-        let (Some(old), target) = (self.previous()?, &self.target) else {
+        let (Some(old), target) = (self.previous_alias_target()?, &self.target) else {
             return Ok(());
         };
         let used = BTreeSet::from_iter(active_tenants_among(
@@ -122,7 +122,7 @@ impl CollectionRestore<'_> {
     }
 
     /// The verdict on `--switch-alias`. Adds to `notes` how to move the alias back, or why it was not moved.
-    pub(super) fn judge_switch(
+    pub(super) fn verdict_on_alias_switch(
         &self,
         facts: &MemberFacts,
         notes: &mut Vec<String>,
@@ -138,7 +138,7 @@ impl CollectionRestore<'_> {
                 &serde_json::json!({"class": name.as_str()}),
             )
         };
-        let old = self.previous()?;
+        let old = self.previous_alias_target()?;
         if is_switched {
             notes.extend(
                 old.map(|old| format!("`{old}` is kept; to return to it, run {}", command(&old))),

@@ -91,7 +91,7 @@ impl CollectionRestore<'_> {
     /// Writes a mark to each destination at which some tenant needs one. With `asks_server`, the tenants that the server
     /// lacks now count as created.
     async fn set_marks(&self, asks_server: bool, is_whole: bool) -> Result<()> {
-        let Some(changes) = self.changes()? else {
+        let Some(changes) = self.tenant_changes()? else {
             return Ok(());
         };
         let own = changes.clone();
@@ -128,7 +128,7 @@ impl CollectionRestore<'_> {
     }
 
     /// What this restore writes into tenants; `None` if it writes to none, or is a drill.
-    fn changes(&self) -> Result<Option<Changes>> {
+    fn tenant_changes(&self) -> Result<Option<Changes>> {
         if self.request.skip_data
             || is_scratch(&self.target.name)
             || !self.target.definition.has_tenants()?
@@ -297,7 +297,7 @@ impl Changes {
                 _ => {}
             }
         }
-        let ours = digests(&self.archive);
+        let ours = counts_and_digests(&self.archive);
         for (holder, tenants) in to_compare {
             let place = stock.holdings.find_named(holder);
             // A holder that cannot be opened proves nothing, so its tenants are marked.
@@ -305,7 +305,7 @@ impl Changes {
             let Some(opened) = opened.filter(Archive::is_readable) else {
                 continue;
             };
-            let theirs = digests(&opened);
+            let theirs = counts_and_digests(&opened);
             let is_equal = |it: &&Tenant| match (ours.get(it), theirs.get(it)) {
                 (Some(ours), Some(theirs)) => ours.1.is_some() && ours == theirs,
                 (ours, theirs) => ours.is_none() && theirs.is_none(),
@@ -332,7 +332,7 @@ impl Changes {
             objects: 0,
             tenants: None,
         });
-        let counts = digests(&self.archive);
+        let counts = counts_and_digests(&self.archive);
         let mut groups: BTreeMap<Option<&ArchiveRef>, TenantsFromArchive> = BTreeMap::new();
         for tenant in found.differing.union(created) {
             let source = found.sources.get(tenant).map(|it| &**it);
@@ -373,7 +373,7 @@ impl Changes {
 }
 
 /// The number of objects and their digest for each tenant of an archive that has objects.
-fn digests(archive: &Archive) -> BTreeMap<&Tenant, (u64, Option<Hex>)> {
+fn counts_and_digests(archive: &Archive) -> BTreeMap<&Tenant, (u64, Option<Hex>)> {
     let entries = archive
         .trailer()
         .into_iter()

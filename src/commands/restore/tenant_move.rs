@@ -11,7 +11,7 @@ use crate::pipe::{Selection, TenantMove};
 
 /// A view of `archive` that has only the tenant which the request moves, under its new name. If the request moves no
 /// tenant, the archive is returned as it is.
-pub(super) fn moved(request: &RestoreOptions, archive: Archive) -> Result<Archive> {
+pub(super) fn with_moved_tenant(request: &RestoreOptions, archive: Archive) -> Result<Archive> {
     let (definition, name) = (
         archive.last_definition(),
         request.reading.tenant_for_all.as_deref(),

@@ -37,7 +37,7 @@ impl OpenedArchives {
     /// Gives each request the values of `--tenant` that match tenants in its archive, and refuses a value that matches
     /// none. `is_continued` is true if these are the archives of an unfinished job, whose first attempt has checked the
     /// values.
-    pub async fn share_tenant_words(
+    pub async fn divide_tenant_patterns(
         &mut self,
         session: &Session,
         is_continued: bool,
@@ -74,14 +74,14 @@ impl OpenedArchives {
         }
         if !is_continued && !misfits.is_empty() {
             let own = session.clone();
-            let search = move || Ok((in_older_archives(&own, &misfits)?, misfits));
+            let search = move || Ok((search_older_archives(&own, &misfits)?, misfits));
             let (older, searched) = run_on_blocking_thread(search).await?;
             misfits = searched;
             let mut words = misfits.iter().flat_map(|it| &it.words);
             if let Some(word) = words.find(|it| !fitting.contains(*it)) {
                 let error = match older.iter().find(|it| it.word == *word) {
                     Some(found) => found.error(&older),
-                    None => fits_nothing(word, &misfits),
+                    None => unmatched_pattern_error(word, &misfits),
                 };
                 return Err(error.with_nothing_written());
             }
@@ -91,11 +91,11 @@ impl OpenedArchives {
             };
             self.left_out.extend(older.iter().map(part));
         }
-        self.narrow(session, &misfits);
+        self.drop_unmatched_patterns(session, &misfits);
         Ok(())
     }
 
-    fn narrow(&mut self, session: &Session, misfits: &[Misfit]) {
+    fn drop_unmatched_patterns(&mut self, session: &Session, misfits: &[Misfit]) {
         let (mut places, mut untouched) = (BTreeSet::new(), Vec::new());
         for misfit in misfits {
             let words = &mut self.requests[misfit.place].tenants;
@@ -173,7 +173,7 @@ impl InOlderArchive {
 }
 
 /// The values of `--tenant` that match tenants in an archive before the one that the program has chosen. Blocks.
-fn in_older_archives(session: &Session, misfits: &[Misfit]) -> Result<Vec<InOlderArchive>> {
+fn search_older_archives(session: &Session, misfits: &[Misfit]) -> Result<Vec<InOlderArchive>> {
     let chosen = misfits
         .iter()
         .filter(|it| it.request.is_restore_point && it.archive.is_ours());
@@ -181,7 +181,7 @@ fn in_older_archives(session: &Session, misfits: &[Misfit]) -> Result<Vec<InOlde
     if chosen.clone().next().is_none() {
         return Ok(found);
     }
-    let stock = Stock::around(session, chosen.clone().map(|it| &it.archive))?;
+    let stock = Stock::read_related(session, chosen.clone().map(|it| &it.archive))?;
     for misfit in chosen {
         let earlier = stock
             .place_of(&misfit.archive)
@@ -254,12 +254,12 @@ impl Misfit {
             word,
             message,
             restore,
-            flags: [vec![Flag::Merge], self.request.flags_of_part()].concat(),
+            flags: [vec![Flag::Merge], self.request.flags_to_repeat()].concat(),
         }
     }
 }
 
-fn fits_nothing(word: &str, misfits: &[Misfit]) -> Error {
+fn unmatched_pattern_error(word: &str, misfits: &[Misfit]) -> Error {
     let names = Vec::from_iter(
         misfits
             .iter()

@@ -13,10 +13,10 @@ use crate::commands::receiver::{
     refuse_collection_named_like_alias, refuse_unconfirmed_vectorization, vector_names,
 };
 use crate::commands::request::RestoreOptions;
-use crate::commands::restore::already_done::compare;
+use crate::commands::restore::already_done::compare_finished_target;
 use crate::commands::restore::earlier_options::EarlierRestore;
 use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
-use crate::commands::restore::questions::cost;
+use crate::commands::restore::questions::unconfirmed_cost;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::count::counted;
@@ -52,12 +52,13 @@ impl RestoreOperation<'_> {
         mut held: BTreeSet<String>,
         restarted: Option<&EarlierRestore>,
     ) -> Result<Triaged> {
-        let (mut group, mut all) = (self.look().await?, Vec::new());
+        let (mut group, mut all) = (self.look_up_targets().await?, Vec::new());
         let finished = self.finished_jobs()?;
         for planned in &group {
             all.push(
-                match Box::pin(self.judge(planned, &group, restarted, &finished)).await {
-                    Err(error) if is_decision(&error) => Triage::Held(error),
+                match Box::pin(self.triage_collection(planned, &group, restarted, &finished)).await
+                {
+                    Err(error) if needs_user_decision(&error) => Triage::Held(error),
                     Err(error) if error.unloaded().is_some() => {
                         Triage::Held(self.offer_removal(error))
                     }
@@ -76,7 +77,7 @@ impl RestoreOperation<'_> {
             });
             let checked = match group
                 .iter()
-                .try_for_each(|it| check_waits_for_none(it, &held))
+                .try_for_each(|it| refuse_held_references(it, &held))
             {
                 Ok(()) => {
                     check_reference_properties_of_targets(self.session, &super::targets(&group))
@@ -118,7 +119,7 @@ impl RestoreOperation<'_> {
         Ok(jobs.flat_map(|it| it.state).filter(is_own).collect())
     }
 
-    async fn judge(
+    async fn triage_collection(
         &self,
         planned: &ArchivePlan,
         group: &[ArchivePlan],
@@ -159,13 +160,16 @@ impl RestoreOperation<'_> {
                     .target
                     .check_server_supports_schema(session, true)
                     .await?;
-                return self.check_free(planned).await.map(|()| Triage::Create);
+                return self
+                    .refuse_vectorization_cost(planned)
+                    .await
+                    .map(|()| Triage::Create);
             }
         };
-        let holds = self.contents(planned, found).await?;
+        let holds = self.why_not_empty(planned, found).await?;
         for job in finished
             .iter()
-            .filter(|_| holds.is_some() || planned.expected() == 0)
+            .filter(|_| holds.is_some() || planned.expected_object_count() == 0)
         {
             if let Some(earlier) = EarlierRestore::of(session, job.clone())?
                 && earlier
@@ -188,7 +192,7 @@ impl RestoreOperation<'_> {
         );
         let merge = restore_with_linked(planned, group)?
             .with([Flag::Merge, Flag::on_conflict("newer"), Flag::Verify])
-            .with(planned.request.flags_of_part());
+            .with(planned.request.flags_to_repeat());
         let removal = PrintedCommand::of(Verb::Remove, name);
         if let Some(holds) = holds {
             // Another job may be filling the collection, and then the hint says how to finish that job.
@@ -206,7 +210,7 @@ impl RestoreOperation<'_> {
                 .with_hint(format!("to add the archived objects and keep those that were written since the backup, run `{merge}`; to make it equal to the archive, pass --replace in the place of --merge and --on-conflict; afterwards, or to leave it as it is, run {without}")));
         }
         match serious_difference(&planned.target.fitted.definition, found)? {
-            None => self.check_free(planned).await.map(|()| Triage::Fill),
+            None => self.refuse_vectorization_cost(planned).await.map(|()| Triage::Fill),
             Some(what) => Err(Error::new(Kind::Incompatible, format!("collection `{name}` exists and is empty, but {what}"))
                 .with_kept(format!("`{name}` was not changed"))
                 .with_hint(format!("to restore it as it was archived, delete it with `{removal}`, and run this command again; to leave it as it is, run {without}"))),
@@ -244,16 +248,16 @@ impl RestoreOperation<'_> {
 
     /// Fails if the server would compute vectors and the user has not confirmed the cost. Reads the archive only if its
     /// table of contents leaves that open.
-    async fn check_free(&self, planned: &ArchivePlan) -> Result<()> {
+    async fn refuse_vectorization_cost(&self, planned: &ArchivePlan) -> Result<()> {
         if possible_cost(planned)?.is_none() {
             return Ok(());
         }
-        refuse_unconfirmed_vectorization(cost(self.session, planned, None).await?)
+        refuse_unconfirmed_vectorization(unconfirmed_cost(self.session, planned, None).await?)
     }
 
     /// The reason why the existing collection may hold objects, or `None` if it is empty. Counts can lag behind, so
     /// objects are read.
-    async fn contents(
+    async fn why_not_empty(
         &self,
         planned: &ArchivePlan,
         found: &Definition,
@@ -287,14 +291,14 @@ impl RestoreOperation<'_> {
         {
             return Ok(true);
         }
-        let found = compare(self.session, planned, job, (true, true)).await?;
+        let found = compare_finished_target(self.session, planned, job, (true, true)).await?;
         Ok(found.verdict_of_job() != Verdict::Different)
     }
 
     /// The indexes of the collections without tenants that a restore of some tenants has no reason to write to. One
     /// that the others refer to is needed only if it is missing.
     pub async fn untouched_by_tenants(&self) -> Result<BTreeSet<usize>> {
-        let (group, mut needed) = (self.look().await?, BTreeSet::new());
+        let (group, mut needed) = (self.look_up_targets().await?, BTreeSet::new());
         let mut waiting = Vec::new();
         for planned in &group {
             if planned.target.wanted.definition.has_tenants()? {
@@ -377,7 +381,7 @@ fn restore_with_linked(planned: &ArchivePlan, group: &[ArchivePlan]) -> Result<P
 }
 
 /// The first collection that `schema` refers to and for which `is_missing` is true.
-pub(super) fn awaited_target(
+pub(super) fn first_missing_target(
     schema: &Definition,
     is_missing: impl Fn(&str) -> bool,
 ) -> Result<Option<CollectionName>> {
@@ -387,7 +391,7 @@ pub(super) fn awaited_target(
 }
 
 /// True if the error is about one collection, and the user can decide how to go on.
-pub(super) fn is_decision(error: &Error) -> bool {
+pub(super) fn needs_user_decision(error: &Error) -> bool {
     let kinds = [Kind::Incompatible, Kind::TargetRefused, Kind::Declined];
     kinds.contains(&error.kind()) && !error.is_transient()
 }
@@ -403,9 +407,9 @@ fn is_same_part(earlier: &RestoreOptions, wanted: &RestoreOptions) -> bool {
 
 /// Fails if the collection refers to one of the `held` collections, which wait for a decision, because its references
 /// would lead to objects that are not there.
-fn check_waits_for_none(planned: &ArchivePlan, held: &BTreeSet<String>) -> Result<()> {
+fn refuse_held_references(planned: &ArchivePlan, held: &BTreeSet<String>) -> Result<()> {
     let is_held = |name: &str| !planned.request.skip_references && held.contains(name);
-    match awaited_target(planned.archive.last_definition(), is_held)? {
+    match first_missing_target(planned.archive.last_definition(), is_held)? {
         None => Ok(()),
         Some(target) => {
             let message = format!(

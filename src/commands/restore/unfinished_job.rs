@@ -15,7 +15,7 @@ use crate::pipe::{Budget, Source};
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
-pub(super) async fn recognise(
+pub(super) async fn decide_fate(
     session: &Session,
     planned: &ArchivePlan,
     earlier: &Earlier,
@@ -58,8 +58,10 @@ async fn holds_nothing_of_others(session: &Session, planned: &ArchivePlan) -> Re
             .extend(planned.archive.last_definition().reference_names()?);
     }
     let precheck = planned.precheck(session);
-    selection.left_out.extend(precheck.computed_again(None)?);
-    diff::is_part_of(session, planned.part(selection)).await
+    selection
+        .left_out
+        .extend(precheck.recomputed_vectors(None)?);
+    diff::is_part_of(session, planned.part_to_compare(selection)).await
 }
 
 /// True if the archive has one of the first objects of the collection, or if there are none. A share cannot compare all

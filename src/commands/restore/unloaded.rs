@@ -143,7 +143,7 @@ impl RestoreOperation<'_> {
             return error;
         };
         let (archive, header) = (&part.archive, part.archive.header());
-        let rules = request.rules(archive);
+        let rules = request.target_rules(archive);
         let is_whole = archive.is_ours()
             && archive.is_complete()
             && header.collection == part.name

@@ -61,17 +61,17 @@ impl Restore<'_> {
 
     /// Runs the stage `Create`: checks every archive, and only then creates or checks the target collections.
     async fn create(&self, job: &Job, facts: &mut RestoreFacts) -> Result<()> {
-        self.note_time().await?;
+        self.record_server_time().await?;
         let (mut all, mut targets, mut expected) = (Vec::new(), Vec::new(), 0);
         for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
             if facts.creation_result().is_ok() {
-                expected += facts.taken()?.expected;
+                expected += facts.selected_part()?.expected;
             } else if !job.set_aside.contains_key(&member.number) {
-                let taken = member.inspect().await;
+                let taken = member.check_selected_part().await;
                 self.note_damage(member, taken.as_ref().err())?;
-                let taken = taken.map_err(|error| of(member, error))?;
+                let taken = taken.map_err(|error| attribute_to(member, error))?;
                 expected += taken.expected;
-                targets.push((&member.target, member.filled_by(&taken)?));
+                targets.push((&member.target, member.tenants_changed_by(&taken)?));
                 all.push((facts, taken));
             }
         }
@@ -101,7 +101,7 @@ impl Restore<'_> {
 
     /// Records the server's time before a merge. If the rejects of the merge are sent again, that time tells which
     /// objects were changed since.
-    async fn note_time(&self) -> Result<()> {
+    async fn record_server_time(&self) -> Result<()> {
         let Some(member) = self
             .receiver
             .members
@@ -122,7 +122,7 @@ impl Restore<'_> {
 
     /// Gives a verdict to each collection that was not set aside after a failure, and stores the report entries of all
     /// collections.
-    fn judge(&self, job: &Job, facts: &RestoreFacts) -> Result<()> {
+    fn record_verdicts(&self, job: &Job, facts: &RestoreFacts) -> Result<()> {
         let (mut finished, mut judged) = (Vec::new(), Vec::new());
         let group = &self.receiver.members;
         for (member, facts) in self.receiver.members.iter().zip(&facts.members) {
@@ -140,7 +140,15 @@ impl Restore<'_> {
             let conflicts = MergeOutcomeCounts::from_receipts(job, member.number);
             let verdict = error
                 .is_none()
-                .then(|| member.judge((tally, references), conflicts, facts, group, &mut notes))
+                .then(|| {
+                    member.verdict_with_notes(
+                        (tally, references),
+                        conflicts,
+                        facts,
+                        group,
+                        &mut notes,
+                    )
+                })
                 .transpose()?;
             judged.push(json!({
                 "collection": name.as_str(),
@@ -170,7 +178,7 @@ impl Restore<'_> {
         if !job.set_aside.is_empty() {
             return Ok(());
         }
-        self.judge(job, facts)?;
+        self.record_verdicts(job, facts)?;
         // Until the aliases have moved, no error may call a collection complete.
         let finished = std::mem::take(&mut *self.receiver.finished.lock());
         let mut is_due = finished.iter().all(|it| it.verdict == Verdict::Complete);
@@ -221,7 +229,7 @@ impl Restore<'_> {
 }
 
 /// Attributes `error` to the collection `member`, so that it stops only that collection and those that refer to it.
-fn of(member: &CollectionRestore<'_>, error: Error) -> Error {
+fn attribute_to(member: &CollectionRestore<'_>, error: Error) -> Error {
     error.of_member(member.number)
 }
 
@@ -281,7 +289,7 @@ impl Verb for Restore<'_> {
             }
         }
         if stage == Stage::Release {
-            self.judge(job, &facts)?;
+            self.record_verdicts(job, &facts)?;
         }
         Ok(facts)
     }
@@ -299,7 +307,7 @@ impl Verb for Restore<'_> {
         if pass == Pass::References {
             let mut all = Vec::new();
             for (member, facts) in open {
-                expected += facts.taken()?.expected;
+                expected += facts.selected_part()?.expected;
                 all.push(member.second_pass(job, facts)?);
             }
             return Ok(second_pass_source_and_sink(all)
@@ -310,8 +318,8 @@ impl Verb for Restore<'_> {
         for (member, facts) in open {
             let source = member.source(facts).await;
             let (source, objects) = (
-                source.map_err(|it| of(member, it))?,
-                facts.taken()?.expected,
+                source.map_err(|it| attribute_to(member, it))?,
+                facts.selected_part()?.expected,
             );
             if let Some((lanes, _)) =
                 lane_and_share_counts_to_plan(&state, &member.session.tuning, objects)?
@@ -369,7 +377,7 @@ impl Verb for Restore<'_> {
     }
 
     fn summary(&self, job: &Job, facts: &RestoreFacts) -> Result<Summary> {
-        self.judge(job, facts)?;
+        self.record_verdicts(job, facts)?;
         Ok(self
             .receiver
             .job_summary_from_finished_collections(job.tally))
@@ -391,7 +399,7 @@ impl Supplier for CollectionRestore<'_> {
         if !self.target.definition.has_tenants()? || self.request.retry.is_some() {
             return Ok(Vec::new());
         }
-        let selection = &facts.taken()?.selection;
+        let selection = &facts.selected_part()?.selection;
         if !self.archive.is_ours() {
             return foreign_tenants(&self.archive, selection);
         }
@@ -426,7 +434,7 @@ impl Supplier for CollectionRestore<'_> {
     }
 
     fn tenants_with_objects(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
-        self.filled_by(facts.taken()?)
+        self.tenants_changed_by(facts.selected_part()?)
     }
 
     fn merge_command(&self, tenant: &Tenant) -> String {
@@ -480,7 +488,7 @@ impl Supplier for CollectionRestore<'_> {
                 Stage::MakeSearchable => Box::pin(self.make_searchable(job, facts)).await?,
                 Stage::Count => {
                     facts.dangling = Box::pin(find_dangling(self, job, facts, group)).await?;
-                    self.count(facts).await?;
+                    self.record_object_counts(facts).await?;
                     Box::pin(self.explain_shortfall(job, facts)).await?;
                 }
                 Stage::Verify if self.is_to_be_verified()? => {

@@ -275,7 +275,7 @@ pub(crate) fn cancel<'a>(
     remove_target: bool,
 ) -> Running<'a, ()> {
     Box::pin(async move {
-        let _hold = stop_elsewhere(session, &servers.main, id).await?;
+        let _hold = take_over_job(session, &servers.main, id).await?;
         let (folder, server) = (session.state.open_job(id)?, &servers.main);
         let state = first_release::convert_job(&folder)?;
         if state.is_done && folder.obligations()?.is_empty() {
@@ -317,7 +317,7 @@ pub(crate) fn cancel<'a>(
 }
 
 /// Takes a job with a checkpoint from the processes that may still work on it or on its shares.
-async fn stop_elsewhere(session: &Session, server: &Server, id: &JobId) -> Result<Option<Hold>> {
+async fn take_over_job(session: &Session, server: &Server, id: &JobId) -> Result<Option<Hold>> {
     let checkpoint = session.state.checkpoint();
     let Some((checkpoint, log)) = checkpoint.and_then(|it| Some((it, it.log_of_job(id)?))) else {
         return Ok(None);
@@ -420,12 +420,12 @@ fn prune_job(
         ));
     }
     if !is_dry_run {
-        forget(state, &listed.id)?;
+        remove_job(state, &listed.id)?;
     }
     Ok(true)
 }
 
-fn forget(state: &StateDir, id: &JobId) -> Result<()> {
+fn remove_job(state: &StateDir, id: &JobId) -> Result<()> {
     let folder: JobFolder = state.open_job(id)?;
     folder.remove()
 }

@@ -161,7 +161,7 @@ impl Caller {
                 for group in all.iter().filter(|_| !session.is_dry_run) {
                     let name = group.collection.as_str();
                     if outcomes.finished().any(|(subject, _)| subject == name) {
-                        let results = restore::drill::results(session, group)?;
+                        let results = restore::drill::last_results(session, group)?;
                         outcomes.drilled.extend(results);
                     }
                 }
@@ -172,7 +172,7 @@ impl Caller {
             }
         };
         if let Some(transfer) = &transfer {
-            transfer.judge(&mut outcome);
+            transfer.mark_if_incomplete(&mut outcome);
         }
         outcomes.add(
             &*session.reporter,
@@ -192,9 +192,9 @@ impl Caller {
     ) -> Result<()> {
         let (session, request) = (driver.session, driver.request);
         let names = request.work.members();
-        check(request)?;
+        check_request(request)?;
         let rules = match request.access {
-            Some(_) => Some(Box::pin(access::for_backup(session, server)).await?),
+            Some(_) => Some(Box::pin(access::read_for_backup(session, server)).await?),
             None => None,
         };
         let run = match named {
@@ -282,7 +282,7 @@ impl Caller {
             return Ok(());
         }
         if run.is_some() {
-            recorder::catalogue(session, &request.work, new);
+            recorder::update_catalogues(session, &request.work, new);
         }
         for recorder in recorders {
             if let Err(error) = recorder.end(session, outcomes, rules.as_ref()) {
@@ -327,7 +327,7 @@ impl Caller {
 
 /// Refuses a request without collections, and one with `--keep-last` but without `--verify`, which would delete
 /// archives in favour of an unverified one.
-fn check(request: &Request) -> Result<()> {
+fn check_request(request: &Request) -> Result<()> {
     let message = match &request.work {
         work if work.members().is_empty() => "no collection was named",
         Work::Backup(all) if all.iter().any(|it| it.keep_last.is_some() && !it.verify) => {
@@ -373,7 +373,8 @@ async fn run_member(
                     Ok(outcome) => return Ok(outcome),
                     Err(error) => error,
                 };
-            let options = Box::pin(backup::alias::follow(driver, server, options, error)).await?;
+            let options =
+                Box::pin(backup::alias::follow_alias(driver, server, options, error)).await?;
             backup::back_up(driver, server, &options, storage, follow).await
         }
         Work::Clear(all) => clear::clear(driver, server, &all[number], None).await,

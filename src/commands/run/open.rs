@@ -56,10 +56,10 @@ impl<'a> Run<'a> {
         let (session, request) = (driver.session, driver.request);
         let client = server.new_client(Role::Target)?;
         let address = client.address().to_owned();
-        let (key, options) = (key(request, &address)?, request.work.hash_of_options()?);
+        let (key, options) = (run_key(request, &address)?, request.work.hash_of_options()?);
         let key = match named {
             Some(run) => run.key.clone(),
-            None => with_label(driver, key, &options)?,
+            None => key_with_label(driver, key, &options)?,
         };
         named.map_or(Ok(()), |run| check_address(session, run, &address))?;
         let _hold = hold_checkpoint(driver, &key, named.is_none().then_some(&options)).await?;
@@ -71,7 +71,7 @@ impl<'a> Run<'a> {
                     run.kind == JobKind::Clear || time_since(run.started) <= session.resume_within;
                 Some((folder, run.clone())).filter(|_| is_current)
             }
-            None => to_continue(driver, &key, &options)?,
+            None => run_to_continue(driver, &key, &options)?,
         };
         let (names, is_clear) = (
             request.work.members(),
@@ -85,7 +85,7 @@ impl<'a> Run<'a> {
         let (repeats_after, started, folder) = match continued {
             Some((folder, run)) => (run.repeats_after, run.started, folder),
             None => (
-                age_of_loop(session, &key, &options)?,
+                time_since_first_restart(session, &key, &options)?,
                 Timestamp::now(),
                 session.state.create_run(&key)?,
             ),
@@ -234,7 +234,7 @@ impl<'a> Run<'a> {
             return self.folder.remove();
         }
         if !is_resumable(code) {
-            outcomes.name_the_finished();
+            outcomes.mention_finished_collections();
         }
         let has_job = |name: &str| {
             self.state
@@ -309,7 +309,7 @@ fn last_runs(session: &Session, key: &str) -> Result<Vec<RunState>> {
 }
 
 /// The earlier run that a typed command continues, if there is one. Refuses to run beside one that is still active.
-fn to_continue(
+fn run_to_continue(
     driver: &Driver<'_>,
     key: &str,
     options: &str,
@@ -337,11 +337,15 @@ fn to_continue(
 
 /// The time since the start of the restart loop that a new run belongs to, if any. A restart loop is a series of runs
 /// of one command that a scheduler starts again after each failure. Like a run, it lasts at most `--resume-within`.
-fn age_of_loop(session: &Session, key: &str, options: &str) -> Result<Option<Duration>> {
+fn time_since_first_restart(
+    session: &Session,
+    key: &str,
+    options: &str,
+) -> Result<Option<Duration>> {
     let last = last_runs(session, key)?.pop();
     let age = last
         .filter(|run| run.options == options)
-        .and_then(|run| run.age_of_loop());
+        .and_then(|run| run.time_since_first_restart());
     Ok(age.filter(|it| *it <= session.resume_within))
 }
 
@@ -350,7 +354,7 @@ fn archive_name(job: &State) -> Option<&str> {
 }
 
 /// A hash that is equal for every run of the same command, whichever collections its patterns match.
-fn key(request: &Request, address: &str) -> Result<String> {
+fn run_key(request: &Request, address: &str) -> Result<String> {
     let destination = match &request.work {
         Work::Backup(all) => all.first().map(|it| lookup::absolute_path(&it.destination)),
         Work::Drill(all) => all.first().map(|it| lookup::absolute_path(&it.destination)),
@@ -369,7 +373,7 @@ fn key(request: &Request, address: &str) -> Result<String> {
 
 /// The `key` of a run with its cluster label mixed in, which keeps the runs of two clusters with one address apart. An
 /// unfinished run of an earlier release keeps its key.
-fn with_label(driver: &Driver<'_>, key: String, options: &str) -> Result<String> {
+fn key_with_label(driver: &Driver<'_>, key: String, options: &str) -> Result<String> {
     let label = match &driver.request.work {
         Work::Backup(all) => all.first().map_or("", |it| it.labels.cluster.as_str()),
         _ => "",

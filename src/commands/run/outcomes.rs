@@ -103,7 +103,7 @@ impl Outcomes {
 
     /// Adds the names of the finished collections to what the last error says is kept, which otherwise speaks only of
     /// its own collection.
-    pub(super) fn name_the_finished(&mut self) {
+    pub(super) fn mention_finished_collections(&mut self) {
         let names: Vec<&str> = self.finished.iter().map(|(name, _)| &**name).collect();
         if let Some((subject, error)) = self.error.take_if(|_| !names.is_empty()) {
             let own = error.kept().map(|kept| format!("{kept} (`{subject}`); "));

@@ -91,15 +91,15 @@ impl<'a> TaskOfJob<'a> {
         let (session, task) = (self.session(), self.partition.task);
         outcomes.is_step = true;
         server_checking_lease_before_writes(session, &self.caller.servers.main)?;
-        let whole = self.planned().await?;
+        let whole = self.ensure_planned().await?;
         if whole.is_done {
             return match task {
-                Task::Share(_) => Err(self.is_finished(&whole)),
+                Task::Share(_) => Err(self.already_finished_error(&whole)),
                 Task::Rest | Task::Finish => self.repeat_result(&whole, outcomes),
             };
         }
         let shares = PartitionedJobShares::of_job(self.checkpoint, &whole)?
-            .ok_or_else(|| self.vanished())?;
+            .ok_or_else(|| self.cancelled_error())?;
         let (seed, mut missing) = (
             shares.snapshot_job_as_seed_for_shares(),
             shares.numbers_of_unfinished_shares()?,
@@ -123,16 +123,16 @@ impl<'a> TaskOfJob<'a> {
                 self.note(&format!(
                     "share {index} is committed; job {} is not finished: {}",
                     whole.job,
-                    lacking(&missing, shares.count)
+                    describe_missing_shares(&missing, shares.count)
                 ));
                 Ok(())
             }
             Task::Rest | Task::Finish => {
                 outcomes.is_step = false;
-                self.say_why(&shares, &missing)?;
+                self.explain_missing_shares(&shares, &missing)?;
                 let message = format!("job {} is not finished: ", whole.job);
                 Err(
-                    Error::new(Kind::Exhausted, message + &lacking(&missing, shares.count))
+                    Error::new(Kind::Exhausted, message + &describe_missing_shares(&missing, shares.count))
                         .with_kept("the committed shares")
                         .with_hint(format!(
                             "unless they are running, run the tasks of these shares again, or do them here with `elysiactl jobs resume {}`",
@@ -144,7 +144,11 @@ impl<'a> TaskOfJob<'a> {
     }
 
     /// Says what the first missing shares are doing, or why they have stopped.
-    fn say_why(&self, shares: &PartitionedJobShares<'_>, missing: &[u32]) -> Result<()> {
+    fn explain_missing_shares(
+        &self,
+        shares: &PartitionedJobShares<'_>,
+        missing: &[u32],
+    ) -> Result<()> {
         for index in missing.iter().take(SHARES_EXPLAINED) {
             let Some(share) = shares.read_share_record(*index)? else {
                 continue;
@@ -202,7 +206,7 @@ impl<'a> TaskOfJob<'a> {
     }
 
     /// The state of the whole job once it has its plan, which this task makes if no other one has.
-    async fn planned(&self) -> Result<State> {
+    async fn ensure_planned(&self) -> Result<State> {
         let is_planned = |job: &State| PLANNED.is_in(job);
         match self.await_whole(is_planned, "makes the plan").await? {
             Whole::Ready(job) if job.is_done => Ok(*job),
@@ -224,7 +228,7 @@ impl<'a> TaskOfJob<'a> {
         }
         let read = |name: &str| session.state.read_about(id, name);
         let recorded = Request::load(&session.state.folder(id), read)?;
-        let recorded = recorded.ok_or_else(|| self.vanished())?;
+        let recorded = recorded.ok_or_else(|| self.cancelled_error())?;
         let mut differences = recorded.work.differences(&self.driver.request.work)?;
         let (then, now) = (SHARES.of(job)?.unwrap_or(0), self.partition.count);
         if then != now {
@@ -256,7 +260,7 @@ impl<'a> TaskOfJob<'a> {
         match self.job()? {
             Some(job) if flag.is_in(&job) && self.checkpoint.check_not_fenced().is_ok() => Ok(job),
             _ => Err(error.map_or_else(
-                || self.vanished(),
+                || self.cancelled_error(),
                 |it| with_restart_hint(it, self.partition),
             )),
         }
@@ -305,7 +309,7 @@ impl<'a> TaskOfJob<'a> {
             Whole::Held(hold) => hold,
         };
         outcomes.is_step = false;
-        self.job()?.ok_or_else(|| self.vanished())?;
+        self.job()?.ok_or_else(|| self.cancelled_error())?;
         self.note("all shares are committed; this process finishes the job");
         shares.merge_share_results_into_whole_job(self.session())?;
         let finished = self
@@ -350,7 +354,7 @@ impl<'a> TaskOfJob<'a> {
         Ok(())
     }
 
-    fn is_finished(&self, job: &State) -> Error {
+    fn already_finished_error(&self, job: &State) -> Error {
         let id = &self.partition.run_id;
         let message = format!("job {} has the run id `{id}` and is finished", job.job);
         Error::new(Kind::Mismatch, message)
@@ -360,7 +364,7 @@ impl<'a> TaskOfJob<'a> {
             ))
     }
 
-    fn vanished(&self) -> Error {
+    fn cancelled_error(&self) -> Error {
         let id = &self.partition.run_id;
         Error::new(
             Kind::NotFound,
@@ -380,7 +384,7 @@ fn with_restart_hint(error: Error, Partition { run_id, .. }: &Partition) -> Erro
 }
 
 /// A phrase that names the `missing` shares, such as "2 of 8 shares are missing: 3, 5".
-fn lacking(missing: &[u32], count: u32) -> String {
+fn describe_missing_shares(missing: &[u32], count: u32) -> String {
     let runs = missing
         .chunk_by(|one, two| one + 1 == *two)
         .map(|run| match run {

@@ -63,7 +63,7 @@ impl Recorded {
             && run.status(&jobs.unsettled_jobs()?) != RunStatus::Done
         {
             let mut recorded = Recorded::of_run(jobs, run)?;
-            recorded.is_trusted &= is_own(&jobs.folder(id));
+            recorded.is_trusted &= is_private_to_user(&jobs.folder(id));
             return Ok(recorded);
         }
         check_resumable(job)?;
@@ -99,7 +99,7 @@ impl Recorded {
                 address: Some(run.address.clone()),
             },
             source: None,
-            is_trusted: is_own(&folder),
+            is_trusted: is_private_to_user(&folder),
             run: Some(run),
         })
     }
@@ -120,10 +120,10 @@ impl Recorded {
         match &mut request.work {
             Work::Backup(all) => all
                 .iter_mut()
-                .try_for_each(|it| backup::with_noted_wishes(it, job))?,
+                .try_for_each(|it| backup::add_recorded_options(it, job))?,
             Work::Restore(all) => {
                 all.iter_mut()
-                    .for_each(|it| restore::with_noted_wishes(it, job));
+                    .for_each(|it| restore::add_recorded_options(it, job));
                 restore::with_own_rejects(jobs, job, all)?;
                 if all.iter().any(|it| it.replace) {
                     request.is_forced &=
@@ -132,7 +132,7 @@ impl Recorded {
             }
             Work::Copy(all) => (0..)
                 .zip(all)
-                .try_for_each(|(member, it)| copy::with_noted_wishes(it, member, job))?,
+                .try_for_each(|(member, it)| copy::add_recorded_options(it, member, job))?,
             Work::Drill(_) | Work::Repair(_) => {}
             Work::Clear(_) => {
                 request.is_forced &= time_since(job.started_at()?) <= request.limits.resume_within
@@ -149,7 +149,7 @@ impl Recorded {
             request,
             main: Endpoint::of(job),
             source: Endpoint::source_of(job)?,
-            is_trusted: is_own(&folder),
+            is_trusted: is_private_to_user(&folder),
             run: None,
         })
     }
@@ -176,7 +176,7 @@ pub(crate) fn check_resumable(job: &State) -> Result<()> {
 }
 
 /// True if the folder and the request in it belong to this user, and nobody else may write to them.
-fn is_own(folder: &Path) -> bool {
+fn is_private_to_user(folder: &Path) -> bool {
     let user = rustix::process::geteuid().as_raw();
     [folder, &folder.join(request::FILE)].iter().all(|path| {
         fs::metadata(path).is_ok_and(|found| found.uid() == user && found.mode() & 0o022 == 0)

@@ -17,7 +17,7 @@ use crate::model::{AccessRules, Selector};
 
 /// Adds the archives of a run to the catalogues of their destinations. A failure is only a warning, because the backups
 /// are complete without that.
-pub(super) fn catalogue(session: &Session, work: &Work, new: &NewArchives) {
+pub(super) fn update_catalogues(session: &Session, work: &Work, new: &NewArchives) {
     let Work::Backup(all) = work else {
         return;
     };

@@ -71,13 +71,15 @@ impl Outcomes {
         let mut states = Vec::from_iter(of_run.chain(own));
         states.retain(|job| job.spec.identity.kind == request.work.kind());
         let mut all = match &request.work {
-            Work::Restore(_) | Work::Copy(_) => self.of_targets(&request.work, jobs, states.last()),
+            Work::Restore(_) | Work::Copy(_) => {
+                self.results_of_targets(&request.work, jobs, states.last())
+            }
             work => {
                 let names = work.members().into_iter().map(CollectionName::as_str);
                 let names = names.filter(|name| !self.vanished.iter().any(|it| it == name));
                 Vec::from_iter(names.map(|name| {
                     let job = states.iter().rfind(|job| typed_name(job) == name);
-                    self.of_member(name, jobs, job)
+                    self.result_of_member(name, jobs, job)
                 }))
             }
         };
@@ -90,12 +92,12 @@ impl Outcomes {
             .left_out
             .iter()
             .filter(|it| !it.subject.starts_with("--"));
-        all.extend(left_out.map(of_left_out));
+        all.extend(left_out.map(result_of_left_out));
         all
     }
 
     /// The result of the job, or the error, that this subject has ended with.
-    fn of_subject(&self, subject: &str) -> CollectionResult {
+    fn result_of_subject(&self, subject: &str) -> CollectionResult {
         let mut result = CollectionResult::default();
         if let Some((_, outcome)) = self.finished().find(|it| it.0 == subject) {
             result.exit_code = Some(outcome.exit_code);
@@ -107,8 +109,13 @@ impl Outcomes {
     }
 
     /// The result for a collection that has a job of its own, as in a backup or a clear.
-    fn of_member(&self, name: &str, jobs: &StateDir, job: Option<&State>) -> CollectionResult {
-        let result = self.of_subject(name);
+    fn result_of_member(
+        &self,
+        name: &str,
+        jobs: &StateDir,
+        job: Option<&State>,
+    ) -> CollectionResult {
+        let result = self.result_of_subject(name);
         let finished = job.filter(|_| result.exit_code.is_some() && result.error.is_none());
         CollectionResult {
             collection: Some(name.to_owned()),
@@ -119,7 +126,7 @@ impl Outcomes {
     }
 
     /// The results for the collections that one restore or copy writes.
-    fn of_targets(
+    fn results_of_targets(
         &self,
         work: &Work,
         jobs: &StateDir,
@@ -150,7 +157,7 @@ impl Outcomes {
                 archive: archive.map(|it| it.display().to_string()),
                 is_verified: is_all_verified,
                 job: job.map(|it| it.job.clone()),
-                ..self.of_subject(&work.kind().to_string())
+                ..self.result_of_subject(&work.kind().to_string())
             };
             let entry = entries
                 .iter()
@@ -198,7 +205,7 @@ fn collection_of(archive: &Path) -> Option<String> {
 
 /// The result for a part of the request that has failed before the job. Its subject is a collection or the path of an
 /// archive.
-fn of_left_out(part: &LeftOut) -> CollectionResult {
+fn result_of_left_out(part: &LeftOut) -> CollectionResult {
     let subject = &part.subject;
     let is_collection = CollectionName::parse(subject).is_ok();
     let mut result = CollectionResult {

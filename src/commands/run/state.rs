@@ -127,7 +127,7 @@ impl RunState {
 
     /// The time since the start of the first run of a restart loop, if a command that starts now counts as a restart of
     /// this outdated run. A restart loop is a series of runs that a scheduler starts again after each failure.
-    pub(super) fn age_of_loop(&self) -> Option<Duration> {
+    pub(super) fn time_since_first_restart(&self) -> Option<Duration> {
         let age = time_since(self.started);
         let is_restart = self.is_outdated() && age.saturating_sub(self.lasted?) <= RESTARTS_WITHIN;
         is_restart.then(|| age.saturating_add(self.repeats_after.unwrap_or_default()))

@@ -49,7 +49,7 @@ impl StatusContext<'_> {
             return Vec::new();
         }
         let mut findings = Vec::new();
-        let present = access::of_server(session, client).await;
+        let present = access::read_rules(session, client).await;
         if let Err(error) = &present {
             findings.push(Finding::neutral_note(
                 "roles",
@@ -63,7 +63,7 @@ impl StatusContext<'_> {
                     "all roles and users have vanished from the server: {} has {summary}",
                     describe(run)
                 );
-                let accept = losses::acceptance(run, storage);
+                let accept = losses::accept_loss_command(run, storage);
                 let remedy = match self.restore_of_access(run) {
                     Some(restore) => {
                         format!("`{restore}`; or, if the loss is intended, `{accept}`")

@@ -56,7 +56,7 @@ impl StatusContext<'_> {
             }
             let lost = self
                 .overview
-                .and_then(|it| it.stock.broken_promise(self.choice, chosen));
+                .and_then(|it| it.stock.lost_later_archive(self.choice, chosen));
             own.extend(lost.map(|why| {
                 let message =
                     format!("a restore of `{name}` will exit with 3, because the later {why}");

@@ -159,7 +159,7 @@ impl StatusContext<'_> {
         let names = Vec::from_iter(names);
         let restores = stock.restores_of(&awaited);
         let tenants = BTreeSet::from_iter(restores.iter().flat_map(|it| &it.tenants));
-        let mut flags = TenantRestore::adding();
+        let mut flags = TenantRestore::merge_flags();
         flags.extend(
             self.recovery
                 .flags_for_suggested_restore_of(names.iter().copied()),

@@ -23,7 +23,7 @@ impl StatusContext<'_> {
             for tenant in present.keys() {
                 listed.remove(&TenantHash::from_name(tenant));
             }
-            stock.with_a_copy(place, &listed).ok()
+            stock.tenants_with_a_copy(place, &listed).ok()
         };
         lacking().unwrap_or_default()
     }
@@ -105,7 +105,7 @@ impl StatusContext<'_> {
             counted(all.len() as u64, "tenant"),
             join_first_names_and_count_rest(&collections)
         );
-        let mut flags = TenantRestore::adding();
+        let mut flags = TenantRestore::merge_flags();
         flags.extend(
             self.recovery
                 .flags_for_suggested_restore_of(collections.iter().copied()),

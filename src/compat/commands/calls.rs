@@ -206,7 +206,10 @@ pub async fn merge_questions(
 ) -> Result<Vec<(Plan, CollectionName)>> {
     let (server, options) = restore_options(requests)?;
     let operation = RestoreOperation::open(session, &server, options)?;
-    let (group, earlier) = (operation.look().await?, earlier_of(session, &operation)?);
+    let (group, earlier) = (
+        operation.look_up_targets().await?,
+        earlier_of(session, &operation)?,
+    );
     let questions = restoring::merge_questions(session, &group, earlier.as_ref());
     questions.await.map(with_names)
 }
@@ -218,7 +221,10 @@ pub async fn vectorize_questions(
 ) -> Result<Vec<(Plan, String)>> {
     let (server, options) = restore_options(requests)?;
     let operation = RestoreOperation::open(session, &server, options)?;
-    let (group, earlier) = (operation.look().await?, earlier_of(session, &operation)?);
+    let (group, earlier) = (
+        operation.look_up_targets().await?,
+        earlier_of(session, &operation)?,
+    );
     let questions = restoring::cost_questions(session, &group, earlier.as_ref());
     questions.await.map(with_texts)
 }

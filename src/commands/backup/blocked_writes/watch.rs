@@ -64,14 +64,14 @@ impl Watch {
     }
 
     /// Awaits `work`, and fails if the time limit of the write block passes first.
-    pub async fn in_time<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+    pub async fn within_time_limit<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
         let left = self
             .limit
             .checked_sub(self.began.elapsed())
-            .ok_or_else(|| self.too_slow())?;
+            .ok_or_else(|| self.time_limit_error())?;
         tokio::time::timeout(left, work)
             .await
-            .map_err(|_| self.too_slow())?
+            .map_err(|_| self.time_limit_error())?
     }
 
     async fn read(&self, page: impl Future<Output = Result<Page>>) -> Result<Page> {
@@ -79,7 +79,7 @@ impl Watch {
         page.await.inspect_err(|_| *self.checked.lock() = None)
     }
 
-    fn too_slow(&self) -> Error {
+    fn time_limit_error(&self) -> Error {
         let (name, limit) = (&self.name, humantime::format_duration(self.limit));
         Error::new(
             Kind::Exhausted,
@@ -106,7 +106,7 @@ impl<S: Source> Source for Watched<S> {
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
         let page = Box::pin(self.source.fetch(lane, cursor, budget));
         match &self.watch {
-            Some(watch) => watch.in_time(watch.read(page)).await,
+            Some(watch) => watch.within_time_limit(watch.read(page)).await,
             None => page.await,
         }
     }

@@ -38,7 +38,7 @@ impl ComparedIds {
         self.counted.extend(later.counted);
     }
 
-    fn judge<A>(&mut self, key: &Key, pair: &Pair<A, Times>, since: &SinceBackup) {
+    fn count_difference<A>(&mut self, key: &Key, pair: &Pair<A, Times>, since: &SinceBackup) {
         match pair {
             Pair::First(_) => {
                 let why = since.explanation(Change::Missing, key, [None; 2]);
@@ -57,13 +57,13 @@ impl ComparedIds {
 
 impl Backup<'_> {
     /// Compares the ids of the archive with those of all chosen tenants.
-    pub(super) async fn census(
+    pub(super) async fn compare_all_ids(
         &self,
         job: &Job,
         facts: &BackupFacts,
         progress: &StageProgress,
     ) -> Result<ComparedIds> {
-        let (since, mut found, mut archive) = (self.since()?, ComparedIds::default(), None);
+        let (since, mut found, mut archive) = (self.since_backup()?, ComparedIds::default(), None);
         let mut walk = progress.resume(|(step, lacking): (ComparedIds, LackingPart)| {
             found.add(step);
             since.lacking.add_part(lacking);
@@ -72,7 +72,7 @@ impl Backup<'_> {
         let name = &self.request.collection;
         found.listed.continue_read(&self.client, name);
         if self.lineage.is_version_2() {
-            self.merge_ids(self.index(job)?, &mut walk, &since, &mut found)
+            self.merge_ids(self.index_entries(job)?, &mut walk, &since, &mut found)
                 .await?;
         } else {
             // An earlier attempt may have skipped this seal, because the collection had no replicas then.
@@ -86,7 +86,7 @@ impl Backup<'_> {
                 .await?;
         }
         let census = &mut found.census;
-        if census.lost > 0 && self.are_late(&since, job, archive.as_ref()).await? {
+        if census.lost > 0 && self.were_stored_late(&since, job, archive.as_ref()).await? {
             census.added += std::mem::take(&mut census.lost);
         }
         Ok(found)
@@ -103,7 +103,7 @@ impl Backup<'_> {
         let Some(rest) = walk.rest().cloned() else {
             return Ok(());
         };
-        let listing = self.listing(self.seen.chosen.clone());
+        let listing = self.id_source(self.seen.chosen.clone());
         let listing = listing.with_read_counts(&found.listed.counts);
         let live = Keys::within(&self.seen.live.policy, &listing, vec![rest]);
         let archived = Following::key(walk.cursor(), archived);
@@ -111,7 +111,7 @@ impl Backup<'_> {
         loop {
             let next = keys.next().await?;
             if let Some((key, pair)) = &next {
-                step.judge(key, pair, since);
+                step.count_difference(key, pair, since);
                 walk.count_key(key);
                 if !(pair.has_second() && walk.is_step_due()) {
                     continue;

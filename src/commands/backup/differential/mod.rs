@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::archive::{Base, Indexed, List};
 use crate::commands::backup::base_and_keys::workspace;
 use crate::commands::backup::job::Backup;
-use crate::commands::backup::versions::{LiveVersion, hashed};
+use crate::commands::backup::versions::{LiveVersion, hash_objects};
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::count::{counted, grouped};
 use crate::error::{Kind, Result};
@@ -86,8 +86,8 @@ impl ChangeSinceBase {
 }
 
 impl Backup<'_> {
-    /// The result of [`Backup::survey`]; `None` without `--differential`.
-    pub(super) fn surveyed(&self) -> Result<Option<Surveyed>> {
+    /// The result of [`Backup::compare_with_base`]; `None` without `--differential`.
+    pub(super) fn stored_survey(&self) -> Result<Option<Surveyed>> {
         match (&self.lineage.base, &self.lineage.why_full) {
             (Some(_), _) => workspace(&self.folder).load(FILE),
             (None, why) => Ok(why.clone().map(Err)),
@@ -95,14 +95,14 @@ impl Backup<'_> {
     }
 
     /// The result of the comparison with the base if the archive is a differential; `None` for a full archive.
-    pub(super) fn differences(&self) -> Result<Option<Survey>> {
-        Ok(self.surveyed()?.and_then(Result::ok))
+    pub(super) fn differential_survey(&self) -> Result<Option<Survey>> {
+        Ok(self.stored_survey()?.and_then(Result::ok))
     }
 
     /// A sentence for the report on what the differential stores, or on why the archive is a full one; `None` without
     /// `--differential`.
     pub(super) fn sentence_about_base(&self, job: &Job) -> Result<Option<String>> {
-        let (survey, base) = match (self.surveyed()?, &self.lineage.base) {
+        let (survey, base) = match (self.stored_survey()?, &self.lineage.base) {
             (Some(Ok(survey)), Some(base)) => (survey, base),
             (Some(Err(why)), _) => {
                 return Ok(Some(format!("a full backup and a new base, because {why}")));
@@ -121,8 +121,8 @@ impl Backup<'_> {
 
     /// Compares the collection with the base and stores the lists of unchanged, outdated and wanted objects, unless an
     /// earlier attempt has done so. The name of the archive depends on the result.
-    pub(super) async fn survey(&self) -> Result<()> {
-        let (Some(base), None) = (&self.lineage.base, self.surveyed()?) else {
+    pub(super) async fn compare_with_base(&self) -> Result<()> {
+        let (Some(base), None) = (&self.lineage.base, self.stored_survey()?) else {
             return Ok(());
         };
         let doing = &format!("compare `{}` with its base", self.request.collection);
@@ -148,7 +148,7 @@ impl Backup<'_> {
             .request
             .differential
             .is_some_and(|it| it.compares_content)
-            || !only_grew(index.definition.as_ref(), &definition)?
+            || !schema_only_grew(index.definition.as_ref(), &definition)?
             // If the base may hold the server's stray time stamps among its properties, the objects that have them are
             // stored again, so that all hashes are those of the collection.
             || !index.omits_stamps && StrayStamps::can_occur(&definition);
@@ -261,7 +261,7 @@ impl Backup<'_> {
                 page => page?,
             };
             now.extend(
-                hashed(&page, shape)?
+                hash_objects(&page, shape)?
                     .into_iter()
                     .map(|it| (it.key.clone(), it)),
             );
@@ -322,14 +322,14 @@ impl Backup<'_> {
 }
 
 /// True if so many objects have changed, more than a quarter of the `base`, that a full backup is the better archive.
-fn is_too_much(changes: u64, base: &Base) -> bool {
+fn warrants_full_backup(changes: u64, base: &Base) -> bool {
     changes > base.objects / 4
 }
 
 /// The reason to make a full backup because of this number of `changes`; `None` if they are few enough for a
 /// differential.
 fn too_many_changes(changes: u64, base: &Base) -> Option<String> {
-    is_too_much(changes, base).then(|| {
+    warrants_full_backup(changes, base).then(|| {
         let (objects, name) = (grouped(base.objects), &base.name);
         format!("more than a quarter of the {objects} objects in `{name}` have changed")
     })
@@ -337,7 +337,7 @@ fn too_many_changes(changes: u64, base: &Base) -> Option<String> {
 
 /// True if the schema `now` differs from that of the base (`then`) at most by new properties. Otherwise objects may
 /// differ without a new update time.
-fn only_grew(then: Option<&Definition>, now: &Definition) -> Result<bool> {
+fn schema_only_grew(then: Option<&Definition>, now: &Definition) -> Result<bool> {
     let Some(then) = then else { return Ok(false) };
     let properties = now.properties()?;
     let has_all = then.properties()?.iter().all(|it| properties.contains(it));

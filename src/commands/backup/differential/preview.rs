@@ -1,6 +1,6 @@
 //! What a dry run says about a differential: the changes that the update times of active tenants show.
 
-use super::is_too_much;
+use super::warrants_full_backup;
 use crate::commands::backup::{BackupOperation, BackupPlan};
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::commands::listing::keys::Keys;
@@ -41,7 +41,7 @@ pub(in crate::commands::backup) async fn preview(
     }
     plan.number("new or changed objects", stored)
         .number("deleted objects", deleted);
-    if is_too_much(stored + deleted, base) {
+    if warrants_full_backup(stored + deleted, base) {
         plan.field("becomes a full backup", "more than a quarter has changed");
         return Ok(None);
     }

@@ -30,7 +30,9 @@ impl Backup<'_> {
         }
         let source = self.collection_source(Vec::new(), self.seen.fields);
         let wanted = WantedObjects { list, source };
-        Ok(self.activating(wanted, &tenants).without_count_checks())
+        Ok(self
+            .with_tenant_activation(wanted, &tenants)
+            .without_count_checks())
     }
 }
 

@@ -52,47 +52,52 @@ enum Watched {
 impl LeaseRequest<'_> {
     /// Returns once no other backup of the collection is active, and what dead ones have left is cleaned up. Fails with
     /// [`Kind::Locked`] if another one is active.
-    pub async fn clear(&self) -> Result<()> {
+    pub async fn wait_until_free(&self) -> Result<()> {
         let archives = self.maybe_unfinished()?;
         let hidden = self.hidden_names()?;
         let leases = self.leases(&hidden)?;
         for (key, note) in &leases {
-            self.pass(key, note.clone(), None).await?;
+            self.await_lease(key, note.clone(), None).await?;
         }
-        self.name_strays(archives, &hidden, &leases)
+        self.warn_of_strays(archives, &hidden, &leases)
     }
 
     /// Waits until no other lease of the collection prevents the backup whose lease is `own`, or fails if one does.
     /// Returns true if a cluster with another label has a lease, too.
-    pub(super) async fn pass_all(&self, own: Option<&Note>) -> Result<bool> {
+    pub(super) async fn await_other_leases(&self, own: Option<&Note>) -> Result<bool> {
         let mut has_neighbour = false;
         for (key, note) in self.leases(&self.hidden_names()?)? {
             has_neighbour |= note.is_foreign_to(self.label);
-            self.pass(&key, note, own).await?;
+            self.await_lease(&key, note, own).await?;
         }
         Ok(has_neighbour)
     }
 
-    async fn pass(&self, key: &str, mut note: Note, own: Option<&Note>) -> Result<()> {
+    async fn await_lease(&self, key: &str, mut note: Note, own: Option<&Note>) -> Result<()> {
         loop {
-            match self.judge(key, &note, own)? {
+            match self.classify_lease(key, &note, own)? {
                 Verdict::Free => return Ok(()),
-                Verdict::AtWork => return Err(self.held(&note)),
-                Verdict::Unsure if own.is_none() => self.say_watched(&note),
+                Verdict::AtWork => return Err(self.locked_error(&note)),
+                Verdict::Unsure if own.is_none() => self.warn_of_wait(&note),
                 Verdict::Unsure => {}
             }
             match self.watch(key, &note).await? {
                 Watched::Gone => return Ok(()),
-                Watched::Silent => return self.sweep(key, &note),
+                Watched::Silent => return self.remove_dead_lease(key, &note),
                 Watched::Changed(next) if own.is_none() && next.is_at_work => {
-                    return Err(self.held(&next));
+                    return Err(self.locked_error(&next));
                 }
                 Watched::Changed(next) => note = *next,
             }
         }
     }
 
-    pub(super) fn judge(&self, key: &str, note: &Note, own: Option<&Note>) -> Result<Verdict> {
+    pub(super) fn classify_lease(
+        &self,
+        key: &str,
+        note: &Note,
+        own: Option<&Note>,
+    ) -> Result<Verdict> {
         if note.is_foreign_to(self.label) {
             return Ok(Verdict::Free);
         }
@@ -105,7 +110,7 @@ impl LeaseRequest<'_> {
             return Ok(Verdict::Free);
         }
         if note.is_dead(now()) {
-            self.sweep(key, note)?;
+            self.remove_dead_lease(key, note)?;
             return Ok(Verdict::Free);
         }
         let silence = SignedDuration::try_from(self.session.silence).unwrap_or(SignedDuration::MAX);
@@ -136,7 +141,7 @@ impl LeaseRequest<'_> {
                 Some(text) => match Note::parse(&text) {
                     Some(next) if next == *note => {}
                     Some(next) => return Ok(Watched::Changed(next.into())),
-                    None => return Err(self.held(note)),
+                    None => return Err(self.locked_error(note)),
                 },
             }
             if began.elapsed() >= silence {
@@ -202,10 +207,10 @@ impl LeaseRequest<'_> {
 
     /// Removes the lease of a dead process and its unfinished archive, unless the job can still be resumed. The archive
     /// is deleted first, so that after a crash in between the lease still leads to it.
-    fn sweep(&self, key: &str, note: &Note) -> Result<()> {
+    fn remove_dead_lease(&self, key: &str, note: &Note) -> Result<()> {
         let archive = note.archive.as_deref();
         if let Some(name) = archive.filter(|name| self.is_unfinished(name, note)) {
-            if is_owned(&self.session.state.unsettled_jobs()?, archive) {
+            if has_unfinished_job(&self.session.state.unsettled_jobs()?, archive) {
                 return Ok(());
             }
             let (storage, staging) = (&**self.storage, Staging::of(&**self.storage, name));
@@ -215,7 +220,7 @@ impl LeaseRequest<'_> {
                 staging.key()
             });
             if note.can_be_resumed(now()) {
-                self.say_kept(&path, note);
+                self.warn_archive_kept(&path, note);
                 return Ok(());
             }
             let fate = if note.is_append_only || storage.is_append_only() {
@@ -228,7 +233,7 @@ impl LeaseRequest<'_> {
             self.session.warn(&format!(
                 "the unfinished archive `{}` is {fate}: {} stopped writing it (last active at {})",
                 path.display(),
-                note.who(),
+                note.describe_holder(),
                 note.heartbeat,
             ));
         }
@@ -245,7 +250,7 @@ impl LeaseRequest<'_> {
         found.unwrap_or(true)
     }
 
-    fn say_kept(&self, archive: &Path, note: &Note) {
+    fn warn_archive_kept(&self, archive: &Path, note: &Note) {
         let jobs = note.folder.as_deref().and_then(Path::parent);
         let state = jobs.and_then(Path::parent).unwrap_or(Path::new(""));
         let (flag, place) = match &note.checkpoint {
@@ -261,11 +266,11 @@ impl LeaseRequest<'_> {
         ));
     }
 
-    fn say_watched(&self, note: &Note) {
+    fn warn_of_wait(&self, note: &Note) {
         let place = self.storage.path("");
         self.session.warn(&format!(
             "{} may be backing up `{}` into `{}` (last active at {}); waiting up to {} to see whether it is active",
-            note.who(),
+            note.describe_holder(),
             self.collection,
             place.display(),
             note.heartbeat,
@@ -273,7 +278,7 @@ impl LeaseRequest<'_> {
         ));
     }
 
-    pub(super) fn held(&self, note: &Note) -> Error {
+    pub(super) fn locked_error(&self, note: &Note) -> Error {
         let place = self.storage.path("");
         Error::new(
             Kind::Locked,
@@ -281,7 +286,7 @@ impl LeaseRequest<'_> {
                 "another process is backing up `{}` into `{}`: {}, last active at {}",
                 self.collection,
                 place.display(),
-                note.who(),
+                note.describe_holder(),
                 note.heartbeat
             ),
         )
@@ -290,7 +295,7 @@ impl LeaseRequest<'_> {
 }
 
 /// True if an unfinished job in our state directory writes this archive. Names are unique at a destination.
-pub(super) fn is_owned(jobs: &[Listed], archive: Option<&str>) -> bool {
+pub(super) fn has_unfinished_job(jobs: &[Listed], archive: Option<&str>) -> bool {
     let unfinished = jobs.iter().filter_map(|job| job.state.as_ref().ok());
     let mut unfinished = unfinished.filter(|state| !state.is_done);
     unfinished.any(|state| ARCHIVE.of(state).ok().flatten().as_deref() == archive)

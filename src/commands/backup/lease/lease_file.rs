@@ -118,17 +118,17 @@ impl Note {
     pub fn is_foreign_to(&self, label: &str) -> bool {
         self.cluster
             .as_ref()
-            .is_some_and(|it| *it != cluster(label))
+            .is_some_and(|it| *it != label_hash(label))
     }
 
-    pub fn who(&self) -> String {
+    pub fn describe_holder(&self) -> String {
         let host = self.host.as_deref().unwrap_or("an unknown host");
         format!("job {}, process {} on {host}", self.job, self.pid)
     }
 }
 
 /// The short hash by which a lease stores the label of a cluster, which may have any length.
-pub(super) fn cluster(label: &str) -> String {
+pub(super) fn label_hash(label: &str) -> String {
     blake3::hash(label.as_bytes()).to_hex()[..16].to_owned()
 }
 
@@ -229,7 +229,7 @@ pub(super) mod tests {
         let seen = (
             note.is_dead(now()),
             note.is_alive(now(), SILENCE),
-            note.who(),
+            note.describe_holder(),
         );
         !seen.2.is_empty()
     }

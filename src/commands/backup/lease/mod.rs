@@ -89,7 +89,7 @@ impl Lease {
         let folder = session.state.checkpoint().is_none().then_some(folder);
         let mut own = Note::of_this_process(collection, (job, folder), archive.cloned());
         own.checkpoint = session.state.checkpoint().map(|it| it.place().to_owned());
-        own.cluster = Some(lease_file::cluster(label));
+        own.cluster = Some(lease_file::label_hash(label));
         own.is_append_only = storage.is_append_only();
         let stored = Arc::new(StoredNote {
             storage: storage.clone(),
@@ -98,7 +98,7 @@ impl Lease {
             writer: OnceLock::new(),
         });
         stored.put(&mut stored.note())?;
-        let heart = Some(beat(stored.clone(), session.stop.clone())?);
+        let heart = Some(start_heartbeat(stored.clone(), session.stop.clone())?);
         let mut lease = Lease {
             stored,
             heart,
@@ -111,7 +111,7 @@ impl Lease {
             label,
         };
         let claimed = lease_request
-            .contend(&own)
+            .resolve_simultaneous_starts(&own)
             .await
             .map(|admission| match admission {
                 // The writer is set only here, and only once, so this cannot fail.
@@ -129,7 +129,7 @@ impl Lease {
     }
 
     /// Records in the lease the name of the archive that is about to be created.
-    pub(super) fn names(&self, archive: &str) -> Result<()> {
+    pub(super) fn record_archive_name(&self, archive: &str) -> Result<()> {
         self.stored
             .change(|note| note.archive = Some(archive.into()))
     }
@@ -140,8 +140,8 @@ impl Lease {
     }
 
     /// The error with which a backup stops after its lease was deleted.
-    pub(super) fn lost(&self) -> Error {
-        lost(&*self.stored.storage)
+    pub(super) fn lost_lease_error(&self) -> Error {
+        lost_lease_error(&*self.stored.storage)
     }
 
     /// Stops renewing the lease, and removes it if the job `is_done`. The lease of an unfinished job stays, marked as
@@ -167,7 +167,7 @@ impl StoredNote {
     fn change(&self, change: impl FnOnce(&mut Note)) -> Result<()> {
         let mut note = self.note();
         if self.is_lost()? {
-            return Err(lost(&*self.storage));
+            return Err(lost_lease_error(&*self.storage));
         }
         change(&mut note);
         self.put(&mut note)
@@ -197,7 +197,7 @@ impl StoredNote {
     }
 }
 
-fn lost(storage: &dyn Storage) -> Error {
+fn lost_lease_error(storage: &dyn Storage) -> Error {
     Error::new(
         Kind::Locked,
         format!(
@@ -209,7 +209,7 @@ fn lost(storage: &dyn Storage) -> Error {
     .with_hint("once no other process writes there, start over with --resume")
 }
 
-fn beat(stored: Arc<StoredNote>, stop: Stop) -> Result<Heartbeat> {
+fn start_heartbeat(stored: Arc<StoredNote>, stop: Stop) -> Result<Heartbeat> {
     let heart = Heartbeat::start("lease", REFRESH, move || match stored.change(|_| ()) {
         Err(error) if error.kind() == Kind::Locked => {
             stop.ask();

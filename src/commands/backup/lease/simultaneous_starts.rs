@@ -23,21 +23,21 @@ impl LeaseRequest<'_> {
     /// Checks the other leases again after this backup has written its `own`, and returns on which terms it may write.
     /// If several backups start at the same time, a store with conditional writes chooses one; elsewhere the one with
     /// the first job id continues after the others have yielded.
-    pub(super) async fn contend(&self, own: &Note) -> Result<Admission> {
+    pub(super) async fn resolve_simultaneous_starts(&self, own: &Note) -> Result<Admission> {
         match self.become_writer(own)? {
             Claim::Won(writer) => return Ok(Admission::AsWriter(writer)),
             Claim::Shared => {}
             // A folder shows a new file at once, but an object store may need some time to list a rival's lease.
-            Claim::Undecided if !self.storage.can_rename() => self.settle().await?,
+            Claim::Undecided if !self.storage.can_rename() => self.wait_for_listings().await?,
             Claim::Undecided => {}
         }
-        if self.pass_all(Some(own)).await? {
+        if self.await_other_leases(Some(own)).await? {
             return Ok(Admission::Beside);
         }
         Ok(Admission::Alone)
     }
 
-    async fn settle(&self) -> Result<()> {
+    async fn wait_for_listings(&self) -> Result<()> {
         let stop = &self.session.stop;
         tokio::select! {
             () = tokio::time::sleep(self.session.silence / SETTLED) => Ok(()),
@@ -75,7 +75,7 @@ impl LeaseRequest<'_> {
             return Ok(false);
         };
 
-        match self.judge(&key, &note, None)? {
+        match self.classify_lease(&key, &note, None)? {
             Verdict::Free => {
                 let is_known = self.job_of(&note).is_some();
                 Ok((is_known || note.is_foreign_to(self.label))
@@ -84,7 +84,7 @@ impl LeaseRequest<'_> {
             }
             // Every older lease was dealt with by the first check, so this one belongs to a backup that has just
             // started.
-            Verdict::AtWork | Verdict::Unsure => Err(self.held(&note)),
+            Verdict::AtWork | Verdict::Unsure => Err(self.locked_error(&note)),
         }
     }
 }

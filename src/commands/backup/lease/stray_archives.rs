@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::lease_file::Note;
 use crate::archive::short_name;
 use crate::catalog;
-use crate::commands::backup::lease::acquire::{LeaseRequest, is_owned};
+use crate::commands::backup::lease::acquire::{LeaseRequest, has_unfinished_job};
 use crate::commands::inventory::listing::in_parallel;
 use crate::error::Result;
 use crate::storage::Staging;
@@ -38,7 +38,7 @@ impl LeaseRequest<'_> {
     }
 
     /// Those of the archives with these `names` that are unfinished. `hidden` has the sorted names of the hidden files.
-    fn unfinished(&self, mut names: Vec<String>, hidden: &[String]) -> Result<Vec<String>> {
+    fn unfinished_among(&self, mut names: Vec<String>, hidden: &[String]) -> Result<Vec<String>> {
         let storage = &**self.storage;
         // An archive with a report, or in the catalogue, was finished once. Leaving those out saves a request for each.
         let is_there = |report: &String| hidden.binary_search(report).is_ok();
@@ -61,20 +61,20 @@ impl LeaseRequest<'_> {
 
     /// Warns about those `archives` that are unfinished and belong to no known job. They must have been listed before
     /// the `leases` were read.
-    pub(super) fn name_strays(
+    pub(super) fn warn_of_strays(
         &self,
         archives: Vec<String>,
         hidden: &[String],
         leases: &[(String, Note)],
     ) -> Result<()> {
-        for name in &self.unfinished(archives, hidden)? {
+        for name in &self.unfinished_among(archives, hidden)? {
             let staging = Staging::of(&**self.storage, name);
             let has_lease = leases
                 .iter()
                 .any(|(_, note)| note.archive.as_ref() == Some(name));
             // The backup may have ended in the meantime, or its archive was deleted after its process died.
             if has_lease
-                || is_owned(&self.session.state.unsettled_jobs()?, Some(name))
+                || has_unfinished_job(&self.session.state.unsettled_jobs()?, Some(name))
                 || !staging.is_unfinished()?
             {
                 continue;

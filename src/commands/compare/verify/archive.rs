@@ -14,7 +14,7 @@ use crate::storage::hurried;
 pub fn verify(path: &Path) -> Result<Verdict> {
     let archive = Archive::open_to_check(path, &hurried()).inspect_err(|error| {
         if error.kind() == Kind::Difference {
-            record::unreadable(path);
+            record::remove_from_catalogue(path);
         }
     })?;
     let mut in_use = ArchivesInUse::of_comparison([&archive])?;
@@ -23,7 +23,9 @@ pub fn verify(path: &Path) -> Result<Verdict> {
         Ok(_) => Some(true),
         Err(error) => (error.kind() == Kind::Difference).then_some(false),
     };
-    let recorded = is_good.map_or(Ok(()), |is_good| record::verified(&archive, is_good));
+    let recorded = is_good.map_or(Ok(()), |is_good| {
+        record::save_verification(&archive, is_good)
+    });
     let mut verdict = verdict?;
     runs::check_roles(&archive).map_err(|error| error.with_kept("the archive itself is intact"))?;
     // If the mark of a reader could not be written beside the archive, the record of the verification cannot be either,

@@ -98,14 +98,14 @@ impl Stock {
         }
         all.retain(|it| !archives[it.place].is_accepted);
         for awaited in &mut all {
-            awaited.tenants = self.with_a_copy(awaited.place, &awaited.tenants)?;
+            awaited.tenants = self.tenants_with_a_copy(awaited.place, &awaited.tenants)?;
         }
         all.retain(|it| !it.tenants.is_empty());
         Ok(all)
     }
 
     /// Those of the `tenants` that the restore point of the archive at index `place` may hold.
-    pub fn with_a_copy(
+    pub fn tenants_with_a_copy(
         &self,
         place: usize,
         tenants: &BTreeSet<TenantHash>,

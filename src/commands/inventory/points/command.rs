@@ -48,7 +48,7 @@ pub(in crate::commands) struct TenantRestore {
 
 impl TenantRestore {
     /// The flags of a restore that adds tenants and changes no existing object.
-    pub fn adding() -> Vec<Flag> {
+    pub fn merge_flags() -> Vec<Flag> {
         let skip = Flag::on_conflict("skip");
         vec![Flag::Merge, skip, Flag::ForceSchema, Flag::Verify]
     }
@@ -60,7 +60,9 @@ impl TenantRestore {
     pub fn commands(all: &[TenantRestore], flags: &[Flag]) -> Vec<(Vec<String>, String)> {
         let mut groups: Vec<Vec<&TenantRestore>> = Vec::new();
         for next in all {
-            let is_joined = |group: &mut Vec<&TenantRestore>| group.iter().any(|it| it.joins(next));
+            let is_joined = |group: &mut Vec<&TenantRestore>| {
+                group.iter().any(|it| it.shares_command_with(next))
+            };
             let mut group = Vec::from_iter(groups.extract_if(.., is_joined).flatten());
             if group.iter().any(|it| it.collection == next.collection) {
                 groups.push(std::mem::take(&mut group));
@@ -76,7 +78,7 @@ impl TenantRestore {
         each.collect()
     }
 
-    fn joins(&self, other: &TenantRestore) -> bool {
+    fn shares_command_with(&self, other: &TenantRestore) -> bool {
         let needs = |one: &Self, two: &Self| {
             !two.tenants.is_empty() && one.references.contains(&two.collection)
         };

@@ -89,7 +89,7 @@ pub(in crate::commands::inventory) fn remove_spent_marks(storage: &Arc<dyn Stora
             .iter()
             .any(|it| Some(it.short_name.as_str()) == collection)
     };
-    let listing = Listing::among(storage, names, &[], is_marked)?;
+    let listing = Listing::read_among_names(storage, names, &[], is_marked)?;
     Stock::of(storage.clone(), listing, Vec::new())?.remove_spent_marks(&marks)
 }
 

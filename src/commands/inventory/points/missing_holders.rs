@@ -113,7 +113,7 @@ impl Stock {
                 Some(it.timestamp) == start && it.collection == collection && !it.has_given_name()
             })
         };
-        let missing = self.only_reported(collection);
+        let missing = self.missing_but_reported(collection);
         let missing =
             missing.filter(|file| pruned.iter().all(|it| it != file) && !is_renamed(file));
         let unreadable = self.listing.unreadable.iter();

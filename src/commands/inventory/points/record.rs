@@ -125,13 +125,16 @@ impl TenantSources {
     }
 
     /// The tenants that come from older archives.
-    pub(in crate::commands) fn supplied(&self) -> BTreeSet<&str> {
+    pub(in crate::commands) fn supplied_tenants(&self) -> BTreeSet<&str> {
         let all = self.holders.iter().flat_map(|it| &it.tenants);
         all.map(String::as_str).collect()
     }
 
     /// The tenants that are not restored as they were last saved, for a cause for which `is_meant` is true.
-    pub(in crate::commands) fn in_gaps(&self, is_meant: fn(&GapCause) -> bool) -> BTreeSet<String> {
+    pub(in crate::commands) fn tenants_in_gaps(
+        &self,
+        is_meant: fn(&GapCause) -> bool,
+    ) -> BTreeSet<String> {
         let gaps = self.gaps.iter().filter(|it| is_meant(&it.cause));
         gaps.flat_map(|it| it.tenants.iter().cloned()).collect()
     }
@@ -145,7 +148,7 @@ impl TenantSources {
     /// holders.
     pub(in crate::commands) fn summary(&self) -> Option<String> {
         let time = minute(self.oldest()?);
-        let tenants = counted(self.supplied().len() as u64, "inactive tenant");
+        let tenants = counted(self.supplied_tenants().len() as u64, "inactive tenant");
         let archives = counted(self.holders.len() as u64, "older archive");
         Some(format!("{tenants} from {archives}, the oldest of {time}"))
     }

@@ -125,7 +125,7 @@ impl HolderSearch<'_> {
         for (named, held) in by_holder.into_iter().rev() {
             self.session.stop.check()?;
             let is_settled = match self.stock.holdings.find_named(&named) {
-                Some(place) => found.enter(
+                Some(place) => found.record_candidate(
                     self,
                     place,
                     self.examine_named(place, &found.names(&held))?,
@@ -183,7 +183,7 @@ impl HolderSearch<'_> {
             if shown.held.is_none() && matches!(candidate, Candidate::Usable(_)) {
                 found.sources.unconfirmed += held.len() as u64;
             }
-            if found.enter(self, at, candidate, &held) {
+            if found.record_candidate(self, at, candidate, &held) {
                 search.stop_searching_for(&held);
             }
         }
@@ -294,7 +294,7 @@ impl HolderSearch<'_> {
     /// Records beside a holder that it is damaged, so that `status` reports it and retention keeps the older copies.
     fn mark_damaged(&self, archive: &Archive) {
         if !self.session.is_dry_run
-            && let Err(failed) = record::verified(archive, false)
+            && let Err(failed) = record::save_verification(archive, false)
         {
             let path = archive.path();
             let warning = format!("cannot mark `{}` as damaged: {failed}", path.display());
@@ -339,7 +339,7 @@ impl<'a> Found<'a> {
 
     /// Records the result of examining the archive at index `place` for the tenants that it has `held`. Returns false
     /// if an older archive should take its place.
-    fn enter(
+    fn record_candidate(
         &mut self,
         search: &HolderSearch<'_>,
         place: usize,

@@ -115,7 +115,7 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
             }
         };
         self.policy.progress.touch();
-        self.adapt(&page);
+        self.adapt_page_size(&page);
         if !page.is_last {
             lane.cursor = page.end.clone();
             self.lane = Some(lane);
@@ -160,7 +160,7 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
     }
 
     /// Sets the page size to what fits into the limit in bytes, but at most four times the previous size.
-    fn adapt(&mut self, page: &Page) {
+    fn adapt_page_size(&mut self, page: &Page) {
         let objects = page.objects_read();
         if objects == 0 {
             return;

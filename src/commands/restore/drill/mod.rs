@@ -77,7 +77,7 @@ pub(in crate::commands) fn drill<'a>(
         let requests = requests.map(|path| restore_options(session, options, path));
         let mut restore =
             RestoreOperation::open(session, server, requests.collect::<Result<_>>()?)?;
-        let (identity, key) = (&mut restore.group.identity, key(options)?);
+        let (identity, key) = (&mut restore.group.identity, drill_key(options)?);
         (identity.source, identity.target) = (key.source, key.target);
         let setting = (Identity::DRILL.to_owned(), "yes".to_owned());
         identity.settings.push(setting);
@@ -91,7 +91,7 @@ pub(in crate::commands) fn drill<'a>(
     })
 }
 
-fn key(options: &DrillOptions) -> Result<Identity> {
+fn drill_key(options: &DrillOptions) -> Result<Identity> {
     // Every option is named, so that a new one does not compile until it is decided here.
     let DrillOptions {
         collection,
@@ -145,11 +145,11 @@ fn restore_options(
 }
 
 /// The results of the last finished drill of a group.
-pub(in crate::commands) fn results(
+pub(in crate::commands) fn last_results(
     session: &Session,
     options: &DrillOptions,
 ) -> Result<Vec<DrillResult>> {
-    let (key, mut all) = (key(options)?, Vec::new());
+    let (key, mut all) = (drill_key(options)?, Vec::new());
     for listed in session.state.last_jobs_about(&key)? {
         let is_it = |job: &State| job.is_done && job.spec.identity.is_about_the_same(&key);
         if listed.state.as_ref().is_ok_and(is_it) {
@@ -187,7 +187,7 @@ impl DrillOperation<'_> {
     async fn check_drill(&self, group: &[ArchivePlan], earlier: Option<&Earlier>) -> Result<()> {
         let (session, client) = (self.restore.session, &self.restore.client);
         let scratch: Vec<&str> = group.iter().map(|it| it.target.name.as_str()).collect();
-        let mut plan = Plan::new(format!("drill `{}`", subject(group)));
+        let mut plan = Plan::new(format!("drill `{}`", collection_list(group)));
         plan.typed("scratch collections", scratch.join(", "), scratch.clone());
         session.show_plan(&plan);
         let is_allowed =
@@ -228,7 +228,7 @@ impl DrillOperation<'_> {
 
     /// Makes sure that no scratch collection has this `name`. One that exists belongs to another drill, so it is
     /// deleted with `--restart` and refused otherwise.
-    async fn free_name(&self, name: &CollectionName) -> Result<()> {
+    async fn free_scratch_name(&self, name: &CollectionName) -> Result<()> {
         let (session, client) = (self.restore.session, &self.restore.client);
         let there = session.server_handle(client).collection(name);
         if matches!(there.await?, Collection::Missing) {
@@ -262,7 +262,7 @@ impl Operation for DrillOperation<'_> {
         let state = &earlier.state;
         let is_outdated = state.spec.identity != *self.job_key();
         if earlier.continues() && (is_outdated || ABANDONED.is_in(state)) {
-            earlier.fate = starts_over(state);
+            earlier.fate = restart_fate(state);
         }
         let spent = seconds_spent(state, state.updated.parse().ok())?;
         let noted = earlier.folder.update_state(|state| {
@@ -305,7 +305,7 @@ impl Operation for DrillOperation<'_> {
         {
             // Nobody needs what is in a scratch collection, so starting over only costs time.
             Err(error) if matches!(error.kind(), Kind::Mismatch | Kind::TargetRefused) => {
-                Ok(starts_over(&earlier.state))
+                Ok(restart_fate(&earlier.state))
             }
             fate => fate,
         }
@@ -321,7 +321,7 @@ impl Operation for DrillOperation<'_> {
             scratch::remove(self.restore.session, &self.restore.client, &earlier.folder).await?;
         }
         for planned in &*group {
-            self.free_name(&planned.target.name).await?;
+            self.free_scratch_name(&planned.target.name).await?;
         }
         Ok(Vec::new())
     }
@@ -341,18 +341,18 @@ impl Operation for DrillOperation<'_> {
     async fn run_job(&mut self, group: Vec<ArchivePlan>, claimed: ClaimedJob) -> Result<Outcome> {
         let (session, client) = (self.restore.session, &self.restore.client);
         for planned in &group {
-            scratch::claim(client, &claimed.folder, &planned.target.name)?;
+            scratch::record_obligation(client, &claimed.folder, &planned.target.name)?;
         }
         let now = Timestamp::now();
         claimed
             .folder
             .update_state(|state| SINCE.set(state, &now))?;
-        let subject = subject(&group);
+        let subject = collection_list(&group);
         let drill = Drill {
             session,
             client: client.clone(),
             min_recall: self.options.settings.min_recall,
-            restore: restore::verb(session, group, &claimed)?,
+            restore: restore::build_verb(session, group, &claimed)?,
         };
         match session.run_job(&drill, claimed, &subject).await {
             Ok(summary) => drill.complete_report(&summary).map(|()| summary.into()),
@@ -361,14 +361,14 @@ impl Operation for DrillOperation<'_> {
     }
 }
 
-fn subject(group: &[ArchivePlan]) -> String {
+fn collection_list(group: &[ArchivePlan]) -> String {
     let names = group
         .iter()
         .map(|it| it.archive.header().collection.as_str());
     join_collection_names_for_display(&names.collect::<Vec<_>>())
 }
 
-fn starts_over(job: &State) -> Fate {
+fn restart_fate(job: &State) -> Fate {
     let why = format!("job {} cannot continue; the drill starts over", job.job);
     Fate::Replaced(Some(why))
 }

@@ -35,21 +35,21 @@ impl Distance {
 
     /// Normalises a stored vector as the server does, which [`Search::offer`] requires. The server takes the rows of a
     /// multi-vector as they are.
-    pub fn prepare(self, vector: &mut Embedding) {
+    pub fn normalise_stored(self, vector: &mut Embedding) {
         if vector.row_length.is_none() {
-            self.prepare_query(vector);
+            self.normalise_query(vector);
         }
     }
 
     /// Normalises each row of a query if the metric is cosine. Every query needs this before it is sent, because the
     /// server normalises its rows only without MUVERA.
-    pub fn prepare_query(self, vector: &mut Embedding) {
+    pub fn normalise_query(self, vector: &mut Embedding) {
         if self != Distance::Cosine {
             return;
         }
         let length = vector.dimensions();
         for row in vector.numbers.chunks_mut(length) {
-            let norm = sum(row, row, |one, two| one * two).sqrt();
+            let norm = sum_of_terms(row, row, |one, two| one * two).sqrt();
             if norm > 0.0 {
                 row.iter_mut().for_each(|number| *number /= norm);
             }
@@ -59,7 +59,7 @@ impl Distance {
     /// The distance from `query` to `other`. The server compares multi-vectors by the best dot product of each row of
     /// the query, whatever the metric (1.40).
     fn between(self, query: &Embedding, other: &Embedding) -> f32 {
-        let dot = |one: &[f32], two: &[f32]| sum(one, two, |one, two| one * two);
+        let dot = |one: &[f32], two: &[f32]| sum_of_terms(one, two, |one, two| one * two);
         let (one, two) = (&query.numbers[..], &other.numbers[..]);
         match self {
             _ if query.row_length.is_some() => {
@@ -68,16 +68,16 @@ impl Distance {
             }
             Distance::Cosine => 1.0 - dot(one, two),
             Distance::Dot => -dot(one, two),
-            Distance::L2Squared => sum(one, two, |one, two| (one - two) * (one - two)),
-            Distance::Manhattan => sum(one, two, |one, two| (one - two).abs()),
-            Distance::Hamming => sum(one, two, |one, two| f32::from(u8::from(one != two))),
+            Distance::L2Squared => sum_of_terms(one, two, |one, two| (one - two) * (one - two)),
+            Distance::Manhattan => sum_of_terms(one, two, |one, two| (one - two).abs()),
+            Distance::Hamming => sum_of_terms(one, two, |one, two| f32::from(u8::from(one != two))),
         }
     }
 }
 
 /// The sum of `term` over the pairs of numbers of two vectors. It keeps eight independent sums, which the compiler
 /// turns into SIMD instructions.
-fn sum(one: &[f32], two: &[f32], term: impl Fn(f32, f32) -> f32) -> f32 {
+fn sum_of_terms(one: &[f32], two: &[f32], term: impl Fn(f32, f32) -> f32) -> f32 {
     let ((one, one_rest), (two, two_rest)) = (one.as_chunks::<8>(), two.as_chunks::<8>());
     let mut sums = [0.0; 8];
     for (one, two) in one.iter().zip(two) {
@@ -137,7 +137,7 @@ impl Search {
     }
 
     /// The number of true neighbours, which is less than ten in a small collection or tenant.
-    pub fn expected(&self) -> usize {
+    pub fn true_neighbour_count(&self) -> usize {
         self.nearest.len()
     }
 
@@ -153,6 +153,6 @@ impl Search {
         };
         let distances = self.found.iter().filter_map(|(_, distance)| *distance);
         let hits = distances.filter(|distance| *distance <= last + size * ROUNDING);
-        hits.count().min(self.expected())
+        hits.count().min(self.true_neighbour_count())
     }
 }

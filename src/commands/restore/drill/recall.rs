@@ -60,7 +60,7 @@ struct Index {
 }
 
 impl Index {
-    fn consider(&mut self, key: &Key, vector: &Embedding) {
+    fn offer_to_sample(&mut self, key: &Key, vector: &Embedding) {
         let (most, length) = match vector.row_length {
             None => (SEARCHES, vector.numbers.len()),
             Some(row) => (MULTI_SEARCHES, vector.numbers.len().min(row * MULTI_ROWS)),
@@ -83,7 +83,7 @@ impl Index {
 
     /// The recall of this index, whose name is `vector`, or `None` if no sampled object has a neighbour.
     fn recall(self, vector: String) -> Option<Recall> {
-        let expected: usize = self.searches.iter().map(Search::expected).sum();
+        let expected: usize = self.searches.iter().map(Search::true_neighbour_count).sum();
         let hits: usize = self.searches.iter().map(Search::hits).sum();
         (expected > 0).then(|| Recall {
             vector,
@@ -121,15 +121,15 @@ pub(super) async fn measure(
         };
         indexes.insert(vector, index);
     }
-    let sample = |index: &mut Index, key: &Key, it: &mut Embedding| index.consider(key, it);
-    scan(session, source, &mut indexes, sample).await?;
+    let sample = |index: &mut Index, key: &Key, it: &mut Embedding| index.offer_to_sample(key, it);
+    for_each_vector(session, source, &mut indexes, sample).await?;
     indexes.retain(|_, index| !index.sample.is_empty());
     let mut earlier = BTreeMap::<(String, Key), Vec<ObjectId>>::new();
     progress.replay(|_, (search, found)| drop(earlier.insert(search, found)))?;
     for (vector, index) in &mut indexes {
         for (key, mut query) in std::mem::take(&mut index.sample).into_values() {
             session.stop.check()?;
-            index.distance.prepare_query(&mut query);
+            index.distance.normalise_query(&mut query);
             let request = Query {
                 collection: &collection,
                 tenant: &key.tenant,
@@ -155,18 +155,18 @@ pub(super) async fn measure(
         }
     }
     let offer = |index: &mut Index, key: &Key, vector: &mut Embedding| {
-        index.distance.prepare(vector);
+        index.distance.normalise_stored(vector);
         for search in &mut index.searches {
             search.offer(key, vector);
         }
     };
-    scan(session, source, &mut indexes, offer).await?;
+    for_each_vector(session, source, &mut indexes, offer).await?;
     let recalls = indexes.into_iter().filter_map(|(name, it)| it.recall(name));
     Ok(recalls.collect())
 }
 
 /// Calls `take` with every vector of `source` and the entry of `indexes` that it belongs to.
-async fn scan(
+async fn for_each_vector(
     session: &Session,
     source: &impl Source,
     indexes: &mut BTreeMap<String, Index>,

@@ -26,7 +26,11 @@ pub(in crate::commands) fn is_scratch(name: &CollectionName) -> bool {
 }
 
 /// Records the obligation of the job to delete the scratch collection with this name.
-pub(super) fn claim(client: &Client, folder: &JobFolder, name: &CollectionName) -> Result<()> {
+pub(super) fn record_obligation(
+    client: &Client,
+    folder: &JobFolder,
+    name: &CollectionName,
+) -> Result<()> {
     folder.save_obligation(&Obligation::ScratchCollection {
         url: client.address().to_owned(),
         name: name.to_string(),

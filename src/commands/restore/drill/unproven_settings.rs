@@ -6,7 +6,7 @@ use crate::weaviate::definition_holds;
 
 /// A sentence that lists how the schema of the scratch collection differs from the `archived` one, or `None` if it does
 /// not. `asked` is the schema that the drill has sent, and `made` is what the server has created from it.
-pub(super) fn unproven(
+pub(super) fn describe_schema_changes(
     archived: &Definition,
     asked: &Definition,
     made: &Definition,

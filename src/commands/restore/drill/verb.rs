@@ -13,7 +13,7 @@ use crate::commands::live::indexes::UNREACHED_BY_SEARCH;
 use crate::commands::receiver::{self, TargetFacts};
 use crate::commands::restore::dangling_references::count_dangling;
 use crate::commands::restore::drill::recall::{self, Recall};
-use crate::commands::restore::drill::unproven_settings::unproven;
+use crate::commands::restore::drill::unproven_settings::describe_schema_changes;
 use crate::commands::restore::drill::{ABANDONED, RECORDED, RESULTS, scratch, seconds_spent};
 use crate::commands::restore::facts::RestoreFacts;
 use crate::commands::restore::verb::Restore;
@@ -80,14 +80,14 @@ pub(super) struct Drill<'a> {
 }
 
 impl Drill<'_> {
-    fn seconds(&self) -> Result<f64> {
+    fn seconds_worked(&self) -> Result<f64> {
         seconds_spent(
             &self.restore.receiver.folder.state()?,
             Some(Timestamp::now()),
         )
     }
 
-    async fn search(&self, facts: &RestoreFacts) -> Result<Vec<Vec<Recall>>> {
+    async fn measure_recalls(&self, facts: &RestoreFacts) -> Result<Vec<Vec<Recall>>> {
         let mut all = Vec::new();
         for (member, facts) in self.restore.receiver.members.iter().zip(&facts.members) {
             let name = &member.archive.header().collection;
@@ -95,7 +95,7 @@ impl Drill<'_> {
             self.session.reporter.event(&Event::Stage { doing });
             let source = member.source(facts).await?;
             let definition = &facts.creation_result()?.definition;
-            let (target, taken) = (&member.target, facts.taken()?);
+            let (target, taken) = (&member.target, facts.selected_part()?);
             let progress = target.open_progress("recall", taken.expected, taken.tenants.len());
             let progress = progress.await?;
             all.push(recall::measure(self.session, target, definition, &source, &progress).await?);
@@ -104,7 +104,11 @@ impl Drill<'_> {
     }
 
     /// The result of the drill for each collection, and the summary of the whole job.
-    fn judge(&self, job: &Job, facts: &DrillFacts) -> Result<(Vec<DrillResult>, Summary)> {
+    fn results_and_summary(
+        &self,
+        job: &Job,
+        facts: &DrillFacts,
+    ) -> Result<(Vec<DrillResult>, Summary)> {
         let mut summary = self.restore.summary(job, &facts.restore)?;
         summary.notes.clear();
         let recalls = require_stage_result(Stage::Search, facts.recalls.as_ref())?;
@@ -137,11 +141,15 @@ impl Drill<'_> {
                 &member.target.definition,
                 &own.creation_result()?.definition,
             );
-            notes.extend(unproven(member.archive.last_definition(), asked, made)?);
+            notes.extend(describe_schema_changes(
+                member.archive.last_definition(),
+                asked,
+                made,
+            )?);
             let mark = DrillMark {
                 restore_seconds: facts.restore_seconds,
                 recall: vectors.iter().map(|it| it.recall).reduce(f64::min),
-                ..mark_of(&member.archive, verdict)
+                ..new_drill_mark(&member.archive, verdict)
             };
             let named = |note: String| format!("`{}`: {note}", mark.collection);
             summary.notes.extend(notes.into_iter().map(named));
@@ -155,22 +163,25 @@ impl Drill<'_> {
         Ok((results, summary))
     }
 
-    fn record(&self, job: &Job, facts: &DrillFacts) -> Result<()> {
-        let ((results, _), folder) = (self.judge(job, facts)?, &self.restore.receiver.folder);
+    fn record_results(&self, job: &Job, facts: &DrillFacts) -> Result<()> {
+        let ((results, _), folder) = (
+            self.results_and_summary(job, facts)?,
+            &self.restore.receiver.folder,
+        );
         RESULTS.in_folder(folder).save(&results)?;
         for (member, result) in self.restore.receiver.members.iter().zip(&results) {
-            self.leave(&member.archive, &result.mark);
+            self.save_drill_mark(&member.archive, &result.mark);
         }
         folder.update_state(|state| RECORDED.set(state)).map(drop)
     }
 
     /// Stores the `mark` of the drill beside the archive, and marks the archive as verified if the drill has passed. A
     /// failure is only a warning, because the destination may be read-only or take each file only once.
-    fn leave(&self, archive: &Archive, mark: &DrillMark) {
+    fn save_drill_mark(&self, archive: &Archive, mark: &DrillMark) {
         let (storage, name) = archive.place();
         let mut saved = mark.save(&**storage);
         if mark.is_passed() {
-            saved = saved.and_then(|()| record::verified(archive, true));
+            saved = saved.and_then(|()| record::save_verification(archive, true));
         }
         match saved {
             // A failure is ignored: an outdated mark does no harm, and the credentials may not allow a deletion.
@@ -196,9 +207,9 @@ impl Drill<'_> {
             && let Some(member) = members.find(|it| Some(it.number) == error.member())
         {
             let archive = &member.archive;
-            self.leave(archive, &mark_of(archive, Verdict::Different));
+            self.save_drill_mark(archive, &new_drill_mark(archive, Verdict::Different));
             if error.can_be_salvaged()
-                && let Err(failed) = record::verified(archive, false)
+                && let Err(failed) = record::save_verification(archive, false)
             {
                 let why = format!("the damage is not recorded beside the archive: {failed}");
                 self.session.warn(&why);
@@ -234,7 +245,7 @@ impl Drill<'_> {
 }
 
 /// The mark of a drill of `archive` with this `verdict`, still without the duration and the recall.
-fn mark_of(archive: &Archive, verdict: Verdict) -> DrillMark {
+fn new_drill_mark(archive: &Archive, verdict: Verdict) -> DrillMark {
     let header = archive.header();
     DrillMark {
         version: DrillMark::VERSION,
@@ -286,7 +297,7 @@ impl Verb for Drill<'_> {
                 facts.restore = self.restore.run(stage, job, facts.restore).await?;
             }
             Stage::Index => {
-                facts.restore_seconds = Some((self.seconds()? * 1e3).round() / 1e3);
+                facts.restore_seconds = Some((self.seconds_worked()? * 1e3).round() / 1e3);
             }
             Stage::Search => {
                 for (member, own) in self
@@ -305,9 +316,9 @@ impl Verb for Drill<'_> {
                     };
                     own.dangling = Box::pin(count_dangling(member, own, &is_whole)).await?;
                 }
-                facts.recalls = Some(self.search(&facts.restore).await?);
+                facts.recalls = Some(self.measure_recalls(&facts.restore).await?);
             }
-            Stage::Record => self.record(job, &facts)?,
+            Stage::Record => self.record_results(job, &facts)?,
             Stage::Remove => {
                 scratch::remove(self.session, &self.client, &self.restore.receiver.folder).await?;
             }
@@ -320,6 +331,7 @@ impl Verb for Drill<'_> {
     }
 
     fn summary(&self, job: &Job, facts: &DrillFacts) -> Result<Summary> {
-        self.judge(job, facts).map(|(_, summary)| summary)
+        self.results_and_summary(job, facts)
+            .map(|(_, summary)| summary)
     }
 }

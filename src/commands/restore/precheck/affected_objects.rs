@@ -21,7 +21,7 @@ impl Affected {
     }
 
     /// The number of affected objects and their first keys, as text for a message.
-    pub fn words(&self) -> String {
+    pub fn count_and_keys(&self) -> String {
         let keys: Vec<String> = self.first.iter().map(Key::to_string).collect();
         let more = if self.count > NAMED as u64 {
             ", …"

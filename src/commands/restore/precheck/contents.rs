@@ -60,7 +60,9 @@ impl Contents {
     /// the names that the vector may have in the archive, and an archived vector in `outdated` counts as missing.
     pub fn to_be_computed(&self, names: &[String], outdated: &BTreeSet<String>) -> Option<String> {
         let kept = names.iter().filter(|name| !outdated.contains(*name));
-        let kept = kept.map(|name| self.lengths.with_vector(name)).sum();
+        let kept = kept
+            .map(|name| self.lengths.objects_with_vector(name))
+            .sum();
         let count = self.count.saturating_sub(kept);
         (count > 0).then(|| counted(count, "object"))
     }
@@ -99,21 +101,21 @@ pub(in crate::commands::restore) async fn read_contents(
     stop: impl FnMut(u64) -> Result<()>,
 ) -> Result<Contents> {
     let is_declared = archive.trailer().is_some_and(Trailer::has_only_declared);
-    match told(archive, measure)?.filter(|_| is_declared) {
+    match summary_from_trailer(archive, measure)?.filter(|_| is_declared) {
         Some(contents) => {
             archive
                 .check_stored_counting(measure.selection, stop)
                 .await?;
             Ok(contents)
         }
-        None => read(archive, measure, stop).await,
+        None => summary_from_objects(archive, measure, stop).await,
     }
 }
 
 /// The summary of the objects from the archive's table of contents, or `None` if that is incomplete or something does
 /// not match. The old server has already accepted the objects for the archived schema, so it is enough that the new
 /// schema has the same properties.
-fn told(archive: &Archive, measure: &Measure<'_>) -> Result<Option<Contents>> {
+fn summary_from_trailer(archive: &Archive, measure: &Measure<'_>) -> Result<Option<Contents>> {
     let selection = measure.selection;
     let is_whole = !selection.selects_objects() && selection.objects.is_none();
     let is_plain =
@@ -127,15 +129,15 @@ fn told(archive: &Archive, measure: &Measure<'_>) -> Result<Option<Contents>> {
     let mut selected = archived
         .iter()
         .filter(|one| selection.has_property(&one.name));
-    let has_all = selected.all(|one| reader.knows(one));
+    let has_all = selected.all(|one| reader.declares_property(one));
     let entries = trailer.integrity.tenants.iter();
     let mut selected = entries.filter(|entry| selection.has(&entry.tenant));
-    let tells_all = has_all && selected.all(|entry| reader.take(entry, selection));
+    let tells_all = has_all && selected.all(|entry| reader.add_tenant_entry(entry, selection));
     Ok(tells_all.then_some(reader.found))
 }
 
 /// Builds the summary of the objects by reading every selected object of the archive.
-async fn read(
+async fn summary_from_objects(
     archive: &Archive,
     measure: &Measure<'_>,
     mut stop: impl FnMut(u64) -> Result<()>,
@@ -155,7 +157,7 @@ async fn read(
             passed += page.objects_read() as u64;
             page.objects.walk(&mut reader)?;
             if let Some(repeats) = &mut repeats {
-                page.keys.iter().try_for_each(|key| repeats.see(key))?;
+                page.keys.iter().try_for_each(|key| repeats.add_key(key))?;
             }
             if let Some(ids) = &mut ids {
                 ids.extend(page.keys.iter().map(|key| key.id));
@@ -171,7 +173,7 @@ async fn read(
         }
     }
     if let Some(repeats) = repeats {
-        let (repeated, keys) = repeats.all(|| stop(passed))?;
+        let (repeated, keys) = repeats.into_repeated_ids(|| stop(passed))?;
         reader.found.repeated = repeated;
         if let Some(check) = CopyCheck::of(keys, Shape::of(measure.definition)?) {
             reader.found.are_repeats_equal = are_copies(&source, check, || stop(passed)).await?;
@@ -259,7 +261,7 @@ impl Reader {
 
     /// Adds a tenant's entry in the table of contents to the summary. Returns false if the entry is incomplete or has a
     /// vector that the schema lacks.
-    fn take(&mut self, entry: &TenantEntry, selection: &Selection) -> bool {
+    fn add_tenant_entry(&mut self, entry: &TenantEntry, selection: &Selection) -> bool {
         let Some(vectors) = &entry.vectors else {
             return false;
         };
@@ -275,13 +277,13 @@ impl Reader {
     }
 
     /// True if the definition has the archived property with all its members.
-    fn knows(&self, archived: &PropertyType) -> bool {
+    fn declares_property(&self, archived: &PropertyType) -> bool {
         let known = self.declared.property(&archived.name);
-        known.is_some_and(|known| declares(known, archived))
+        known.is_some_and(|known| declares_all_members(known, archived))
     }
 
     /// Counts the current object for a property or nested member that the definition lacks.
-    fn add_strange(&mut self, path: String) {
+    fn count_undeclared(&mut self, path: String) {
         let all = match &self.accepted {
             Some(accepted) if !accepted.has_path(&path) => &mut self.found.undeclared,
             _ => &mut self.found.strange_properties,
@@ -298,10 +300,10 @@ impl Reader {
 }
 
 /// True if `one` declares every member of `other`.
-fn declares(one: &PropertyType, other: &PropertyType) -> bool {
+fn declares_all_members(one: &PropertyType, other: &PropertyType) -> bool {
     other.nested.iter().all(|member| {
         let mut known = one.nested.iter();
-        known.any(|known| known.name == member.name && declares(known, member))
+        known.any(|known| known.name == member.name && declares_all_members(known, member))
     })
 }
 
@@ -320,12 +322,14 @@ impl Visit for Reader {
             return Ok(());
         }
         let Some(property) = self.declared.property(name) else {
-            self.add_strange(name.to_owned());
+            self.count_undeclared(name.to_owned());
             return Ok(());
         };
         let strangers = undeclared_members(property, json);
         if !strangers.is_empty() {
-            strangers.into_iter().for_each(|it| self.add_strange(it));
+            strangers
+                .into_iter()
+                .for_each(|it| self.count_undeclared(it));
             return Ok(());
         }
         if self.checks_type_of(property) && !fits_text(property, json) {
@@ -417,8 +421,10 @@ mod tests {
         (
             contents.count,
             contents.tenants.clone(),
-            contents.lengths.wanted(&Default::default(), &[]),
-            VECTORS.map(|name| contents.lengths.with_vector(name)),
+            contents
+                .lengths
+                .required_dimensions(&Default::default(), &[]),
+            VECTORS.map(|name| contents.lengths.objects_with_vector(name)),
         )
     }
 
@@ -452,8 +458,10 @@ mod tests {
                 with_types: false,
                 state: &StateDir::look(folder.path()),
             };
-            let told = told(&archive, &measure).unwrap().unwrap();
-            let read = read(&archive, &measure, |_| Ok(())).await.unwrap();
+            let told = summary_from_trailer(&archive, &measure).unwrap().unwrap();
+            let read = summary_from_objects(&archive, &measure, |_| Ok(()))
+                .await
+                .unwrap();
             assert_eq!(essence(&told), essence(&read), "{selection:?}");
         }
     }
@@ -510,7 +518,7 @@ mod tests {
             with_types: false,
             state: &StateDir::look(folder.path()),
         };
-        assert!(told(&archive, &measure).unwrap().is_some());
+        assert!(summary_from_trailer(&archive, &measure).unwrap().is_some());
         let error = read_contents(&archive, &measure, |_| Ok(()))
             .await
             .unwrap_err();

@@ -53,7 +53,7 @@ impl Lengths {
 
     /// Counts `count` objects of `tenant` whose vector `name` has `numbers` dimensions.
     pub fn add_many(&mut self, tenant: &Tenant, name: &str, numbers: u32, count: u64) {
-        let name = self.place_of(name);
+        let name = self.index_of_name(name);
         if !self.tenants.contains_key(tenant) {
             self.tenants.insert(tenant.clone(), Vec::new());
         }
@@ -71,7 +71,7 @@ impl Lengths {
         }
     }
 
-    fn place_of(&mut self, name: &str) -> u16 {
+    fn index_of_name(&mut self, name: &str) -> u16 {
         let known = self.names.iter().position(|known| known == name);
         let place = known.unwrap_or_else(|| {
             self.names.push(name.to_owned());
@@ -81,7 +81,7 @@ impl Lengths {
     }
 
     /// The number of objects with this vector.
-    pub fn with_vector(&self, name: &str) -> u64 {
+    pub fn objects_with_vector(&self, name: &str) -> u64 {
         let all = self.tenants.values().flatten();
         let of_it = all.filter(|length| self.names[usize::from(length.name)] == name);
         of_it.map(|length| length.count).sum()
@@ -89,14 +89,14 @@ impl Lengths {
 
     /// The dimensions that each vector must have, for only those vectors of which some objects have other dimensions.
     /// `there` has the dimensions in the existing collection. The `unindexed` vectors may have any.
-    pub fn wanted(&self, there: &Known, unindexed: &[String]) -> Known {
+    pub fn required_dimensions(&self, there: &Known, unindexed: &[String]) -> Known {
         let mut wanted = Known::new();
         for (tenant, lengths) in &self.tenants {
             for (place, name) in self.names.iter().enumerate() {
                 let of_it = |length: &&Length| usize::from(length.name) == place;
                 let found: Vec<&Length> = lengths.iter().filter(of_it).collect();
                 let there = there.get(tenant).and_then(|there| there.get(name));
-                let Some(numbers) = must_be(&found, there.copied()) else {
+                let Some(numbers) = dimensions_to_enforce(&found, there.copied()) else {
                     continue;
                 };
                 if !unindexed.contains(name) {
@@ -111,7 +111,7 @@ impl Lengths {
 
 /// The dimensions that a vector must have: those `there` in the existing collection, or else the most frequent ones.
 /// `None` if all that were `found` have them.
-fn must_be(found: &[&Length], there: Option<usize>) -> Option<usize> {
+fn dimensions_to_enforce(found: &[&Length], there: Option<usize>) -> Option<usize> {
     let most = found
         .iter()
         .max_by_key(|length| (length.count, length.numbers))?;
@@ -122,7 +122,7 @@ fn must_be(found: &[&Length], there: Option<usize>) -> Option<usize> {
 
 /// Reads the archive again to find the objects with wrong vector dimensions. Returns one line of text for each reason,
 /// and the number of those objects.
-pub(super) async fn misfits(
+pub(super) async fn find_mismatched_objects(
     archive: &Archive,
     selection: &Selection,
     mut stop: impl FnMut() -> Result<()>,
@@ -147,7 +147,7 @@ pub(super) async fn misfits(
     }
     let words = found
         .iter()
-        .map(|(reason, some)| format!("{}: {reason}", some.words()));
+        .map(|(reason, some)| format!("{}: {reason}", some.count_and_keys()));
     Ok((words.collect(), found.values().map(|some| some.count).sum()))
 }
 
@@ -217,7 +217,7 @@ impl There {
 }
 
 /// The names of the vectors that may have any dimensions.
-pub(super) fn unindexed(definition: &Definition) -> Result<Vec<String>> {
+pub(super) fn unindexed_vector_names(definition: &Definition) -> Result<Vec<String>> {
     let mut names = unindexed_vectors(definition)?;
     let vectors = definition.vectors()?;
     if let ([only], false) = (vectors.named.as_slice(), vectors.has_legacy)
@@ -285,23 +285,39 @@ mod tests {
     #[test]
     fn the_most_frequent_length_counts_for_each_tenant_and_vector() {
         let found = lengths(&[("a", "", 3, 5), ("b", "", 4, 2), ("b", "x", 2, 9)]);
-        assert!(found.wanted(&Known::new(), &[]).is_empty());
+        assert!(found.required_dimensions(&Known::new(), &[]).is_empty());
         let found = lengths(&[("a", "", 3, 5), ("b", "", 4, 2), ("b", "", 3, 1)]);
-        assert_eq!(found.wanted(&Known::new(), &[]), known(&[("b", "", 4)]));
-        assert_eq!((found.with_vector(""), found.with_vector("x")), (8, 0));
+        assert_eq!(
+            found.required_dimensions(&Known::new(), &[]),
+            known(&[("b", "", 4)])
+        );
+        assert_eq!(
+            (
+                found.objects_with_vector(""),
+                found.objects_with_vector("x")
+            ),
+            (8, 0)
+        );
     }
 
     #[test]
     fn a_vector_without_an_index_may_have_any_length() {
         let found = lengths(&[("", "a", 3, 5), ("", "a", 4, 2)]);
         let unindexed = ["a".to_owned()];
-        assert!(found.wanted(&Known::new(), &unindexed).is_empty());
+        assert!(
+            found
+                .required_dimensions(&Known::new(), &unindexed)
+                .is_empty()
+        );
     }
 
     #[test]
     fn the_length_in_the_collection_counts_even_if_most_objects_have_another_one() {
         let found = lengths(&[("a", "", 3, 5), ("a", "", 4, 1), ("b", "", 3, 1)]);
         let there = known(&[("a", "", 4), ("b", "", 3)]);
-        assert_eq!(found.wanted(&there, &[]), known(&[("a", "", 4)]));
+        assert_eq!(
+            found.required_dimensions(&there, &[]),
+            known(&[("a", "", 4)])
+        );
     }
 }

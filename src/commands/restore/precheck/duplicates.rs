@@ -116,7 +116,7 @@ impl Repeats {
         })
     }
 
-    pub(super) fn see(&mut self, key: &Key) -> Result<()> {
+    pub(super) fn add_key(&mut self, key: &Key) -> Result<()> {
         let hash = hash_of(key);
         let part = hash % (self.waiting.len() as u64 + 1);
         match self.waiting.get_mut(part as usize) {
@@ -137,7 +137,7 @@ impl Repeats {
     }
 
     /// All repeated ids, after every key was seen, and the keys for a [`CopyCheck`].
-    pub(super) fn all(
+    pub(super) fn into_repeated_ids(
         mut self,
         mut stop: impl FnMut() -> Result<()>,
     ) -> Result<(BTreeMap<Tenant, Repeated>, HashSet<u64>)> {
@@ -149,7 +149,7 @@ impl Repeats {
             file.rewind().doing(failure)?;
             let mut file = BufReader::new(file);
             while !file.fill_buf().doing(failure)?.is_empty() {
-                self.see(&read_key(&mut file).doing(failure)?)?;
+                self.add_key(&read_key(&mut file).doing(failure)?)?;
             }
         }
         Ok((self.found, self.repeated_keys))
@@ -199,8 +199,8 @@ mod tests {
         for parts in [1, 2, 7] {
             let folder = tempfile::tempdir().unwrap();
             let mut repeats = Repeats::in_parts(parts, &StateDir::look(folder.path())).unwrap();
-            keys.iter().for_each(|key| repeats.see(key).unwrap());
-            let (found, _) = repeats.all(|| Ok(())).unwrap();
+            keys.iter().for_each(|key| repeats.add_key(key).unwrap());
+            let (found, _) = repeats.into_repeated_ids(|| Ok(())).unwrap();
             assert_eq!(found.len(), 1, "{parts}");
             let found = &found[&Tenant::named("a")];
             assert_eq!((found.ids, found.objects), (2, 3), "{parts}");

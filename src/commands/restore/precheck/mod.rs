@@ -62,7 +62,7 @@ pub(super) struct SelectedPart {
 
 impl Precheck<'_> {
     /// The schema of the existing collection to merge into, or `None` if there is no merge or no such collection.
-    async fn there(&self) -> Result<Option<Definition>> {
+    async fn existing_schema(&self) -> Result<Option<Definition>> {
         let there = match self.request.merge {
             true => self.client.collection(self.name).await?,
             false => Collection::Missing,

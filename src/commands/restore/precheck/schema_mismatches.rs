@@ -37,7 +37,7 @@ pub(super) fn check_fit(
     for (what, (some, reason)) in &contents.misfits {
         misfits.push(format!(
             "values have the wrong type for {what}: {}; {reason}",
-            some.words()
+            some.count_and_keys()
         ));
     }
     let (options, hint) = choose_hint(contents, request, archive, there, is_only_types);
@@ -83,7 +83,7 @@ fn describe_mismatches(
     for (name, some) in strange.iter().filter(|_| !are_many) {
         misfits.push(format!(
             "objects have the property `{name}`, which the schema lacks: {}",
-            some.words()
+            some.count_and_keys()
         ));
     }
     let columns = archive.columns().filter(|_| !strange.is_empty());
@@ -95,7 +95,7 @@ fn describe_mismatches(
     for (what, some) in &contents.unfit_values {
         misfits.push(format!(
             "values have the wrong type for {what}: {}",
-            some.words()
+            some.count_and_keys()
         ));
     }
     // A vector that the archived schema lacks, too, was not lost by a change of the schema. It is left out and not
@@ -111,7 +111,7 @@ fn describe_mismatches(
         misfits.push(format!(
             "objects have {}, which the schema lacks: {}",
             vector_words(name),
-            some.words()
+            some.count_and_keys()
         ));
     }
     Ok(misfits)

@@ -35,7 +35,7 @@ impl Precheck<'_> {
         };
         let (mut expected, mut repeated_objects, mut tenants) = (0, 0, Vec::new());
         if self.request.moves_objects(self.archive) {
-            let there = self.there().await?;
+            let there = self.existing_schema().await?;
             let contents = self.contents(there.as_ref()).await?;
             if let Some(retry) = retry {
                 check_found(retry, contents.count)?;
@@ -49,7 +49,7 @@ impl Precheck<'_> {
             {
                 self.session.warn(&format!(
                     "objects will be rejected: {}; {reason}",
-                    some.words()
+                    some.count_and_keys()
                 ));
             }
             // The server stores no null, but auto-schema would add the property (seen with 1.40).
@@ -73,7 +73,7 @@ impl Precheck<'_> {
             let of_target = self.vectors_of_target(contents, there.as_ref())?;
             selection.left_out.extend(of_target);
             selection.lengths = self.by_archived_names(self.wanted_lengths(contents, there).await?);
-            self.name_misfits(contents, &selection).await?;
+            self.report_wrong_dimensions(contents, &selection).await?;
             for (name, some) in &contents.strange_vectors {
                 selection.left_out.insert(name.clone());
                 left_out.push(format!(
@@ -82,9 +82,9 @@ impl Precheck<'_> {
                     counted(some.count, "object")
                 ));
             }
-            expected = expected_of(contents, &selection);
+            expected = selected_object_count(contents, &selection);
             let repeated = repeated_in(contents, &selection);
-            match repeated_words(&repeated) {
+            match repeated_ids_sentence(&repeated) {
                 Some(words) if contents.are_repeats_equal => {
                     let note =
                         format!("{words}; the repeated objects are equal, so nothing is lost");
@@ -132,8 +132,10 @@ impl Precheck<'_> {
         there: Option<Definition>,
     ) -> Result<Known> {
         let Some(definition) = there else {
-            let unindexed = dimensions::unindexed(self.definition)?;
-            return Ok(contents.lengths.wanted(&Known::new(), &unindexed));
+            let unindexed = dimensions::unindexed_vector_names(self.definition)?;
+            return Ok(contents
+                .lengths
+                .required_dimensions(&Known::new(), &unindexed));
         };
         let live = CollectionHandle::new(self.session, self.client, self.name, &definition);
         let tenants = live.active_tenants().await?;
@@ -143,20 +145,25 @@ impl Precheck<'_> {
         let there = There { live, tenants };
         let policy = self.session.context().policy;
         let known = there.lengths(&policy, &contents.lengths).await?;
-        let unindexed = dimensions::unindexed(&definition)?;
-        Ok(contents.lengths.wanted(&known, &unindexed))
+        let unindexed = dimensions::unindexed_vector_names(&definition)?;
+        Ok(contents.lengths.required_dimensions(&known, &unindexed))
     }
 
     /// Warns about objects that are left out because of their vector dimensions; refuses if that is all of them.
-    async fn name_misfits(&self, contents: &Contents, selection: &Selection) -> Result<()> {
+    async fn report_wrong_dimensions(
+        &self,
+        contents: &Contents,
+        selection: &Selection,
+    ) -> Result<()> {
         if selection.lengths.is_empty() {
             return Ok(());
         }
         let stop = || self.session.stop.check();
-        let (words, count) = dimensions::misfits(self.archive, selection, stop).await?;
+        let (words, count) =
+            dimensions::find_mismatched_objects(self.archive, selection, stop).await?;
         if count == contents.count {
             let (options, other_way) = match self.request.replace {
-                true => (None, self.clear_first()?),
+                true => (None, self.advice_to_clear()?),
                 false => (
                     Some(AdvisedOption::SkipVectors),
                     "leave out the vectors with --skip-vectors".to_owned(),
@@ -181,7 +188,7 @@ impl Precheck<'_> {
 
     /// The advice to clear the collection and then to run `--replace` again. It names the archive, because the backup
     /// that the clear makes may become the latest one.
-    fn clear_first(&self) -> Result<String> {
+    fn advice_to_clear(&self) -> Result<String> {
         let name = self.name;
         let (tenant, between) = match self.definition.has_tenants()? {
             true => (
@@ -226,7 +233,7 @@ pub(in crate::commands::restore) fn archived_tenants(
         .collect())
 }
 
-fn expected_of(contents: &Contents, selection: &Selection) -> u64 {
+fn selected_object_count(contents: &Contents, selection: &Selection) -> u64 {
     match &selection.tenants {
         None => contents.count,
         Some(chosen) => {
@@ -263,7 +270,7 @@ fn repeated_in(contents: &Contents, selection: &Selection) -> Repeated {
     all
 }
 
-fn repeated_words(repeated: &Repeated) -> Option<String> {
+fn repeated_ids_sentence(repeated: &Repeated) -> Option<String> {
     let key = repeated.such_as.as_ref()?;
     Some(match (repeated.ids, repeated.objects) {
         (1, more) => {
@@ -278,7 +285,10 @@ fn repeated_words(repeated: &Repeated) -> Option<String> {
 }
 
 /// The number of objects in the selected tenants, as far as the archive says so without being read.
-pub(in crate::commands::restore) fn count_of(archive: &Archive, selection: &Selection) -> u64 {
+pub(in crate::commands::restore) fn listed_object_count(
+    archive: &Archive,
+    selection: &Selection,
+) -> u64 {
     if let Some(objects) = &selection.objects {
         return objects.len() as u64;
     }

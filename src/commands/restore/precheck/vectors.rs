@@ -14,7 +14,7 @@ use crate::model::Definition;
 /// In all these methods, `there` is the schema of the existing collection to merge into.
 impl Precheck<'_> {
     /// The restored vectors for which the target has another vectorizer than the archive.
-    pub fn new_models(&self, there: Option<&Definition>) -> Result<Vec<VectorModelChange>> {
+    pub fn changed_models(&self, there: Option<&Definition>) -> Result<Vec<VectorModelChange>> {
         let is_undefined = self.archive.foreign().is_some_and(|it| it.lacks_definition);
         if is_undefined || !self.request.moves_vectors(self.archive) {
             return Ok(Vec::new());
@@ -33,12 +33,12 @@ impl Precheck<'_> {
     }
 
     /// The names of the vectors that the server computes again with its new model; none without `--revectorize`.
-    pub fn computed_again(&self, there: Option<&Definition>) -> Result<BTreeSet<String>> {
+    pub fn recomputed_vectors(&self, there: Option<&Definition>) -> Result<BTreeSet<String>> {
         if !self.request.revectorize {
             return Ok(BTreeSet::new());
         }
         Ok(VectorModelChange::outdated_vector_names(
-            &self.new_models(there)?,
+            &self.changed_models(there)?,
         ))
     }
 
@@ -63,7 +63,9 @@ impl Precheck<'_> {
         let mut all = Vec::new();
         for vector in self.optional_vectors(there)? {
             let names = possible_source_names_of_vector(there.unwrap_or(self.definition), &vector)?;
-            let found = names.iter().map(|name| contents.lengths.with_vector(name));
+            let found = names
+                .iter()
+                .map(|name| contents.lengths.objects_with_vector(name));
             let missing = contents.count.saturating_sub(found.sum());
             all.extend((missing > 0).then_some((vector, missing)));
         }
@@ -76,7 +78,7 @@ impl Precheck<'_> {
         contents: &Contents,
         there: Option<&Definition>,
     ) -> Result<BTreeSet<String>> {
-        let mut all = self.computed_again(there)?;
+        let mut all = self.recomputed_vectors(there)?;
         for (vector, missing) in self.missing_vectors(contents, there)? {
             all.extend((missing == contents.count).then_some(vector));
         }

@@ -108,7 +108,7 @@ fn names(tenants: &[Tenant]) -> Vec<String> {
 
 /// If the `earlier` job is a provisional one, deactivates the tenants that it has activated, and marks it to be
 /// replaced.
-pub(in crate::commands::restore) async fn put_back(
+pub(in crate::commands::restore) async fn undo_provisional_job(
     session: &Session,
     client: &Arc<Client>,
     earlier: &mut Earlier,

@@ -52,7 +52,7 @@ pub(in crate::commands::restore) async fn delete_surplus(
             .await?;
         // Only tenants that stay active may give witnesses.
         target.deactivate_and_list_inactive_tenants().await?;
-        deletion.keep_identity(&surplus).await?;
+        deletion.record_surviving_witnesses(&surplus).await?;
     }
     let mut counter =
         ProgressCounter::start(target.session, doing, surplus.count().await? as usize);
@@ -80,7 +80,7 @@ struct Deletion<'a> {
 impl Deletion<'_> {
     /// Records witnesses that are not in `surplus`, so that the collection can still be identified after those objects
     /// are deleted.
-    async fn keep_identity(&self, surplus: &Versions) -> Result<()> {
+    async fn record_surviving_witnesses(&self, surplus: &Versions) -> Result<()> {
         let (guard, live) = (&self.target.guard, &self.live);
         if !guard.current_identity_marks().need_witnesses() {
             return Ok(());

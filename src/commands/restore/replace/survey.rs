@@ -187,7 +187,7 @@ impl ArchivePlan {
                 }
             };
 
-        self.add_what_stays(
+        self.add_replace_cautions(
             &found,
             &inactive,
             &Vec::from_iter(others.iter().map(|it| it.name.as_str())),
@@ -228,7 +228,7 @@ impl ArchivePlan {
             reporter: Arc::new(WithoutPlan(session.reporter.clone())),
             ..session.clone()
         };
-        let part = self.part(selection);
+        let part = self.part_to_compare(selection);
         let found = session
             .stop
             .cuts_short(diff::find_surplus(
@@ -296,7 +296,7 @@ impl ArchivePlan {
         Ok(())
     }
 
-    fn add_what_stays(
+    fn add_replace_cautions(
         &mut self,
         found: &Definition,
         inactive: &[Tenant],

@@ -21,7 +21,7 @@ impl OpenedArchives {
         excluded: &[String],
     ) -> Result<()> {
         let group = RestoreOperation::open(session, server, self.requests.clone())?
-            .look()
+            .look_up_targets()
             .await?;
         warn_of_others(session, &group, excluded).await?;
         let (mut held, mut links) = (BTreeMap::new(), Vec::new());

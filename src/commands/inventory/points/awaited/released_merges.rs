@@ -121,7 +121,7 @@ fn restored_by<'a>(
         .any(|it| Path::new(it).ends_with(file));
     let sources = TenantSources::read(jobs, &job.job, target).ok().flatten();
     let has_gaps = sources.as_ref().is_some_and(|it| !it.gaps.is_empty());
-    let supplied = sources.iter().flat_map(TenantSources::supplied);
+    let supplied = sources.iter().flat_map(TenantSources::supplied_tenants);
     let supplied = BTreeSet::from_iter(supplied.map(str::to_owned));
     move |tenant| {
         let is_selected = identity.tenants.iter().any(|it| matches_glob(it, tenant));
