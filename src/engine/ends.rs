@@ -18,7 +18,7 @@ use crate::job::{Bounds, Job, Lane, Member};
 use crate::journal::KeptIds;
 use crate::pipe::{Sink, Source};
 
-/// A source and a sink.
+/// The source that a pass reads and the sink that it writes, with the settings of that pass.
 pub struct Ends {
     pair: Box<dyn Pair>,
     far: Option<FarSource>,
@@ -50,7 +50,7 @@ impl Ends {
         }
     }
 
-    /// Sets the lanes of a new pass, in the place of those of the source.
+    /// Sets the lanes with which a new pass starts. With `None`, the source chooses them.
     pub(crate) fn with_lanes(self, lanes: Option<Vec<(Member, Bounds)>>) -> Self {
         Ends { lanes, ..self }
     }
@@ -60,7 +60,8 @@ impl Ends {
         Ends { last, ..self }
     }
 
-    /// Says whether the first batches of each lane are short. A job whose attempts may end before a whole batch needs that.
+    /// Sets whether the first batches of each lane are short. A job needs that if its attempts may be too short for a
+    /// full batch.
     pub(crate) fn committing_early(self, commits_early: bool) -> Self {
         Ends {
             commits_early,
@@ -68,7 +69,8 @@ impl Ends {
         }
     }
 
-    /// Says whether the sink is far away. It then needs as many batches in flight as memory allows.
+    /// Sets whether the sink is a distant server, which needs as many batches in flight as memory allows. `source` says
+    /// how much memory each lane then needs.
     pub(crate) fn across(self, is_far: bool, source: FarSource) -> Self {
         Ends {
             far: is_far.then_some(source),
@@ -84,12 +86,13 @@ impl Ends {
         self.lanes.clone().unwrap_or_else(|| self.pair.lanes())
     }
 
-    /// Sets the sink whose effects must be durable before each commit.
+    /// Registers the sink with the committer, which makes the sink's writes durable before each commit.
     pub(super) fn serve(&self, committer: &Committer) {
         self.pair.serve(committer);
     }
 
-    /// Walks the open lanes to their ends. Those of the last collections are left to the next call while others are open.
+    /// Moves the objects of the job's unfinished lanes. The lanes of the collections that were passed to
+    /// [`Ends::ending_with`] are left to a later call while any other lane is unfinished.
     pub(super) fn walk<'a>(
         &'a self,
         context: &'a Context,

@@ -1,4 +1,4 @@
-//! State that the lanes of a pass share: both ends, the queue of lanes, and the learned page size.
+//! The state that the lanes of a pass share: the source, the sink, the queue of lanes, and the learned page size.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -23,16 +23,17 @@ use crate::journal::KeptIds;
 use crate::pipe::{Sink, Source};
 use crate::sync::Mutex;
 
-/// With fewer objects, about five pages, one lane is as fast as several.
+/// The number of objects from which a pass uses several workers. With fewer, about five pages, one lane is as fast as
+/// several.
 const WORTH_SEVERAL_LANES: u64 = 5_000;
 
-/// The minimum time between two reports of the load.
+/// The minimum time between two events that report the workers, the batch size and the memory.
 const LOAD_EVERY: Duration = Duration::from_secs(1);
 
 /// The minimum time between two reports of the objects in unfinished batches.
 const GATHERED_EVERY: Duration = Duration::from_secs(1);
 
-/// The lanes to walk.
+/// The unfinished lanes of a pass, with the counts from which the pass continues.
 pub(super) struct Work {
     pub lanes: VecDeque<Lane>,
     /// The number of objects of the whole pass, if known.
@@ -45,28 +46,30 @@ pub(super) struct Work {
     pub linked: u64,
 }
 
-/// State that all lanes of a run share.
+/// The state that all lanes of a pass share.
 pub(super) struct Shared<S: Source, K: Sink> {
     pub source: Arc<S>,
     pub sink: Arc<K>,
     pub context: Context,
     pub committer: Committer,
     pub ids: Arc<KeptIds>,
-    /// Each end has its own limiter, because pages that were read during an outage of the sink wait to be written.
+    /// The rate limiter for the source. The sink has its own, because the pages that were read during an outage of the
+    /// sink must not be written in a burst.
     pub read_rate: RateLimiter,
     pub write_rate: RateLimiter,
     /// The page size after the last page of any lane. A new lane starts with it.
     size: Mutex<PageSize>,
-    /// `None` if the sink is no server, or if the user has chosen a batch size.
+    /// The learned number of objects in a write; `None` if the sink is not a server, or if the user has chosen a batch
+    /// size.
     pub write_size: Option<Mutex<WriteSize>>,
     /// True if the first batches of each lane are short.
     commits_early: bool,
-    /// The progress of a references pass, which the tally of the job does not show.
+    /// The number of objects that the references pass has handled. The tally of the job does not count them.
     linked: AtomicU64,
     expected: Option<u64>,
-    /// The objects that are committed or in a batch, and when that number was last reported.
+    /// The number of objects that are committed or in an unfinished batch, and when that number was last reported.
     gathered: Mutex<(u64, Instant)>,
-    /// The bytes of the pages of the last batch, divided by those that the sink made of them.
+    /// The size of the last batch's pages divided by the number of bytes that the sink wrote for them.
     pub page_multiple: Mutex<Option<f64>>,
     /// Cancelled when no new work may start, because of a signal or because a lane failed.
     pub halt: CancellationToken,
@@ -78,9 +81,11 @@ pub(super) struct Shared<S: Source, K: Sink> {
     load_reported: Mutex<Option<Instant>>,
     lane_queue: Mutex<LaneQueue>,
     pub lane_added: Notify,
-    /// Held during a split. Two splits for one idle worker would leave a lane that runs alone at the end.
+    /// The lock that a reader holds while it splits its lane. Two splits for one idle worker would leave a lane that
+    /// runs alone at the end.
     pub splitting: tokio::sync::Mutex<()>,
-    /// The reading tasks. They use both ends until they have really ended, which may be after they were stopped.
+    /// The tasks that read pages. A task uses the source and the sink until it has really ended, which may be some time
+    /// after it was stopped.
     pub readers: TaskTracker,
 }
 
@@ -174,7 +179,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
             .notice(Notice::Counted(done, self.expected));
     }
 
-    /// When the batches of a lane that starts now end, if they are not full before.
+    /// Creates the limit that ends a new lane's batches before they are full.
     pub fn batch_limit(&self) -> BatchLimit {
         BatchLimit::new(self.has_file_per_batch(), self.commits_early)
     }
@@ -184,7 +189,8 @@ impl<S: Source, K: Sink> Shared<S, K> {
         !K::NEEDS_INTENT && self.sink.origin().is_none()
     }
 
-    /// Counts objects that were added to a batch. A file takes too long for its commit alone to show the progress.
+    /// Counts objects that were added to an unfinished batch, and reports the sum about once a second. It does so only
+    /// if each batch becomes a file, because such batches are committed too rarely to show progress.
     pub fn count_gathered(&self, objects: usize) {
         if !self.has_file_per_batch() {
             return;
@@ -197,7 +203,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
         }
     }
 
-    /// True if a worker is idle.
+    /// True if there are more workers than active and waiting lanes, so that a lane should be split.
     pub fn has_idle_worker(&self) -> bool {
         let workers = self.workers.load(Ordering::Relaxed);
         self.lane_queue().is_short_of_lanes(workers)
@@ -233,9 +239,9 @@ impl<S: Source, K: Sink> Shared<S, K> {
         }));
     }
 
-    /// Reduces the number of workers if pages are large, so that all pages in memory stay within the limit. It
-    /// reports the first reduction. A number that the user chose is kept. The number grows again when objects become
-    /// smaller.
+    /// Reduces the number of workers if pages are large, so that all pages in memory stay within `--max-memory`, and
+    /// warns the first time. The number grows again when objects become smaller. A number that the user chose is never
+    /// changed.
     fn limit_workers(&self, size: &PageSize) {
         if self.is_chosen {
             return;
@@ -244,7 +250,8 @@ impl<S: Source, K: Sink> Shared<S, K> {
         let usual_bytes = page_size::PAGE_BYTES.max(size.budget().bytes);
         let lane = (page_bytes * K::PAGES_PER_LANE).max(1);
         let (tuning, most) = (&self.context.tuning, self.max_workers);
-        // Pages of usual size cost no worker: the limit for pages is only a quarter of --max-memory.
+        // Pages of the usual size never reduce the workers, because the limit for pages is only a quarter of
+        // `--max-memory`.
         let is_usual = page_bytes <= usual_bytes && !page_size::is_limited_by_memory(tuning);
         let affordable = match is_usual {
             true => most,

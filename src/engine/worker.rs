@@ -1,7 +1,9 @@
-//! Walks one lane: read, intend, apply and commit each batch, in this order, until the lane is finished.
+//! Moves the objects of one lane. For each batch it reads the pages, records the intent, writes the batch and commits
+//! its receipt, in this order.
 //!
-//! The lane's [`Reader`] reads pages ahead. While one batch is made durable, the next one is encoded. It is intended
-//! and applied only after the previous one is committed, so at most one batch of a lane is in doubt after a crash.
+//! The lane's [`Reader`] reads pages ahead. While one batch is made durable, the next one is encoded. That batch is
+//! written only after the previous one is committed, so a crash leaves at most one batch of a lane with an unknown
+//! outcome.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -23,11 +25,11 @@ use crate::journal::Entry;
 use crate::model::Key;
 use crate::pipe::{Appetite, Page, Reject, Sink, Source, server_time};
 
-/// After this many objects that are not selected, the position is committed even if the batch is empty. A resumed job
-/// reads at most these again.
+/// After this many objects that are not selected, a lane commits its cursor even if the batch is empty. A resumed job
+/// then reads at most so many of them again.
 const CHECKPOINT: usize = 100_000;
 
-/// The keys of a batch, as the journal needs them.
+/// What the journal needs to know about a batch while its pages are gathered: its keys, its size and its last cursor.
 struct Gathered {
     began: Instant,
     bytes: usize,
@@ -37,7 +39,7 @@ struct Gathered {
     end: Cursor,
 }
 
-/// Walks a lane to its end.
+/// Moves the remaining objects of a lane from the source to the sink, batch by batch, and records the lane as finished.
 pub(super) async fn walk<S: Source, K: Sink>(
     shared: Arc<Shared<S, K>>,
     mut lane: Lane,
@@ -47,7 +49,7 @@ pub(super) async fn walk<S: Source, K: Sink>(
     }
     let mut reader = Reader::start(&shared, &lane);
     let mut before = None;
-    // What was read since the last batch without finding a selected object.
+    // The cursor that was reached, and the number of unselected objects that were read since the last batch.
     let (mut reached, mut unselected) = (lane.cursor.clone(), 0);
     let mut limit = shared.batch_limit();
     loop {
@@ -114,9 +116,9 @@ async fn settle(before: &mut Option<Submitted>) -> Result<()> {
     }
 }
 
-/// Why no more pages are gathered.
+/// Why a lane stops adding pages to its current batch.
 enum End {
-    /// The batch is full.
+    /// The batch is full or overdue, or the attempt is stopping. The lane has more objects.
     Open,
     Drained,
     Failed(Error),
@@ -143,7 +145,8 @@ impl Gathered {
         self.end = page.end;
     }
 
-    /// Marks the objects that the sink received and wrote.
+    /// Returns, for each object that the sink received, whether it was written. It was not if it is among the
+    /// `rejects`, or among the objects that the sink has `left` out.
     fn written(&self, rejects: &[Reject], left: &[Key]) -> Written {
         if rejects.is_empty() && left.is_empty() {
             let count = self.readable.iter().map(Range::len).sum::<usize>();
@@ -189,8 +192,8 @@ fn is_batch(read: &[Key], intent: &Intent, recorded: &[Key]) -> bool {
         || hash_of(recorded) == intent.hash && read.len() == recorded.len() && is_same_set()
 }
 
-/// If the user chose a batch size, or a rate for writes to a server, a batch is never larger than one page, because two
-/// pages could exceed it.
+/// True if a batch should get no further page. With a batch size that the user chose, or a rate for writes to a server,
+/// a batch has only one page, because two pages could exceed that limit.
 fn is_large_enough<S: Source, K: Sink>(shared: &Shared<S, K>, gathered: &Gathered) -> bool {
     let is_paced = K::NEEDS_INTENT && !shared.write_rate.is_off();
     (shared.context.tuning.batch_size.is_some() || is_paced) && !gathered.keys.is_empty()
@@ -229,7 +232,7 @@ async fn apply<S: Source, K: Sink>(
     let policy = &shared.context.policy;
     let mut tries = policy.tries("store a batch");
     let (mut done, mut is_repeated) = (0, lane.intent.is_some());
-    // Only among keys is there a cursor after each object.
+    // A batch can be divided only if its cursor is a key, because only then is there a cursor after each object.
     let is_divisible = !K::NEEDS_INTENT && matches!(gathered.end, Cursor::After(_));
     let applied = loop {
         if is_divisible && let Some(first) = shared.sink.piece(batch)? {
@@ -248,7 +251,8 @@ async fn apply<S: Source, K: Sink>(
         let (began, retries) = (Instant::now(), policy.progress.retries());
         let (outcome, stated) = server_time::measure(Box::pin(shared.sink.apply(batch))).await;
         drop(permit);
-        // Without the server's own figure, only a time without any wait for a retry says something about its speed.
+        // If the server does not state its processing time, the measured time counts only if it includes no wait for a
+        // retry.
         let took = stated.or((policy.progress.retries() == retries).then(|| began.elapsed()));
         if let (Ok(_), Some(size), Some(took), false) =
             (&outcome, &shared.write_size, took, is_repeated)
@@ -289,7 +293,8 @@ async fn apply<S: Source, K: Sink>(
     Ok(submitted)
 }
 
-/// Applies the pieces of a batch that ends at `end` as batches of their own.
+/// Writes and commits a batch in smaller pieces, each as a batch of its own, after the sink has given up on storing it
+/// `whole`. `piece` is the first piece, and `end` is the cursor after the last one.
 fn apply_pieces<'a, S: Source, K: Sink>(
     shared: &'a Shared<S, K>,
     lane: &'a mut Lane,
@@ -298,7 +303,8 @@ fn apply_pieces<'a, S: Source, K: Sink>(
     end: Cursor,
 ) -> BoxFuture<'a, Result<Submitted>> {
     Box::pin(async move {
-        // An upload that was given up may still arrive. An empty batch takes its number, so that it replaces no piece.
+        // The abandoned upload of the whole batch may still arrive. An empty batch uses up its sequence number, so that
+        // the upload replaces no piece.
         let (mut batch, mut gathered) =
             (shared.sink.begin(lane), Gathered::at(lane.cursor.clone()));
         loop {
@@ -320,7 +326,8 @@ fn apply_pieces<'a, S: Source, K: Sink>(
     })
 }
 
-/// Repeats a batch of which the journal has only the intent.
+/// Reads and writes a batch again whose intent is in the journal without a receipt. Fails if the source no longer has
+/// the same objects.
 async fn repeat<S: Source, K: Sink>(
     shared: &Shared<S, K>,
     lane: &mut Lane,

@@ -7,33 +7,38 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// A write should take this long.
+/// The time that one write request should take.
 const AIM: Duration = Duration::from_secs(3);
-/// A write may take this multiple of the overhead, even if that is longer than the aim.
+/// A write may take this multiple of the server's fixed time per request, even if that is longer than [`AIM`].
 const OVERHEADS: u32 = 5;
-/// Writes time out after a minute, so beyond this time the multiple is 2.
+/// The longest time that [`OVERHEADS`] may allow for a write, because writes time out after a minute. A write may
+/// always take twice the server's fixed time per request.
 const LONG: Duration = Duration::from_secs(30);
-/// The size of the first writes.
+/// The number of objects in the first writes of a pass.
 const FIRST: usize = 100;
-/// A pass with at most this many objects is over before anything could be learned.
+/// A pass with at most this many objects starts without a limit on its writes, because it ends before their speed could
+/// be learned.
 const FEW: u64 = 1_000;
-/// The most growth from one write to the next. An empty index is much faster than it will be a moment later.
+/// The largest factor by which a write may grow over the previous one. It is small because an empty index is much
+/// faster than it will be a moment later.
 const GROWTH: usize = 4;
-/// An overhead that makes writes long is measured again after this many of them.
+/// The number of long writes after which the server's fixed time per request is measured again, if that time is what
+/// makes them long.
 const TRUSTED_FOR: u32 = 100;
 
-/// The size of writes, for all lanes of a pass.
+/// Learns how many objects one write request should have. All lanes of a pass share it.
 pub(super) struct WriteSize {
     most: usize,
     workers: usize,
-    /// The last write of each worker, roughly. A small one that waits behind large ones would mislead by itself.
+    /// The objects and the duration of the latest writes, about one for each worker. They are averaged, because a small
+    /// write that waits behind large ones would mislead by itself.
     latest: VecDeque<(usize, Duration)>,
     overhead: Duration,
     /// The number of single objects that are still to be written to measure the overhead.
     probes: usize,
     /// The number of long writes for which the last measurement still holds.
     trusted_for: u32,
-    /// The largest write since then.
+    /// The most objects in any write since the overhead was last measured.
     largest: usize,
 }
 
@@ -63,21 +68,22 @@ impl WriteSize {
         times(OVERHEADS).clamp(AIM, LONG).max(times(2))
     }
 
-    /// Records a write that has succeeded at its first try.
+    /// Adapts the size of later writes to the time that a write of `objects` took. Call it only for a write that has
+    /// succeeded at its first try.
     pub fn record(&mut self, objects: usize, took: Duration) {
         if objects == 0 {
             return;
         }
         self.overhead = self.overhead.min(took);
         if self.probes > 0 {
-            // A page of a selection may have a few more than the one that was asked for.
+            // With a selection, a page may have a few more objects than the single one that was asked for.
             self.probes -= usize::from(objects <= GROWTH);
             if self.aim() == AIM {
                 self.probes = 0;
             }
             return;
         }
-        // Lanes have read further single objects ahead during the measurement.
+        // Ignore the writes of single objects that lanes had read ahead during the measurement.
         if objects == 1 && self.most > GROWTH && self.trusted_for > 0 {
             return;
         }
@@ -86,7 +92,8 @@ impl WriteSize {
             self.trusted_for = self.trusted_for.saturating_sub(1);
             let has_slowed = self.most < self.largest / GROWTH;
             if has_slowed || self.aim() > AIM && self.trusted_for == 0 {
-                // The first ones wait for the larger writes of other lanes.
+                // Measure twice for each worker, because the first single objects wait for the larger writes of other
+                // lanes.
                 self.probes = 2 * self.workers;
                 (self.overhead, self.trusted_for, self.largest) = (took, TRUSTED_FOR, 0);
                 return self.adapt(objects, took, AIM);

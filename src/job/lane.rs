@@ -1,4 +1,4 @@
-//! Lanes, the parts of a job that one cursor walks each, and the records of their batches.
+//! Lanes, which are the ranges of objects that one worker each reads in order, and the records of their batches.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,15 +7,15 @@ use crate::model::{Key, ObjectId, Tenant};
 /// The number of a lane within its job. It is never reused for another range.
 pub type LaneId = u32;
 
-/// The number of a collection within the group of a job; 0 in a job of one collection.
+/// The index of a collection among those of a job; 0 in a job of one collection.
 pub type Member = u32;
 
-/// The pass that a lane belongs to.
+/// One walk of a job over all its objects. Each lane belongs to one pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Pass {
-    /// Objects with their properties and vectors.
+    /// The pass that moves objects with their properties and vectors.
     Objects,
-    /// Cross-references, which are written after all objects exist.
+    /// The pass that writes cross-references, after all objects exist.
     References,
 }
 
@@ -26,7 +26,7 @@ pub enum Cursor {
     Start,
     /// Every object up to and including this key is done.
     After(Key),
-    /// In an archive: continue at this object of this frame or part. A foreign document counts as one frame.
+    /// In an archive: continue at this object of this frame or part. A file of another program counts as one frame.
     At {
         /// The position of the frame or part in the archive's manifest.
         frame: u64,
@@ -35,14 +35,14 @@ pub enum Cursor {
     },
 }
 
-/// The range that a lane walks.
+/// The range of objects that a lane reads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Bounds {
-    /// Keys greater than `after` and not greater than `until`; `None` is open.
+    /// The keys greater than `after` and not greater than `until`. `None` means that there is no such bound.
     Keys {
-        /// Exclusive lower bound.
+        /// The last key before the range.
         after: Option<Key>,
-        /// Inclusive upper bound.
+        /// The last key that belongs to the range.
         until: Option<Key>,
     },
     /// Frames or parts `from..to` of an archive.
@@ -61,7 +61,7 @@ impl Bounds {
         until: None,
     };
 
-    /// The ranges between these keys, which are in order. Together they cover all keys.
+    /// Returns consecutive ranges that together cover all keys, divided after each of the sorted `cuts`.
     pub(crate) fn between(mut cuts: Vec<Key>) -> Vec<Bounds> {
         cuts.dedup();
         let starts = std::iter::once(None).chain(cuts.iter().cloned().map(Some));
@@ -87,7 +87,7 @@ impl Bounds {
             && until.as_ref().is_none_or(|it| *tenant <= it.tenant)
     }
 
-    /// Like [`Bounds::touches`], and false for a tenant after whose last possible key these bounds begin.
+    /// Like [`Bounds::touches`], but also false if the bounds begin right after the tenant's last possible key.
     pub(crate) fn reaches(&self, tenant: &Tenant) -> bool {
         let is_passed = |key: &Key| key.tenant == *tenant && key.id == ObjectId::MAX;
         self.touches(tenant)
@@ -117,8 +117,9 @@ impl Bounds {
         }
     }
 
-    /// Cuts the range at `end` and returns the part that stays and the part that is split off. `None` if `end` does
-    /// not lie strictly inside the range beyond `cursor`, or if it is a frame and the range has keys, or the reverse.
+    /// Cuts the range at `end`, and returns the part that stays with the lane and the part that is split off. Returns
+    /// `None` if `end` is not strictly between `cursor` and the end of the range, or if one of them counts frames and
+    /// the other keys.
     pub fn cut(&self, cursor: &Cursor, end: &Cursor) -> Option<(Bounds, Bounds)> {
         let (kept, off) = match (self, end) {
             (Bounds::Keys { after, until }, Cursor::After(key)) => {
@@ -165,22 +166,22 @@ impl Bounds {
     }
 }
 
-/// One lane: its range and its position.
+/// A range of objects that one worker reads in order, with the position that it has reached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lane {
-    /// Its number.
+    /// The number of the lane within its job.
     pub id: LaneId,
-    /// The pass it belongs to.
+    /// The pass that the lane belongs to.
     pub pass: Pass,
-    /// The collection of the group that it belongs to.
+    /// The index of the lane's collection among those of the job.
     pub member: Member,
-    /// Its range.
+    /// The range of objects that the lane reads.
     pub bounds: Bounds,
-    /// The position: everything before it is durable at the sink and committed.
+    /// The position of the lane. Everything before it is durable at the sink and committed.
     pub cursor: Cursor,
-    /// The sequence number of its next batch.
+    /// The sequence number of the lane's next batch.
     pub seq: u64,
-    /// The number of objects that its committed batches handed to the sink.
+    /// The number of objects that the lane's committed batches have handed to the sink.
     pub objects: u64,
     /// The batch that was intended but not committed; it may or may not have been applied.
     pub intent: Option<Intent>,
@@ -204,13 +205,13 @@ impl Lane {
         }
     }
 
-    /// The only lane of a walk that is not recorded in a journal.
+    /// Creates a lane for a read outside of any job, which no journal records.
     pub fn alone(bounds: Bounds) -> Self {
         Lane::new(0, Pass::Objects, (0, bounds))
     }
 }
 
-/// A batch that is about to be applied to the target.
+/// The journal's record that a batch is about to be written to the sink.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Intent {
     /// The sequence number of the batch.
@@ -219,16 +220,16 @@ pub struct Intent {
     pub end: Cursor,
     /// The number of objects in the batch.
     pub count: u32,
-    /// blake3 over the keys of the batch. It proves that a repetition has the same objects.
+    /// The BLAKE3 hash of the batch's keys. It proves that a repeated batch has the same objects.
     pub hash: [u8; 32],
 }
 
-/// The position of a batch in a document.
+/// The position of a batch in a single-file archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
     /// Offset from the start of the file, in bytes.
     pub offset: u64,
-    /// Length in bytes, including the separator.
+    /// The length of the batch in bytes, including its separator.
     pub length: u64,
 }
 
@@ -237,11 +238,11 @@ pub struct Place {
 pub struct TenantTally {
     /// The tenant; empty in a collection without tenants.
     pub tenant: Tenant,
-    /// Number of objects.
+    /// The number of the tenant's objects in the batch.
     pub count: u64,
     /// The sum of the objects' digests mod 2^256, little-endian; zero if the job computes none.
     pub digest: [u8; 32],
-    /// Counts of their vectors; `None` if the job does not read the content of objects.
+    /// How many of the tenant's objects have each vector; `None` if the job does not read the content of objects.
     pub vectors: Option<Vec<VectorTally>>,
 }
 
@@ -252,7 +253,7 @@ pub struct VectorTally {
     pub name: String,
     /// The number of dimensions; for a multi-vector, of each row.
     pub dimensions: u32,
-    /// Number of objects.
+    /// The number of objects that have this vector with these dimensions.
     pub count: u64,
 }
 
@@ -264,38 +265,38 @@ pub struct Receipt {
     pub lane: LaneId,
     /// The sequence number of the batch within the lane.
     pub seq: u64,
-    /// The position in the file, for a document. The positions of all receipts cover the file without gaps.
+    /// The position of the batch in a single-file archive. The positions of all receipts cover the file without gaps.
     pub place: Option<Place>,
     /// Number of objects in the batch.
     pub count: u32,
     /// Bytes moved: the stored length for a backup, the sent length for a restore.
     pub bytes: u64,
-    /// The first and the last key, in lane order.
+    /// The first and the last key of the batch, in the order in which the lane has read them.
     pub span: Option<(Key, Key)>,
     /// blake3 over the stored bytes of the frame or part.
     pub hash: [u8; 32],
-    /// Number of objects that are now at the sink.
+    /// The number of the batch's objects that are now at the sink.
     pub accepted: u32,
     /// Number of objects that the server refused or could not return.
     pub rejected: u32,
     /// The length of `rejects.jsonl` including the lines of this batch, in bytes.
     pub rejects_length: u64,
-    /// Counts for each tenant, in order of first appearance.
+    /// The counts of each tenant in the batch, in the order in which the tenants first appear.
     pub tenants: Vec<TenantTally>,
-    /// Which objects this job wrote.
+    /// Which of the batch's objects this job wrote.
     pub written: Written,
-    /// The objects that the target already had.
+    /// How many of the batch's objects the target already had, and what became of them.
     pub conflicts: Conflicts,
 }
 
-/// Objects that the target already had before they were written.
+/// Counts the objects of a batch that the target already had, by what became of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conflicts {
-    /// They are equal and were not written again.
+    /// The number of existing objects that were equal and were not written again.
     pub equal: u32,
-    /// They differ and were replaced.
+    /// The number of existing objects that differed and were replaced.
     pub overwritten: u32,
-    /// They differ and were kept.
+    /// The number of existing objects that differed and were kept.
     pub kept: u32,
 }
 
@@ -303,12 +304,12 @@ pub struct Conflicts {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Written {
     objects: u32,
-    /// `None` if all were written.
+    /// The bits, eight objects to a byte; `None` if all objects were written.
     bits: Option<Vec<u8>>,
 }
 
 impl Written {
-    /// All `count` objects were written.
+    /// Records that every one of this many `objects` was written.
     pub fn all(objects: u32) -> Self {
         Written {
             objects,
@@ -316,7 +317,7 @@ impl Written {
         }
     }
 
-    /// From one value for each object: true if it was written, false if it was rejected or skipped.
+    /// Builds the record from one value for each object: true if it was written, false if it was rejected or skipped.
     pub fn of(objects: impl Iterator<Item = bool>) -> Self {
         let (mut count, mut bits, mut is_all) = (0, Vec::new(), true);
         for is_written in objects {

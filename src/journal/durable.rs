@@ -9,8 +9,8 @@ use crate::disk::SyncFile as _;
 use crate::error::{IoContext, Result};
 use crate::sync::RwLock;
 
-/// Deletions of folders share this lock, and [`write_fast`] holds it alone. A file that appears in a folder during its
-/// deletion would make the deletion fail.
+/// The lock that keeps [`write_fast`] from running while a folder is deleted. A file that appears in a folder during
+/// its deletion would make the deletion fail.
 static DELETIONS: RwLock<()> = RwLock::new(());
 
 /// The four steps that replace a file. A trait, so that a test can check their order.
@@ -21,7 +21,7 @@ trait Disk {
     fn sync_folder(&mut self, path: &Path) -> Result<()>;
 }
 
-/// The file that is being written.
+/// The real file system, with the temporary file that is being written.
 #[derive(Default)]
 struct RealDisk(Option<File>);
 
@@ -55,7 +55,8 @@ pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<()> {
     write_on(&mut RealDisk::default(), path, bytes)
 }
 
-/// Like [`write`], but a crash may bring back the old content. That ends when its folder is synced.
+/// Replaces the content of a file like [`write`], but a crash may bring back the old content until the file's folder is
+/// synced.
 pub(super) fn write_relaxed(path: &Path, bytes: &[u8]) -> Result<()> {
     let (mut disk, temporary) = (RealDisk::default(), path.with_added_extension("tmp"));
     disk.fill(&temporary, bytes)?;
@@ -63,8 +64,8 @@ pub(super) fn write_relaxed(path: &Path, bytes: &[u8]) -> Result<()> {
     disk.rename(&temporary, path)
 }
 
-/// Like [`write_relaxed`], but not synced at all. After a power failure the file may be empty. Another thread may
-/// delete the folder at any time; the write then fails.
+/// Replaces the content of a file without any sync, so the file may be empty after a power failure. The write fails if
+/// another thread has deleted the folder.
 pub(super) fn write_fast(path: &Path, bytes: &[u8]) -> Result<()> {
     let _no_deletion = DELETIONS.write();
     let (mut disk, temporary) = (RealDisk::default(), path.with_added_extension("tmp"));
@@ -95,7 +96,7 @@ pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>> {
 
 /// Makes created, renamed and deleted names in a folder durable.
 pub(super) fn sync_folder(path: &Path) -> Result<()> {
-    // A file system that cannot do this was reported when the state directory was opened.
+    // A file system that cannot sync folders was reported when the state directory was opened.
     let synced = disk::sync_folder(path).map(drop);
     synced.doing(|| format!("cannot sync `{}`", path.display()))
 }

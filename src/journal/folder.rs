@@ -26,19 +26,22 @@ use parsed_files::ParsedFiles;
 pub struct JobFolder {
     id: JobId,
     path: PathBuf,
-    /// Files are replaced through a temporary name, so only one thread may write at a time.
+    /// The lock that lets only one thread write at a time, because files are replaced through a fixed temporary name.
     writing: Mutex<()>,
-    /// Held from the reading of a declared record until its changed content is written.
+    /// The lock that is held from the reading of a [`JobRecord`](super::JobRecord) until its changed content is
+    /// written.
     updating_records: Mutex<()>,
     parsed: ParsedFiles,
     hooks: Hooks,
-    /// True while the job is created. The names of all its files are then synced at once.
+    /// True while the job is being created under a hidden name. The folder is then synced once at the end, and not
+    /// after each file.
     is_hidden: bool,
     _lock: Lock,
 }
 
 impl JobFolder {
-    /// The name of a file about one collection. The name of a collection alone may be as long as that of a file can be.
+    /// Returns the file name `TOPIC-COLLECTION`. A long collection name is replaced by its hash, because it could
+    /// exceed the limit for file names.
     pub(crate) fn file_about(topic: &str, collection: &str) -> String {
         match collection.len() {
             0..=200 => format!("{topic}-{collection}"),
@@ -89,7 +92,7 @@ impl JobFolder {
     }
 
     fn writing(&self) -> MutexGuard<'_, ()> {
-        // Not poisoned by a panic: a file has either the old or the new content.
+        // The lock is safe to use after a panic, because a file has either its old or its new content.
         self.writing.lock()
     }
 
@@ -177,8 +180,8 @@ impl JobFolder {
         self.change_state(change, |path, bytes| self.write(path, bytes))
     }
 
-    /// Like [`JobFolder::update_state`], for values that the journal holds too: a crash may bring back the previous
-    /// state.
+    /// Changes `state.json` like [`JobFolder::update_state`], but a crash may bring back the previous state. Use it
+    /// only for values that the journal holds, too.
     pub fn note_state(&self, change: impl FnOnce(&mut State)) -> Result<State> {
         self.change_state(change, durable::write_relaxed)
     }
@@ -240,7 +243,7 @@ impl JobFolder {
         })
     }
 
-    /// Removes an obligation after it was fulfilled. An unknown one is ignored.
+    /// Removes an obligation from `obligations.json` after it was fulfilled. An unknown one is ignored.
     pub fn discharge(&self, obligation: &Obligation) -> Result<()> {
         self.change_obligations(|all| all.retain(|other| other != obligation))
     }
@@ -269,8 +272,8 @@ impl JobFolder {
         Ok(())
     }
 
-    /// Replaces a file of the request, or a list for the user. A record that the job reads again is declared as a
-    /// [`JobRecord`](super::JobRecord) instead.
+    /// Durably replaces the named file in the job's folder. Use it for a file of the request or a list for the user; a
+    /// record that the job reads again is declared as a [`JobRecord`](super::JobRecord) instead.
     pub(crate) fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
         let _writing = self.writing();
         self.write(&self.file(name), bytes)
@@ -339,7 +342,7 @@ impl JobFolder {
         self.updating_records.lock()
     }
 
-    /// The content of a file that [`JobFolder::save`] has written.
+    /// Reads the named file in the job's folder; `None` if there is none.
     pub(super) fn bytes(&self, name: &str) -> Result<Option<Vec<u8>>> {
         durable::read(&self.file(name))
     }
@@ -398,7 +401,8 @@ impl JobFolder {
         self.file("archive")
     }
 
-    /// The file for the versions of the objects of one collection. It is deleted with the journal.
+    /// Returns the path of the file that records the update times of one collection's objects, and creates its folder.
+    /// It is deleted with the journal.
     pub(crate) fn versions_path(&self, member: crate::job::Member) -> Result<PathBuf> {
         let folder = self.file("versions");
         durable::create_folder(&folder)?;

@@ -69,7 +69,7 @@ pub use store::retained_ids::{KeptBatch, KeptIds};
 /// A step and the keys of its batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The step.
+    /// The change of the job that the entry records.
     pub step: Step,
     /// The keys of an intended or committed batch, in lane order; empty for every other step.
     pub keys: Vec<Key>,
@@ -111,7 +111,7 @@ struct Hooks {
 type Wrap = dyn Fn(Box<dyn Store>) -> Box<dyn Store> + Send + Sync;
 
 impl Hooks {
-    /// Tells the checkpoint, if there is one.
+    /// Calls `news` with the checkpoint to report a change to it. It does nothing without a checkpoint.
     fn tell(&self, news: impl FnOnce(&Checkpoint) -> Result<()>) -> Result<()> {
         self.checkpoint.as_deref().map_or(Ok(()), news)
     }
@@ -173,7 +173,7 @@ impl fmt::Display for Rollback {
     }
 }
 
-/// The implementation of a journal.
+/// The storage format of a journal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum StoreKind {

@@ -18,14 +18,14 @@ pub enum Obligation {
         url: String,
         /// The collection of the tenants.
         collection: String,
-        /// The names of the tenants.
+        /// The names of the tenants that the job has activated.
         tenants: Vec<String>,
     },
     /// Settings of a collection that must get their previous values back.
     PinnedFlags {
         /// The address of the server.
         url: String,
-        /// The collection.
+        /// The collection whose settings the job has changed.
         collection: String,
         /// The name and the previous value of each setting.
         flags: Vec<(String, bool)>,
@@ -34,13 +34,13 @@ pub enum Obligation {
     BlockedWrites {
         /// The address of the server.
         url: String,
-        /// The collection.
+        /// The collection whose shards are read-only.
         collection: String,
         /// The names of the shards that accepted writes before.
         shards: Vec<String>,
-        /// The name and the previous value of each setting that was changed with them.
+        /// The name and the previous value of each setting that was changed together with the shards.
         flags: Vec<(String, bool)>,
-        /// True if they stay read-only after the job, as the user asked. Only `jobs cancel` undoes that.
+        /// True if the shards stay read-only after the job, as the user asked. Only `jobs cancel` undoes that.
         stays: bool,
     },
     /// A temporary collection that must be deleted.
@@ -72,7 +72,7 @@ pub enum Obligation {
     },
     /// An incomplete file that must be completed or deleted.
     PartialFile {
-        /// Absolute path or URL.
+        /// The absolute path or the URL of the file.
         path: String,
     },
 }

@@ -19,7 +19,8 @@ use crate::event::Event;
 use crate::journal::State;
 use crate::printed::{Flag, PrintedCommand, Verb};
 
-/// Makes the archive.
+/// Backs up and verifies what the clear will delete, and returns the archive. Fails if objects have changed since the
+/// backup and the clear could not spare them.
 pub(super) async fn save(
     driver: &Driver<'_>,
     server: &Server,
@@ -52,8 +53,9 @@ pub(super) async fn save(
     })
 }
 
-/// The command that restores these tenants of the archive, or all of it; `None` if there is nothing to restore. It names
-/// the archive, because the latest archive of the collection is another one if this one holds only what is deleted.
+/// Builds the command that restores these tenants of the archive, or all of it; `None` if there is nothing to restore.
+/// The command names the archive's path, because `--latest` would choose another archive if this one holds only the
+/// deleted part.
 fn undo_command(archive: &str, tenants: Option<&[&str]>) -> Option<PrintedCommand> {
     if tenants.is_some_and(<[_]>::is_empty) {
         return None;
@@ -67,7 +69,8 @@ fn undo_command(archive: &str, tenants: Option<&[&str]>) -> Option<PrintedComman
     ]))
 }
 
-/// Allows writes again if the backup has blocked them and the clear cannot start because of `error`.
+/// Allows the writes again that the backup has blocked, after the clear could not start. Returns the `error` that
+/// prevented the start.
 pub(super) async fn unblock(
     session: &Session,
     request: &ClearOptions,
@@ -122,7 +125,8 @@ fn backup_request(request: &ClearOptions, destination: &Path) -> Result<BackupOp
     })
 }
 
-/// A resumed clear must already have its archive, because the collection is no longer complete.
+/// Builds the error for `--backup-to` on a resumed clear that began without it. A backup would now lack the objects
+/// that are already deleted.
 pub(super) fn started_without_backup(request: &ClearOptions, state: &State) -> Error {
     Error::new(
         Kind::Mismatch,

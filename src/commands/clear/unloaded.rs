@@ -20,7 +20,8 @@ use crate::error::{Error, Result};
 use crate::event::Plan;
 use crate::weaviate::{Client, Incarnation};
 
-/// The plan, after the usual one has failed with this error.
+/// Builds the plan to delete a collection that the server has not loaded. `error` is the one with which the usual
+/// planning has failed.
 pub(super) async fn plan_removal(
     session: &Session,
     client: &Arc<Client>,

@@ -47,14 +47,15 @@ pub(super) struct Clear<'a> {
     pub(super) selection: Selection,
     /// Inactive tenants that are activated to delete their objects by id.
     pub(super) to_activate: BTreeSet<Tenant>,
-    /// Set when this run has activated them.
+    /// Filled once this attempt has activated the tenants in `to_activate`.
     pub(super) activated: OnceCell<()>,
     /// True if some tenants are inactive.
     pub(super) has_inactive: bool,
     pub(super) live: CollectionHandle,
-    /// The number of objects in each tenant when this run started.
+    /// The number of objects in each tenant when this attempt started.
     pub(super) counts: Vec<(Tenant, u64)>,
-    /// Objects updated after this time are not in the archive made before the clear, and are kept.
+    /// The latest update time of an object that may be deleted by id. A later object is kept, because it is newer than
+    /// the plan or than the archive of `--backup-to`.
     pub(super) updated_until: Option<i64>,
     pub(super) guard: Arc<IdentityGuard>,
     pub(super) recreation: Recreation,
@@ -63,7 +64,8 @@ pub(super) struct Clear<'a> {
 }
 
 impl Clear<'_> {
-    /// True if `--method by-id` was given or the server does not re-create the definition exactly.
+    /// True if the objects are deleted by id: the plan has chosen that, or the server does not re-create the schema
+    /// exactly.
     fn is_by_id(&self, facts: &ClearFacts) -> bool {
         let is_by_id =
             self.method == ClearMethod::ById || matches!(facts.check, Some(Check::Failed(_)));
@@ -82,12 +84,12 @@ impl Clear<'_> {
         }
     }
 
-    /// Deletes objects by id instead, unless another method was requested or inactive tenants could not be reached that
-    /// way.
+    /// Turns the `error` of the schema check into the decision to delete by id, with a warning. Returns the error if it
+    /// has another cause, or if the flags or inactive tenants rule that method out.
     fn fall_back_to_ids(&self, error: Error) -> Result<Check> {
         let is_about_the_definition = match error.kind() {
             Kind::Incompatible | Kind::TargetRefused => true,
-            // A key for this collection only may not create others.
+            // An API key that is limited to this collection may not create the scratch collection.
             Kind::Unauthorised if error.reaction() == Reaction::Forbidden => {
                 !self.recreation.owes_scratch()?
             }
@@ -139,7 +141,7 @@ impl Clear<'_> {
             };
         }
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
-        // An earlier run may have failed here, and deactivated them.
+        // An earlier attempt may have failed in this stage, and deactivated the tenants again.
         self.activate(facts).await?;
         let witnesses = match self.is_by_id(facts) {
             true => self.delete_witnesses().await?,
@@ -158,7 +160,7 @@ impl Clear<'_> {
         if all > 0 && self.is_by_id(facts) {
             let policy = self.session.context().policy;
             let began = job_start_millis(&self.folder.state()?)?;
-            // Over REST: gRPC may lead to a stale copy that shows other objects.
+            // The ids are listed over REST, because the gRPC address may lead to a stale copy that shows other objects.
             let source = self.source(facts, Fields::KeysOverRest);
             self.wait_for_replicas(facts).await?;
             let times = (began, self.updated_until);
@@ -197,7 +199,8 @@ impl Clear<'_> {
         all
     }
 
-    /// Deletes the objects that identify the collection, last of all, and each only if it is still the recorded one.
+    /// Deletes the witnesses, which a clear by id has spared because they identify the collection. Each is deleted only
+    /// if it is still the recorded object. Returns the number that are gone.
     async fn delete_witnesses(&self) -> Result<u64> {
         let name = &self.request.collection;
         let marks = self.guard.current_identity_marks();
@@ -224,7 +227,8 @@ impl Clear<'_> {
         Ok(deleted)
     }
 
-    /// Identifies the collection for the last time, and records that before the objects that identify it are deleted.
+    /// Checks the collection's identity for the last time, and records its schema and tenants, because its witnesses
+    /// are deleted next.
     async fn announce_last_deletion(&self) -> Result<()> {
         if self.guard.current_identity_marks().last_deletion.is_some() {
             return Ok(());
@@ -297,7 +301,7 @@ impl Clear<'_> {
         Ok(count)
     }
 
-    /// Activates the tenants whose objects are deleted by id, once in each run. False if there are none.
+    /// Activates the tenants whose objects are deleted by id, once in each attempt. Returns false if there are none.
     async fn activate(&self, facts: &ClearFacts) -> Result<bool> {
         if !self.is_by_id(facts) || self.to_activate.is_empty() {
             return Ok(false);

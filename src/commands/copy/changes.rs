@@ -25,21 +25,21 @@ use crate::pipe::{Page, Selection, TenantMove};
 use crate::retry::Policy;
 use crate::weaviate::{Client, CollectionSource, SKEW, with_names};
 
-/// The most differences that are handled together.
+/// The most differing objects that are read, compared or copied in one group.
 pub(super) const GROUP: usize = 500;
 
 /// How an object differs between source and target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
-    /// Only the source has it, and it may have been created after the start of the copy.
+    /// Only the source has the object, and it may have been created after the start of the copy.
     Added,
-    /// Only the source has it, although it is certainly older than the copy.
+    /// Only the source has the object, although it is certainly older than the copy.
     Lost,
-    /// Only the source has it, although a merge has written it or found it in the target.
+    /// Only the source has the object, although a merge has written it or found it in the target.
     Vanished,
-    /// Both have it, with different contents.
+    /// Source and target have the object with different contents.
     Changed,
-    /// Only the target has it.
+    /// Only the target has the object.
     Removed,
 }
 
@@ -52,28 +52,29 @@ pub(super) struct Changes {
     pub vanished: u64,
     pub changed: u64,
     pub removed: u64,
-    /// Activated tenants whose number of objects differs from the number that was read.
+    /// The number of activated tenants whose object count differs from the number of objects that the copy has read.
     pub uncounted: u64,
     /// Tenants that were created in the source after the start of the copy.
     pub new_tenants: u64,
-    /// Rejected objects that the source no longer has. They are missing in neither end.
+    /// The number of rejected objects that the source has deleted since, so that the target no longer lacks them.
     pub gone: u64,
     /// Tenants that became inactive during the copy, so that they could not be compared.
     pub closed_tenants: u64,
-    /// True if some of them were not read to their end, or cannot be verified.
+    /// True if some of the tenants that became inactive were not read to their end, or cannot be verified.
     #[serde(default)]
     pub has_unread_tenants: bool,
     /// Tenants that were deleted from the source and are still in the target.
     pub deleted_tenants: u64,
     /// Properties that were added to the source and that the target lacks.
     pub new_properties: u64,
-    /// Objects that a replica did not list at first, and that were copied afterwards. They are missing in neither end.
+    /// The number of objects that a replica did not list at first, and that were copied afterwards. The target no
+    /// longer lacks them.
     #[serde(default)]
     pub copied_late: u64,
 }
 
 impl Changes {
-    /// True if the target lacks nothing of the source.
+    /// True if no difference between source and target is left.
     pub fn are_none(&self) -> bool {
         let (gone, copied_late) = (self.gone, self.copied_late);
         *self
@@ -89,7 +90,7 @@ impl Changes {
         self.added + self.lost + self.vanished + self.changed + self.removed
     }
 
-    /// Adds differences between objects.
+    /// Adds the counts of differing objects in `more`. Its counts of tenants and properties are ignored.
     pub fn add(&mut self, more: Changes) {
         self.added += more.added;
         self.lost += more.lost;
@@ -110,7 +111,7 @@ impl Changes {
     }
 }
 
-/// One of the two collections.
+/// The source or the target of a copy, with one reader for its keys and one for its whole objects.
 pub(super) struct End {
     pub live: CollectionHandle,
     pub keys: CollectionSource,
@@ -133,12 +134,13 @@ impl End {
         }
     }
 
-    /// The current version of these objects, which must be sorted.
+    /// Reads the current version of the objects with these keys, which must be sorted.
     pub async fn read(&self, keys: &[Key]) -> Result<Page> {
         self.live.read_by_keys(&self.objects, keys).await
     }
 
-    /// Like [`End::read`], and lists the objects for which the server fails. Some can never be read.
+    /// Reads objects like [`End::read`], but lists those that the server cannot return as unreadable instead of
+    /// failing.
     pub async fn readable(&self, keys: &[Key]) -> Result<Page> {
         self.live
             .read_by_keys_listing_unreadable(&self.objects, keys)
@@ -153,7 +155,8 @@ impl End {
         }
     }
 
-    /// Reads the objects as the target gets them.
+    /// Makes the source show its objects as the target gets them: in the target's tenant, and converted to the target's
+    /// schema.
     fn converted(self, moved: Option<TenantMove>, conversion: Option<Arc<Conversion>>) -> Self {
         End {
             keys: self.keys.shown_in(moved.clone()),
@@ -162,7 +165,8 @@ impl End {
         }
     }
 
-    /// Sets the number of objects in the collection. If only a few ids are selected, they are requested by id.
+    /// Tells the readers how many objects the collection has, so that they can request a few selected ids directly
+    /// instead of scanning it.
     pub fn among(self, objects: u64) -> Self {
         let count = || [(Tenant::NONE, objects)];
         End {
@@ -173,13 +177,14 @@ impl End {
     }
 }
 
-/// The shape of the source's objects once they are written to a target with this definition, whose types and vectors may
-/// differ.
+/// Returns the property types and vectors that the source's objects have once they are written to a target with this
+/// schema.
 pub(super) fn written_shape(target: &Definition, renames: &Renames) -> Result<Arc<Shape>> {
     Shape::stored(&with_names(target, &renames.reversed())?, renames.clone())
 }
 
-/// The vectors that a target with this definition may compute.
+/// Returns the names of the vectors that the target's server may compute itself. There are none without
+/// `--revectorize`.
 pub(super) fn computed_vectors(
     request: &CopyOptions,
     target: &Definition,
@@ -191,7 +196,7 @@ pub(super) fn computed_vectors(
     }
 }
 
-/// The reason for an object that `--verify` has read back.
+/// The reason with which an object is rejected if `--verify` reads it back from the target with other contents.
 pub(super) const ALTERED: &str = "the target has stored other contents than were written";
 
 /// A comparison of source and target.
@@ -201,18 +206,19 @@ pub(super) struct Comparison {
     pub target: End,
     /// The start of the copy by the source's clock, in Unix milliseconds.
     pub began: i64,
-    /// Objects that are known to be missing or to differ.
+    /// The rejected objects, which are already known to be missing or to differ and are not reported again.
     pub rejected: BTreeSet<Key>,
-    /// Properties that are not copied.
+    /// The properties that the comparison ignores, because the job does not copy them.
     pub hidden: BTreeSet<String>,
     /// The properties of the source that hold references, by their new names.
     pub references: BTreeSet<String>,
     /// Vectors that the target computes where the source has none.
     pub computed: BTreeSet<String>,
-    /// The versions that the target has; other objects are compared by their contents. `None` compares those that were
-    /// updated since the start of the copy.
+    /// For each object, the update time in the source of the version that was copied. An object with another time is
+    /// compared by its contents. With `None`, the objects that were updated since the start of the copy are compared.
     pub copied: Option<Arc<Versions>>,
-    /// Set if applications use the target. Gets the keys of the objects that they have deleted since they were copied.
+    /// The file that gets the keys of copied objects that applications have since deleted from the target. It is set
+    /// only if applications may use the target.
     pub vanished: Option<Versions>,
     /// True if only objects that match a filter are copied.
     pub is_filtered: bool,
@@ -240,7 +246,7 @@ impl Comparison {
             .check_against_schema_and_build_selection(definition)?;
         let shape = written_shape(made, &renames)?;
         let target = CollectionHandle::new(session, target, &request.name, made);
-        // Each object counts once, at the source.
+        // Each object counts against `--rate` only once, when it is read from the source.
         target.rate.lift();
         let written: Vec<Tenant> = tenants
             .iter()
@@ -263,7 +269,7 @@ impl Comparison {
         })
     }
 
-    /// Compares only this part of the source.
+    /// Limits the comparison to the objects, properties and vectors of the source that `selection` selects.
     pub fn only(self, selection: &Selection) -> Self {
         // The target has its own values for the vectors that are left out.
         let of_target = Selection {
@@ -278,7 +284,7 @@ impl Comparison {
         }
     }
 
-    /// Counts the differences.
+    /// Reads source and target completely, and counts their differences.
     pub async fn count(&self) -> Result<Changes> {
         let (mut changes, mut differences) = (Changes::default(), self.differences());
         while let Some(some) = differences.next().await? {
@@ -289,7 +295,7 @@ impl Comparison {
         Ok(changes)
     }
 
-    /// Counts the differences among these objects, which must be sorted.
+    /// Counts the differences between source and target among the objects with these keys, which must be sorted.
     pub async fn count_among(&self, keys: &[Key]) -> Result<Changes> {
         let mut changes = Changes::default();
         let (ours, theirs) = self.both(keys).await?;
@@ -311,15 +317,16 @@ impl Comparison {
         Ok(there.len() as u64)
     }
 
-    /// All differences, found while both ends are read.
+    /// Returns a reader that finds all differences while it lists source and target.
     pub fn differences(&self) -> Differences<'_> {
         self.differences_after(None)
     }
 
-    /// The differences after a key of the target; all of them without a key.
+    /// Returns a reader of the differences after the key `after`, which has the target's tenant. With `None` it finds
+    /// all of them.
     pub fn differences_after(&self, after: Option<Key>) -> Differences<'_> {
-        // A server that was just written to sorts its memory for each page, so large pages are faster. Only the source has
-        // shown how large the objects are.
+        // A server that was just written to sorts its unflushed objects for each page, so large pages are faster. The
+        // source's page size serves both, because only the source has shown how large the objects are.
         let keys = self.source.keys.keys_at_once();
         let [source, target] = [&self.source.keys, &self.target.keys].map(|end| {
             let stored = |key: &Key| key.in_tenant(end.stored_tenant(&key.tenant));
@@ -333,13 +340,14 @@ impl Comparison {
         }
     }
 
-    /// The number of differences that are handled together.
+    /// Returns how many objects are read and compared in one request, within the limits of their size and of `--rate`.
     pub fn group(&self) -> usize {
         let most = self.source.live.rate.most_objects().min(GROUP);
         self.source.objects.ids_at_once().min(most)
     }
 
-    /// With a filter, an older object may match only since it was changed.
+    /// Decides from its times whether an object that only the source has was lost by the copy or added since its start.
+    /// With a filter, the update time decides, because an old object may match only since it was changed.
     fn judge(&self, times: Times) -> Change {
         let then = match self.is_filtered {
             true => times.updated,
@@ -351,12 +359,13 @@ impl Comparison {
         }
     }
 
-    /// Adds the objects among these whose contents differ, and the versions of those that are equal.
+    /// Reads these objects from source and target, and adds each to `found`, either as changed or as equal with its
+    /// update time.
     async fn compare(&self, keys: &[Key], found: &mut ComparedGroup) -> Result<()> {
         let (ours, theirs) = self.both(keys).await?;
         for key in keys {
             let Some(content) = ours.get(key) else {
-                // It was deleted from the source in this moment.
+                // The object was deleted from the source after it was listed.
                 found.equal.push((key.clone(), i64::MAX));
                 continue;
             };
@@ -372,7 +381,7 @@ impl Comparison {
         Ok(())
     }
 
-    /// The contents of these objects in source and target.
+    /// Reads these objects from source and target at the same time, and returns their hashed contents in that order.
     async fn both(&self, keys: &[Key]) -> Result<(Contents, Contents)> {
         if keys.is_empty() {
             return Ok(Default::default());
@@ -396,7 +405,8 @@ impl Comparison {
         }
     }
 
-    /// Those of the `written` objects of a page that the target has stored with other contents. The keys must be sorted.
+    /// Reads the `written` objects of a page back from the target, and returns the keys of those that have other
+    /// contents there. A missing object counts too, unless it `may_expire`. The keys must be sorted.
     pub async fn altered(
         &self,
         page: &Page,
@@ -413,22 +423,22 @@ impl Comparison {
     }
 }
 
-/// A group of compared objects.
+/// The result of comparing one group of objects between source and target.
 #[derive(Default)]
 pub(super) struct ComparedGroup {
-    /// The differences, sorted by key within each kind.
+    /// The objects that differ, each with the kind of its difference. Those of one kind are sorted by key.
     pub changed: Vec<(Key, Change)>,
     /// Objects whose contents were compared and are equal, with their update times in the source. The time is the
     /// largest possible one if the source no longer has the object.
     pub equal: Vec<(Key, i64)>,
-    /// The last key of the group, if a step of the walk is due there.
+    /// The last key of the group, if the stage should record its progress up to that key.
     pub ends_step: Option<Key>,
 }
 
-/// The differences between source and target, in groups.
+/// A reader that lists source and target in key order, and returns their differences in groups.
 pub(super) struct Differences<'a> {
     of: &'a Comparison,
-    /// Source and target.
+    /// The merged listings of the source's and the target's keys.
     keys: KeyMerge<Keys<'a, CollectionSource>, Keys<'a, CollectionSource>>,
     copied: Option<VersionReader<'a>>,
 }
@@ -456,12 +466,13 @@ impl Differences<'_> {
         stored.collect()
     }
 
-    /// The next group; `None` at the end. A group may have no differences.
+    /// Returns the next group of compared objects, which may have no differences; `None` at the end.
     pub async fn next(&mut self) -> Result<Option<ComparedGroup>> {
         self.next_in_walk(None).await
     }
 
-    /// Like [`Differences::next`]. A group also ends where a step of the `walk` is due.
+    /// Returns the next group like [`Differences::next`], and counts its keys in the stage's `walk`. The group ends
+    /// early if the walk should record a step.
     pub async fn next_in_walk(
         &mut self,
         mut walk: Option<&mut KeyWalk>,
@@ -476,7 +487,8 @@ impl Differences<'_> {
             };
             if let Some(walk) = &mut walk {
                 walk.count_key(&key);
-                // At a key that only the target has, the source has listed further objects already.
+                // No step ends at a key that only the target has, because the source has already listed objects beyond
+                // it.
                 let is_due = !matches!(pair, Pair::Second(_)) && walk.is_step_due();
                 found.ends_step = is_due.then(|| key.clone());
             }

@@ -32,13 +32,13 @@ use crate::pipe::Selection;
 const MAX_LOOKED_UP: usize = 1_000;
 
 impl CollectionCopy<'_> {
-    /// True if ids are selected that several tenants may have.
+    /// True if `--ids` selects objects in a source with tenants, where several tenants may have the same id.
     pub fn may_repeat_ids(&self) -> bool {
         self.request.subset.selected_ids_that_must_exist().is_some()
             && !self.seen.tenants.is_empty()
     }
 
-    /// The number of selected ids that any copied tenant has.
+    /// Counts the ids of `--ids` that exist in at least one copied tenant.
     pub async fn count_distinct_ids(&self, facts: &MemberFacts) -> Result<u64> {
         let source = self.source(&self.copied(facts)?, Fields::KeysOverRest);
         let ids = reconcile::ids(
@@ -49,7 +49,8 @@ impl CollectionCopy<'_> {
         Ok(ids.len() as u64)
     }
 
-    /// With `--on-conflict fail`: refuses if an existing object differs, before anything is written.
+    /// Fails if an object exists in the target and differs from the source. `--on-conflict fail` runs this check before
+    /// anything is written.
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
         let (now, made, mut tenants) = (
             self.definitions().await?,
@@ -94,7 +95,8 @@ impl CollectionCopy<'_> {
         }
     }
 
-    /// The progress of the named stage. It holds only while no stage that copies changes has run since.
+    /// Opens the recorded progress of the named stage. Progress from before a catch-up or a cut-over is not used after
+    /// it, because those change the target.
     pub(super) fn open_progress<'s>(
         &'s self,
         stage: &'s str,
@@ -147,10 +149,11 @@ impl CollectionCopy<'_> {
         changes.new_properties = self.new_properties(facts, &now)?.names().len() as u64;
         self.target.record_final_counts().await?;
         if !self.owns_target(facts)? && !CATCH_UP.is_in(&self.target.folder.state()?) {
-            // The target may hold other objects. With --catch-up it is meant to equal the source.
+            // The target of a merge may hold other objects, unless `--catch-up` is meant to make it equal to the
+            // source.
             changes.removed = 0;
         }
-        // Some of them were kept on request.
+        // Objects that `--on-conflict` has kept differ as the user asked, so they do not count.
         let kept = MergeOutcomeCounts::from_receipts(job, self.number).kept;
         changes.changed = changes.changed.saturating_sub(kept);
         changes.uncounted = self.uncounted()?;
@@ -167,8 +170,8 @@ impl CollectionCopy<'_> {
         Ok(changes)
     }
 
-    /// Counts the objects that differ. Waits while a replica of the source is stale, and copies once what a cluster had
-    /// not listed.
+    /// Counts the objects that differ in these tenants. It counts again while a replica of the source is stale. Objects
+    /// that a cluster had left out of its listing are copied first, but only once in a job.
     async fn count_changes(
         &self,
         facts: &MemberFacts,
@@ -247,7 +250,7 @@ impl CollectionCopy<'_> {
         }
     }
 
-    /// The number of rejected objects that were deleted from the source. If there are many, they are not looked up.
+    /// Counts the rejected objects that the source has deleted since. Only the first [`MAX_LOOKED_UP`] are looked up.
     async fn gone(&self, rejected: &BTreeSet<Key>, tenants: &SourceTenants) -> Result<u64> {
         let mut gone = 0;
         for key in rejected.iter().take(MAX_LOOKED_UP) {
@@ -263,12 +266,12 @@ impl CollectionCopy<'_> {
         Ok(gone)
     }
 
-    /// True if any run of the job has asked for the comparison.
+    /// True if any attempt of the job was given `--verify`.
     pub fn is_to_be_verified(&self) -> Result<bool> {
         Ok(stage::WANTED.is_in(&self.target.folder.state()?))
     }
 
-    /// Compares every object.
+    /// Runs `--verify`: compares the contents of every copied object with the source, and returns the result.
     pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
         let (presence, mut copied) = (&self.seen.presence, self.copied(facts)?);
         presence.track_tenants(&copied);

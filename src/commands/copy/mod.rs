@@ -88,7 +88,7 @@ impl CopyOptions {
         *name != self.collection && *name != self.name
     }
 
-    /// What is allowed in the target collection.
+    /// Returns the rules that the copy's options set for the target collection, such as whether it may be merged into.
     fn rules(&self) -> TargetRules {
         TargetRules {
             words: RestoreOrCopyWording::COPY,
@@ -104,7 +104,7 @@ impl CopyOptions {
     }
 }
 
-/// Copies collections as one job: first all definitions, then all objects, then all references, at last tenant states and
+/// Copies collections as one job: first all schemas, then all objects, then all references, at last tenant states and
 /// aliases. The requests may differ only in their names and aliases. Their order is part of the job's identity.
 pub(super) fn copy<'a>(
     driver: &'a Driver<'a>,
@@ -115,7 +115,8 @@ pub(super) fn copy<'a>(
     Box::pin(async move { attempt(driver, source, target, requests).await.0 })
 }
 
-/// Like [`copy`]. Also returns true if no unfinished job prevents a job for only some of the collections.
+/// Runs a copy like [`copy`]. The second value is true if a job for only some of the collections may follow, because no
+/// unfinished job is in the way.
 async fn attempt(
     driver: &Driver<'_>,
     source: &Server,
@@ -136,7 +137,7 @@ async fn attempt(
         ))
         .await?;
         let mut driver = driver.clone();
-        // A scheduler repeats the same command.
+        // A sync resumes its unfinished job without `--resume`, because a scheduler repeats the same command.
         if first(requests)?.sync.is_some() && driver.unfinished == Unfinished::Refuse {
             driver.unfinished = Unfinished::Resume;
         }
@@ -154,10 +155,10 @@ pub(super) struct CopyOperation<'a> {
     source: &'a Server,
     requests: Vec<CopyOptions>,
     identity: Identity,
-    /// One for each request.
+    /// The servers and the source collection of each request, in the same order.
     ends: Vec<Ends>,
     access: Option<&'a Transfer<'a>>,
-    /// True once there is a job that may have targets half filled. Only that job can finish them.
+    /// True once a job exists that may have filled its targets in part. Only that job can finish them.
     holds_targets: AtomicBool,
 }
 
@@ -191,18 +192,19 @@ impl<'a> CopyOperation<'a> {
         })
     }
 
-    /// True for an unfinished sync that creates no standby. A new job finds in the records what is left to do.
+    /// True if this sync simply replaces the unfinished `earlier` one, which it does if that job has created no
+    /// standby. The standbys' records show the new job what is left to do.
     fn replaces(&self, earlier: &Earlier) -> Result<bool> {
         let are_syncs = first(&self.requests)?.sync.is_some() && is_sync_job(&earlier.state);
         Ok(are_syncs && CreatedCollection::all_of_job(&earlier.folder, &earlier.state)?.is_empty())
     }
 
-    /// Both servers.
+    /// Returns the clients of the source's and the target's server, which all collections share.
     fn servers(&self) -> Result<&Ends> {
         first(&self.ends)
     }
 
-    /// Refuses references that lead nowhere, and targets that applications already use.
+    /// Fails if a target refers to a collection that will not exist, or if applications already use a target.
     async fn check_group(&self, group: &[CollectionPlan], earlier: Option<&Earlier>) -> Result<()> {
         receiver::refuse_earlier_job_if_targets_in_use(
             self.session,
@@ -236,7 +238,7 @@ impl Operation for CopyOperation<'_> {
     }
 
     async fn are_written_targets_gone(&self, job: &State) -> Result<bool> {
-        // A sync and a live migration have changed more than their targets, so their user decides.
+        // A sync and a live migration have changed more than their targets, so only the user may discard such a job.
         let request = first(&self.requests)?;
         Ok(request.sync.is_none()
             && request.block_writes.is_none()
@@ -351,7 +353,7 @@ impl Operation for CopyOperation<'_> {
             planned.check(session, group, earlier).await?;
         }
         self.check_group(group, earlier).await?;
-        // Either address may come from the environment.
+        // Name both servers, because either address may come from the environment.
         let (source, target) = (
             self.servers()?.source.address(),
             self.servers()?.target.address(),
@@ -475,7 +477,7 @@ impl Operation for CopyOperation<'_> {
             Ok(summary) => verb.complete_report().map(|()| summary.into()),
             Err(error) if verb.is_sync() => {
                 verb.receiver.clean_up_after_failure(&error).await;
-                // A job that stays is replaced by the next sync.
+                // A failure is ignored, because the next sync replaces a job that stays unfinished.
                 let _ = sync::stopped_job::close_refused(&verb.receiver.folder, &error);
                 Err(error)
             }
@@ -529,7 +531,8 @@ fn member<'a>(
     let (request, source, folder) = (&planned.request, planned.ends.source, &target.folder);
     let source_name = request.collection.clone();
     let source_guard = IdentityGuard::for_copy_source(source.clone(), source_name, folder.clone())?;
-    // The last comparison must show every object that is not the source's, and no application may depend on it.
+    // New witnesses may replace rewritten ones only if the final comparison would show every foreign object, and no
+    // application moves to the target.
     let is_cut_over =
         job_settings::switches_aliases(state) || job_settings::block_writes(state)?.is_some();
     let may_renew = request.sync.is_some() || !request.merge && !is_cut_over;

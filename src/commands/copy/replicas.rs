@@ -29,7 +29,7 @@ impl CollectionCopy<'_> {
         }
     }
 
-    /// Returns once every replica of the target has what the first passes wrote.
+    /// Waits until every replica of the target has the objects that the objects and references passes have written.
     pub(super) async fn spread_written(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         let versions = self.versions()?;
         let progress = self.open_progress("spread", facts).await?;
@@ -54,9 +54,10 @@ impl CollectionCopy<'_> {
             .await
     }
 
-    /// True if objects that only the source has are copied now. A cluster leaves objects out of a listing without an
-    /// error, if a replica is stale or the node of a shard restarts. Their times do not tell them from new objects,
-    /// because the clocks of nodes differ.
+    /// True if the comparison may copy the objects that only the source has. That needs a source that may be a cluster,
+    /// and a target that applications do not use yet. A cluster leaves objects out of a listing without an error if a
+    /// replica is stale or a node restarts. Their times do not tell them from new objects, because the clocks of nodes
+    /// differ.
     pub(super) async fn may_copy_missing(&self) -> Result<bool> {
         let may_have_hidden = self.source.checks_replicas(&self.request.collection)
             || self.source.may_be_cluster().await?;
@@ -64,6 +65,7 @@ impl CollectionCopy<'_> {
     }
 
     /// Finishes [`CollectionCopy::copy_missing`] if an earlier attempt has begun it, because a job does that only once.
+    /// Returns the number of copied objects, or `None` if there is nothing to finish.
     pub(super) async fn resume_late_copy(
         &self,
         stage: &StageProgress,

@@ -1,4 +1,4 @@
-//! Compares the definitions, tenants with their states, and aliases of two ends.
+//! Compares the schemas, tenants with their states, and aliases of two ends.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,8 @@ use crate::weaviate::{
     SettingDifference, creatable, definition_holds, definitions_match, with_names,
 };
 
-/// Adds the differences to `found`; lists at most `limit` of them.
+/// Compares the schemas, tenants and aliases of two ends, and adds the differences to `found`. It counts all of them,
+/// and lists at most `limit`.
 pub(super) fn compare(
     (one, two): (&Seen, &Seen),
     names: &Renames,
@@ -40,8 +41,8 @@ pub(super) fn compare(
     Ok(())
 }
 
-/// Between ends of equal detail every setting must match. Otherwise a setting that only the more detailed definition
-/// has is a default: newer servers have more settings, and documents of other programs omit defaults. A
+/// Returns the differences between the schemas of two ends. If one schema is less detailed, a setting that only the
+/// other has is taken for a default: newer servers have more settings, and files of other programs omit defaults. A
 /// setting that the newer server has dropped, and that only tunes its speed, is added to the `notes`.
 fn settings(
     one: &Seen,
@@ -102,7 +103,8 @@ fn swapped(difference: SettingDifference) -> SettingDifference {
     }
 }
 
-/// Differences in the flags that are switched off when a collection is created and set at the end of a restore.
+/// Returns the differences in `autoTenantCreation` and `autoTenantActivation`. They are compared separately, because a
+/// restore creates a collection without them and sets them at its end.
 fn automation(one: &Definition, two: &Definition) -> Result<Vec<SettingDifference>> {
     let (one, two) = (one.value()?, two.value()?);
     let paths = ["autoTenantCreation", "autoTenantActivation"]
@@ -145,7 +147,8 @@ fn tenants(one: &Seen, two: &Seen, scope: &Scope, found: &mut Comparison) -> Vec
         .collect()
 }
 
-/// An alias belongs to one collection of a server, so a copy with another name cannot have the same aliases.
+/// Returns the aliases that only one end has. Ends with different names are not compared, because an alias belongs to
+/// one collection of a server.
 fn aliases(one: &Seen, two: &Seen, found: &mut Comparison) -> Result<Vec<Difference>> {
     if one.definition.name()? != two.definition.name()? {
         if [one, two]

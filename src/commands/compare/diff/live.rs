@@ -63,7 +63,8 @@ pub(crate) async fn verify_cluster(
         return Err(Error::new(Kind::Usage, "only an archive can be verified"));
     };
     let archive = Archive::open_by(path, &session.context().policy)?;
-    // The check for damage before has reported that nothing can be written there.
+    // Warnings are dropped here, because the earlier check for damage has already reported a destination that cannot be
+    // written.
     let _in_use = ArchivesInUse::of_comparison([&archive])?;
     let one = Seen::of_archive(archive.clone());
     let mut two = Seen::look(session, &request.two, replicas).await?;
@@ -82,7 +83,8 @@ pub(crate) async fn verify_cluster(
     };
     let is_source = two.definition.name()? == archive.header().collection;
     let found = compare(session, one, two, &wanted, &Everything).await?;
-    // A copy that was restored from the archive equals it, whatever it lacks.
+    // Only a comparison with the archive's own source is recorded, because a collection that was restored from the
+    // archive equals it, whatever it lacks.
     if found.exit_code() == 0
         && archive.is_ours()
         && is_source
@@ -97,12 +99,13 @@ pub(crate) async fn verify_cluster(
 
 /// How a backup compares its archive with the collection.
 pub(crate) struct BackupComparison {
-    /// False if applications may have changed definition, aliases and tenants.
+    /// True if the schema, aliases and tenants are compared, too. It is false if applications may have changed them.
     pub must_be_still: bool,
     pub progress: StageProgress,
 }
 
-/// Compares the archive with the current collection.
+/// Runs `--verify` for a backup: compares its archive with the collection as it is now, and explains the differences
+/// that are newer than the backup.
 pub(crate) async fn verify_backup(
     session: &Session,
     archive: Archive,
@@ -118,7 +121,7 @@ pub(crate) async fn verify_backup(
         Some(source) => Seen::of_inspected(source),
         None => Seen::of_collection(session, client, &name).await?,
     };
-    // A clear that follows may still block writes.
+    // Undo the block's settings in the schema, because writes may still be blocked for a clear that follows.
     two.definition = blocked_writes::schema_with_settings_before_block(folder, two.definition)?;
     if let Some(presence) = &since.presence {
         two.follow(presence, folder);
@@ -144,7 +147,7 @@ pub(crate) struct RestoredPart<'a> {
     pub archive: Archive,
     /// What the job restored from the archive.
     pub selection: Selection,
-    /// The definition of the restored collection.
+    /// The schema of the restored collection.
     pub definition: Definition,
     pub client: &'a Client,
     pub name: &'a CollectionName,
@@ -209,7 +212,7 @@ async fn compare_restored(
         selection: part.selection,
         is_archive_the_measure: true,
         may_be_empty: false,
-        // The restore checks the definition before the data, and states and aliases afterwards.
+        // The restore checks the schema before the data, and states and aliases afterwards.
         is_definition_compared: false,
         renames: Some(part.renames),
         is_change_told: false,
@@ -224,8 +227,9 @@ pub(crate) async fn is_part_of(session: &Session, part: RestoredPart<'_>) -> Res
     Ok(found.counts.objects() == 0 && found.counts.unreadable == 0)
 }
 
-/// Compares everything, and records the objects of the collection in `files`. Also returns the last update time of
-/// the objects that differ. `began` is the server's time.
+/// Compares an archive with the collection for `--replace`, and records the collection's surplus, common and equal
+/// objects in `files`. Returns the comparison, and the latest update time of the objects that differ. `began` is the
+/// start by the server's clock.
 pub(crate) async fn find_surplus(
     session: &Session,
     part: RestoredPart<'_>,
@@ -242,7 +246,7 @@ pub(crate) async fn find_surplus(
         common: files.map(|it| writer(&it.common)).transpose()?,
         equal: files.map(|it| writer(&it.equal)).transpose()?,
     };
-    // The result permits deletions.
+    // No recorded progress is used, because the result permits deletions.
     let progress = StageProgress::unrecorded();
     let found = compare_restored(session, part, &judge, to_activate, progress).await?;
     judge.files().try_for_each(|it| it.lock().finish())?;
@@ -257,7 +261,7 @@ pub(crate) async fn find_surplus(
 struct Replaced<'a> {
     last_update: Mutex<i64>,
     began: Option<i64>,
-    /// True once the whole collection was read.
+    /// True once the whole collection was read and is being read again.
     is_repeated: AtomicBool,
     surplus: Option<Mutex<KeyWriter<'a>>>,
     common: Option<Mutex<KeyWriter<'a>>>,
@@ -269,7 +273,8 @@ impl<'a> Replaced<'a> {
         self.surplus.iter().chain(&self.common).chain(&self.equal)
     }
 
-    /// An object that only a repeated reading finds was either missed by a stale replica or created in the meantime.
+    /// Returns the version to record for an object. In a repeated read, a recent object counts as uncertain, because it
+    /// was either missed by a stale replica or created in the meantime.
     fn version(&self, times: Times) -> Version {
         match self
             .began
@@ -336,30 +341,32 @@ pub(crate) fn of_target(error: Error) -> Error {
     }
 }
 
-/// Objects with this reason are only in the archive; objects with any other reason are only in the collection, or
-/// differ.
+/// The explanation for objects that only the archive has. With every other explanation of a backup, the archive lacks
+/// the object or has an earlier version.
 pub(crate) const DELETED_SINCE: &str = "objects deleted after the start of the backup";
 
-/// True if an object was created since then. If only matching objects are read, an older one may match only since it was
-/// changed.
+/// True if an object was created at or after `since`. With a filter, an object that was updated since counts too,
+/// because it may match only after that change.
 pub(super) fn is_new(times: Times, since: i64, is_filtered: bool) -> bool {
     times.created >= since || is_filtered && times.updated >= since
 }
 
-/// What is known about the backup that is compared.
+/// What is known about a backup, to explain the differences between its archive and the collection by what has happened
+/// since its start.
 #[derive(Default)]
 pub(crate) struct SinceBackup {
-    /// The ids that it selected.
+    /// The ids that the backup has selected with `--ids`, if any.
     pub ids: Option<IdSet>,
-    /// True if it selected objects by a filter.
+    /// True if the backup has selected objects by a filter.
     pub is_filtered: bool,
     /// The objects that the backup could not read.
     pub rejected: BTreeSet<Key>,
     /// When the backup started, in Unix milliseconds by the server's clock.
     pub started: i64,
-    /// False if it may have read an object from a stale replica.
+    /// True if the backup has read the current version of every object; false if it may have read one from a stale
+    /// replica.
     pub has_true_versions: bool,
-    /// Gets the objects that it lacks without an explanation.
+    /// The collector of the objects that the archive lacks without an explanation.
     pub lacking: Lacking,
     pub presence: Option<Arc<TenantStateTracker>>,
 }
@@ -382,7 +389,8 @@ impl SinceBackup {
         matches!(obstacle, Some(TenantObstacle::Unreadable(_)))
     }
 
-    /// Why a difference is no loss, if it is none. The `times` are those in the archive and in the collection.
+    /// Returns the reason why a difference is not a fault of the backup; `None` if there is no such reason. `times` are
+    /// the object's times in the archive and in the collection.
     pub fn explanation(
         &self,
         change: Change,
@@ -403,7 +411,8 @@ impl Judge for SinceBackup {
 
     fn judge_both(&self, change: Change, key: &Key, times: [Option<Times>; 2]) -> Judgement {
         match (self.judge(change, key, times[1]), times) {
-            // The backup has read the version before this one, so this one was stored later.
+            // The backup has read an earlier version, so the recent version in the collection was stored after that
+            // read.
             (Judgement::Differs, [Some(then), Some(now)])
                 if self.has_true_versions
                     && then.updated != now.updated
@@ -476,8 +485,9 @@ impl Judge for Restored {
 }
 
 impl Comparison {
-    /// Different if an object is missing or wrong. Incomplete if anything else differs, because nobody can tell when it
-    /// changed, or if something was not compared.
+    /// Returns the verdict of a job's `--verify`. It is `Different` if an object is missing or wrong. It is
+    /// `Incomplete` if something was not compared, or if anything else differs, because nobody can tell when that
+    /// changed.
     pub(crate) fn verdict_of_job(&self) -> Verdict {
         let counts = &self.counts;
         let is_whole =
@@ -514,7 +524,7 @@ impl Comparison {
         sentences
     }
 
-    /// The member of a job's report.
+    /// Returns the result of the comparison as the member `verification` of a job's report.
     pub(crate) fn report(&self) -> Value {
         let tenants = self.two.tenants.iter().map(|tally| {
             json!({"tenant": tally.tenant, "count": tally.count, "digest": Digest(tally.digest).to_string()})

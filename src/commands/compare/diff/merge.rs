@@ -21,15 +21,16 @@ use crate::model::{Key, Times};
 /// How a difference between two objects counts.
 pub(super) enum Judgement {
     Differs,
-    /// It has a known reason and is counted by that reason.
+    /// The difference has this known reason, and is counted under it.
     Explained(&'static str),
-    /// It does not matter for this comparison.
+    /// The difference does not matter for this comparison, and is not counted.
     Ignored,
 }
 
 /// Decides how differences between objects count.
 pub(super) trait Judge: Sync {
-    /// `times` are those of the object at the second end, if it exists there.
+    /// Decides how a difference in one object counts. `times` are those of the object at the second end, if it exists
+    /// there.
     fn judge(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement;
 
     /// Like [`Judge::judge`], with the times at both ends.
@@ -37,19 +38,20 @@ pub(super) trait Judge: Sync {
         self.judge(change, key, times[1])
     }
 
-    /// Both ends were read to their end, and are read once more.
+    /// Tells the judge that both ends were read completely and are about to be read again, because a replica was stale.
     fn repeat(&self) {}
 
-    /// Both ends have this object; `times` are those at the second one.
+    /// Tells the judge that both ends have this object. `times` are those at the second end.
     fn meet(&self, _key: &Key, _times: Times) {}
 
-    /// Both ends have this object with the same contents; `times` are those at the second one.
+    /// Tells the judge that both ends have this object with the same contents. `times` are those at the second end.
     fn note_equal(&self, _key: &Key, _times: Times) {}
 
-    /// The objects are compared from the beginning: earlier judgements are void.
+    /// Tells the judge that a read of both ends starts, so that its judgements from an earlier read no longer count.
     fn start(&self) {}
 
-    /// What the judge collects besides its judgements, and a resumed comparison must give back to it.
+    /// Returns the judge's collection of objects that the archive lacks, if it keeps one. A resumed comparison adds the
+    /// findings of earlier attempts to it.
     fn lacking(&self) -> Option<&Lacking> {
         None
     }
@@ -59,7 +61,7 @@ pub(super) trait Judge: Sync {
         false
     }
 
-    /// Vectors that only one end needs to have.
+    /// Returns the vectors that the target may have computed, which the other end need not have.
     fn computed(&self) -> Option<&Computed> {
         None
     }
@@ -68,7 +70,7 @@ pub(super) trait Judge: Sync {
 /// The vectors that the modules of a target compute for objects that arrive without them.
 #[derive(Default)]
 pub(super) struct Computed {
-    /// Empty for the unnamed one.
+    /// The names of the computed vectors. The empty name stands for the unnamed vector.
     pub names: BTreeSet<String>,
     pub is_target_first: bool,
 }
@@ -85,7 +87,7 @@ impl Computed {
     }
 }
 
-/// One end of the merge.
+/// One end of a comparison as a stream of hashed objects in key order, with the counts of what it has read.
 pub(super) struct Side {
     reading: Reading,
     shape: Arc<Shape>,
@@ -109,7 +111,8 @@ impl Side {
         }
     }
 
-    /// Parses the wanted objects of this page. Of a repeated key only the first object is used.
+    /// Parses the `wanted` objects of the current page, and returns their contents. If a key is repeated, only its
+    /// first object is used.
     fn contents(&self, wanted: &BTreeSet<Key>) -> Result<BTreeMap<Key, ObjectContent>> {
         let Some(page) = &self.page else {
             return Ok(BTreeMap::new());
@@ -125,10 +128,10 @@ impl Side {
     }
 }
 
-/// An object at one end.
+/// The hash and the times of an object at one end of a comparison.
 pub(super) struct HashedObject {
     pub kind: EntryKind,
-    /// `None` if it cannot be read.
+    /// The hash of the object's contents; `None` if the object cannot be read.
     pub hash: Option<[u8; 32]>,
     times: Times,
     /// True if the object before it has the same key.
@@ -150,7 +153,7 @@ impl KeyStream for Side {
             .as_ref()
             .is_none_or(|page| self.at == page.entries.len())
         {
-            // Drops the old page first, to hold no third one.
+            // Drop the old page first, so that no third page is in memory.
             self.page = None;
             self.page = self.reading.next().await?;
             self.at = 0;
@@ -196,7 +199,7 @@ impl Progress<'_> {
     }
 }
 
-/// A running merge of one range of keys.
+/// The running comparison of one range of keys, which merges the sorted objects of both ends.
 pub(super) struct Merge<'a> {
     pub sides: KeyMerge<Side, Side>,
     pub judge: &'a dyn Judge,
@@ -228,7 +231,8 @@ impl<'a> Merge<'a> {
         }
     }
 
-    /// Reads both ends completely. The `steps` take all differences.
+    /// Compares both ends to the end of the range. If `steps` is given, the differences are recorded there and do not
+    /// stay in this value.
     pub async fn run(&mut self, mut steps: Option<&mut StepRecorder<'_>>) -> Result<(), Stop> {
         let mut reported = [0; 2];
         while let Some((key, pair)) = self.sides.next().await? {
@@ -242,7 +246,7 @@ impl<'a> Merge<'a> {
                 self.compare(key, pair);
             }
             if let Some(key) = page_end {
-                // The page is dropped with the next object.
+                // Finish the objects of this page now, because reading the next object drops it.
                 self.decide()?;
                 self.explain()?;
                 let (one, two) = self.sides.streams();
@@ -307,7 +311,8 @@ impl<'a> Merge<'a> {
         }
     }
 
-    /// Judges the undecided objects, which are on the current pages.
+    /// Decides for each differing object on the current pages whether only computed vectors differ, and counts it as
+    /// explained or as different.
     fn decide(&mut self) -> Result<()> {
         let undecided = std::mem::take(&mut self.undecided);
         let Some(computed) = self.judge.computed().filter(|_| !undecided.is_empty()) else {
@@ -326,7 +331,8 @@ impl<'a> Merge<'a> {
         Ok(())
     }
 
-    /// The selected parts in which objects of the current pages differ.
+    /// Returns, for each `wanted` object on the current pages, the selected properties and vectors in which the two
+    /// ends differ.
     fn differing_parts(&mut self, wanted: &BTreeSet<Key>) -> Result<BTreeMap<Key, Vec<Part>>> {
         let (one, two) = self.sides.streams();
         let (ones, mut twos) = (one.contents(wanted)?, two.contents(wanted)?);
@@ -364,7 +370,7 @@ impl<'a> Merge<'a> {
         });
     }
 
-    /// Finds the differing parts of the pending objects, which are on the current pages.
+    /// Adds to each listed difference on the current pages the properties and vectors that differ.
     fn explain(&mut self) -> Result<()> {
         if self.pending.is_empty() {
             return Ok(());

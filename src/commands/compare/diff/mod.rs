@@ -51,15 +51,15 @@ use end::{Scope, Seen};
 use merge::{Judge, Judgement};
 use objects::Ends;
 
-/// Two pages of each end are in memory.
+/// The usual size of a page in a comparison. Two pages of each end are in memory.
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 /// What `col diff` was asked for.
 #[derive(Clone, Debug)]
 pub struct DiffRequest {
-    /// The first end.
+    /// The first collection or archive, which the output calls A.
     pub one: End,
-    /// The second end.
+    /// The second collection or archive, which the output calls B.
     pub two: End,
     /// The maximum number of differences that are listed; all are counted.
     pub limit: usize,
@@ -103,19 +103,20 @@ pub(crate) async fn diff_clusters(
     compare(session, one, two, &wanted, &Everything).await
 }
 
-/// How two ends are compared.
+/// The options of one comparison of two ends.
 struct Wanted {
     limit: usize,
     skip_inactive: bool,
     /// The part of the archive that the job moved.
     selection: Selection,
-    /// True if only what the archive was meant to hold counts.
+    /// True if what the archive was not meant to hold is only noted. Otherwise it makes the comparison incomplete.
     is_archive_the_measure: bool,
-    /// True for the backup that has made the archive. It is rightly empty if it has skipped every tenant with objects.
+    /// True if the archive may be empty without making the comparison incomplete. A backup sets it, because it may have
+    /// skipped every tenant with objects.
     may_be_empty: bool,
-    /// True to compare definition, tenants and aliases as well as objects.
+    /// True to compare schema, tenants and aliases as well as objects.
     is_definition_compared: bool,
-    /// The new names of collections if a restore renamed them; otherwise they are derived from the definitions.
+    /// The new names of collections if a restore renamed them; otherwise they are derived from the schemas.
     renames: Option<Renames>,
     /// True to count live ends again afterwards, to report changes during the comparison.
     is_change_told: bool,
@@ -123,7 +124,7 @@ struct Wanted {
     progress: StageProgress,
 }
 
-/// Counts every difference.
+/// The judge that counts every difference, and explains none.
 struct Everything;
 
 impl Judge for Everything {
@@ -180,7 +181,8 @@ async fn plan_and_compare(
     if wanted.is_definition_compared {
         definition::compare((&one, &two), &names, &scope, wanted.limit, &mut found)?;
     }
-    // An archive may have the name of another collection, which is not read at all.
+    // Prefer the name of the live collection, because the archive may have the name of another one, which is not read
+    // at all.
     let named = [&one, &two].into_iter().find(|it| it.archive().is_none());
     let name = named.unwrap_or(&one).definition.name()?;
     let doing = &format!("compare objects of `{name}`");
@@ -209,7 +211,7 @@ async fn plan_and_compare(
         .into_iter()
         .filter_map(Seen::degraded);
     let replicas = replicas.map(|why| format!("every replica: {why}"));
-    // Both ends may be the same collection.
+    // The set removes repeated notes, because both ends may be the same collection.
     found
         .left_out
         .extend(replicas.collect::<BTreeSet<String>>());
@@ -242,7 +244,8 @@ fn plan(one: &Seen, two: &Seen, scope: &Scope) -> Plan {
     plan
 }
 
-/// An independent check: ends whose objects are all equal must have the same digest.
+/// Fails if all objects were found equal but the digests of the two ends differ. It is an independent check of the
+/// comparison.
 fn check_digests(found: &Comparison) -> Result<()> {
     let counts = &found.counts;
     let is_equal = counts.objects() == 0 && counts.unreadable == 0 && counts.explained.is_empty();

@@ -28,7 +28,7 @@ pub(super) struct Ends {
     pub scope: Scope,
 }
 
-/// One reading of both ends.
+/// The settings for one complete read of both ends.
 struct Round<'a> {
     session: &'a Session,
     judge: &'a dyn Judge,
@@ -40,7 +40,8 @@ struct Round<'a> {
 }
 
 impl Ends {
-    /// Adds the comparison of the objects to `before`. Starts again while a replica of a live end is stale.
+    /// Compares the objects of both ends, and returns `before` with that result added. It starts again while a replica
+    /// of a live end is stale.
     pub async fn compare_objects(
         &self,
         session: &Session,
@@ -90,7 +91,8 @@ impl Ends {
         }
     }
 
-    /// The part of a stage's progress that has compared the same properties and vectors of the same two ends.
+    /// Returns the part of a stage's progress that belongs to a comparison of the same properties and vectors of the
+    /// same two ends.
     fn own_progress(&self, of_stage: &StageProgress) -> Result<StageProgress> {
         let parts = Selection {
             tenants: None,
@@ -201,7 +203,7 @@ impl Ends {
         Ok(())
     }
 
-    /// Starts to read an end, with one side for each of the `reaches`.
+    /// Starts to read one end, and returns a stream of its objects for each of the `reaches`.
     async fn sides(
         &self,
         round: &Round<'_>,

@@ -40,8 +40,8 @@ use apply::Follower;
 use record::{About, Appender, Record};
 use standby::Standby;
 
-/// How often a run starts again because tenants of a source were deleted or deactivated while they were read, or
-/// because all its witnesses were rewritten.
+/// How often a sync starts again because tenants of a source were deleted or deactivated while they were read, or
+/// because all witnesses of a source were rewritten.
 const MAX_RESTARTS: u32 = 3;
 
 /// For a dry run: adds to the plan what a sync would change, and refuses what it would refuse.
@@ -56,7 +56,8 @@ pub(super) async fn describe(
     standby.check_losses(&scan.counts.losses, 0)
 }
 
-/// Refuses what the sync of the existing standbys would refuse.
+/// Scans the existing standbys without changing their objects, and fails if another program has written to one or if
+/// its sync would exceed `--max-deletes`.
 pub(super) async fn check_standbys(group: &[Participant<'_>]) -> Result<()> {
     for (member, _) in group.iter().filter(|(member, _)| member.is_standby) {
         let mut standby = Standby::of_member(member).await?;
@@ -111,7 +112,8 @@ pub(super) async fn check_not_promoted(
     Ok(())
 }
 
-/// Makes the record of a target that the job has just filled.
+/// Creates the lasting record of a new standby that the job has just filled, with the update times of its objects in
+/// source and standby.
 pub(super) async fn record_standby(
     member: &CollectionCopy<'_>,
     job: &Job,
@@ -130,7 +132,8 @@ pub(super) async fn record_standby(
         of_source.push(key, version)?;
         count += 1;
     }
-    // A power failure may cost some versions. Otherwise an object without one was written by another program.
+    // A power failure may have lost some recorded versions. If none is lost, an object without a version was written by
+    // another program.
     let has_lost_versions = count < job.tally_of(member.number).accepted;
     let comparison = member.comparison(&member.definitions().await?, &member.copied(facts)?)?;
 
@@ -159,7 +162,7 @@ pub(super) async fn record_standby(
     }
     of_source.finish()?;
     if member.target.client.degraded().is_some() {
-        // So a later sync brings every object to the replica that is down.
+        // Forget the source's versions, so that a later sync brings every object to the replica that is down.
         record.source.clear()?;
     }
     of_standby.finish()?;
@@ -180,7 +183,7 @@ pub(super) async fn sync(group: &mut [Participant<'_>]) -> Result<()> {
         let before = renewals();
         match Box::pin(sync_once(&members, &mut results)).await {
             Ok(Pass::Settled) if renewals() == before => break,
-            // The next scan tells an import from a source that was restored, and finds the deleted tenants.
+            // Scan again. That tells an import from a source that was restored, and finds the deleted tenants.
             Ok(_) => {}
             Err(error) if error.kind() == Kind::SourceRefused && restarts < MAX_RESTARTS => {}
             Err(error) => return Err(with_kept(error)),
@@ -192,8 +195,8 @@ pub(super) async fn sync(group: &mut [Participant<'_>]) -> Result<()> {
     Ok(())
 }
 
-/// A collection with tenants refuses a reference to a missing object or tenant. So if a new one refers to an existing
-/// standby, the existing standbys follow their sources before its references are written.
+/// Syncs the existing standbys early, if a new standby with tenants refers to one of them. That must precede its
+/// references pass, because a collection with tenants refuses a reference to a missing object or tenant.
 pub(super) async fn sync_referenced(group: &[CollectionCopy<'_>]) -> Result<()> {
     let standbys = Vec::from_iter(group.iter().filter(|it| it.is_standby));
     let mut is_needed = false;

@@ -1,4 +1,4 @@
-//! The changes of a source's settings, which a standby does not follow.
+//! Finds settings that have changed in a source. A sync only warns about them, and does not change the standby.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,8 @@ use crate::error::Result;
 use crate::model::Definition;
 use crate::weaviate::{SettingDifference, definition_holds, with_properties};
 
-/// A setting of the source, or of a property that both ends have, that has changed since the standby took it over.
-/// `first` is the source at the first sync.
+/// Returns the first setting of the source, or of a property that both ends have, that has changed since the standby
+/// got it. `first` is the source's schema as the standby's record has it.
 pub(super) fn changed_setting(
     first: &Definition,
     source: &Definition,
@@ -19,7 +19,7 @@ pub(super) fn changed_setting(
             .map(|all| BTreeSet::from_iter(all.into_iter().map(|it| it.name)))
     };
     let common = &names(source)? & &names(standby)?;
-    // The standby has later properties as the source had them at first.
+    // For a property that was added later, the standby shows the settings that the source had at first.
     let before = MissingProperties::between_schemas(standby, first)?
         .schema_with_these_properties_added(first)?;
     let all = definition_holds(

@@ -45,10 +45,10 @@ use crate::retry::Policy;
 use crate::weaviate::{Client, Connection, Consistency, Replicas, Role};
 pub(super) use scope::Scope;
 
-/// For tenants and ranges that are read in parallel.
+/// The size of a page when several tenants or ranges are read in parallel.
 const SMALLER_PAGE: Budget = Budget::of(1_000, 2 << 20);
 
-/// An archive costs no request for a page, and a small one stays in the cache of a core.
+/// The size of a page of an archive. It is small because it costs no request, and then stays in the cache of a core.
 const ARCHIVED_PAGE: Budget = Budget::of(1_000, 512 << 10);
 
 const READ: &str = "read a page";
@@ -58,16 +58,16 @@ const READ: &str = "read a page";
 pub enum End {
     /// A collection on a server.
     Collection {
-        /// The server.
+        /// The connection to the collection's server.
         connection: Box<Connection>,
-        /// Its name.
+        /// The name of the collection.
         name: CollectionName,
     },
-    /// An archive, file or folder.
+    /// The archive at this path, which is a file or a folder.
     Archive(PathBuf),
 }
 
-/// What is known about an end before its objects are read.
+/// One end of a comparison, a collection or an archive, with what is known about it before its objects are read.
 pub(super) struct Seen {
     pub title: String,
     pub definition: Definition,
@@ -75,9 +75,9 @@ pub(super) struct Seen {
     pub version: String,
     /// Tenants with their states; `None` if the end does not record them.
     pub tenants: Option<BTreeMap<String, String>>,
-    /// True if the key may be unable to see some tenants.
+    /// True if the API key may lack the permission to see some tenants.
     pub hides_tenants: bool,
-    /// Sorted; `None` if they could not be read.
+    /// The aliases of the collection; `None` if they could not be read.
     pub aliases: Option<BTreeSet<String>>,
     /// The number of objects, if it is known without reading them.
     pub total: Option<u64>,
@@ -100,12 +100,14 @@ struct Live {
     inactive: Vec<String>,
     /// Inactive tenants that are activated to be read; they are not in `inactive`.
     to_activate: Option<TenantsToActivate>,
-    /// Set if the comparison follows what applications do to the `tenants`, which then need not be active.
+    /// The tracker of tenant states, if the comparison follows what applications do to the `tenants`. They then need
+    /// not be active.
     presence: Option<Arc<TenantStateTracker>>,
-    /// Set if the objects of its only tenant appear in another one.
+    /// The renaming of the one tenant that is read, if its objects are compared with those of another tenant.
     moved: Option<TenantMove>,
     conversion: Option<Arc<Conversion>>,
-    /// True if it holds converted objects, whose properties a selection does not know by their new names.
+    /// True if the collection holds objects that were converted to a changed schema. The selection of properties is
+    /// then not applied, because it has their old names.
     is_converted: bool,
     handle: CollectionHandle,
     /// Active tenants with their number of objects before the comparison.
@@ -131,7 +133,7 @@ impl Seen {
         }
     }
 
-    /// A collection at the server of `client`.
+    /// Inspects the named collection on the server of `client`, as one end of a comparison.
     pub async fn of_collection(
         session: &Session,
         client: &Client,
@@ -145,7 +147,7 @@ impl Seen {
         look_archived(archive)
     }
 
-    /// False for a document that another program wrote.
+    /// True for a live collection and for an archive of elysiactl; false for a file that another program wrote.
     pub fn is_ours(&self) -> bool {
         match &self.holds {
             Holds::Live(_) => true,
@@ -153,7 +155,7 @@ impl Seen {
         }
     }
 
-    /// True for a file of another program that has objects alone.
+    /// True for a file of another program that has only objects and no schema.
     pub fn lacks_definition(&self) -> bool {
         match &self.holds {
             Holds::Live(_) => false,
@@ -163,7 +165,7 @@ impl Seen {
         }
     }
 
-    /// Why some replicas were missing, if any.
+    /// Returns why some replicas of a live collection could not be reached, if that happened.
     pub fn degraded(&self) -> Option<&str> {
         match &self.holds {
             Holds::Live(live) => live.client.degraded(),
@@ -171,7 +173,7 @@ impl Seen {
         }
     }
 
-    /// The check of a live end's replicas, for the tenants in the scope.
+    /// Creates the check that no replica of a live end is stale in the tenants of the scope; `None` for an archive.
     pub fn replica_check<'a>(
         &'a self,
         session: &'a Session,
@@ -189,7 +191,8 @@ impl Seen {
         })
     }
 
-    /// Adds to the result that the read of a live end is not proven. It is incomplete if a proof was demanded.
+    /// Notes in the result that the read of a live end is not proven to have seen every replica, and warns if `warns`
+    /// is set. With the consistency level `all`, that makes the result incomplete.
     pub fn note_unproven(
         &self,
         session: &Session,
@@ -226,13 +229,13 @@ impl Seen {
         }
     }
 
-    /// Reads the tenants of a job as they are at each moment, and new ones that are active. The caller must identify the
-    /// collection afterwards, and say which tenants were absent.
+    /// Makes the comparison read a job's tenants in whatever state they are at each moment, and new ones that are
+    /// active. The caller must check the collection's identity afterwards, and report the tenants that were absent.
     pub fn follow(&mut self, presence: &Arc<TenantStateTracker>, folder: &Arc<JobFolder>) {
         let Holds::Live(live) = &mut self.holds else {
             return;
         };
-        // The job checks its own.
+        // The comparison needs no witnesses, because the job checks its own.
         live.marks.witnesses.clear();
         if live.tenants != [Tenant::NONE] {
             presence.track_tenants(&live.tenants);
@@ -243,12 +246,12 @@ impl Seen {
                 visitor: None,
             });
             live.presence = Some(presence.clone());
-            // A tenant that the key no longer sees is an error when it is read.
+            // Hidden tenants cannot go unnoticed, because reading a tenant that the API key no longer sees is an error.
             self.hides_tenants = false;
         }
     }
 
-    /// Reads only one tenant of a live collection, and shows its objects in another one.
+    /// Makes a live end read only one tenant, and present its objects as those of another tenant.
     pub fn show_in(&mut self, moved: TenantMove) {
         let Holds::Live(live) = &mut self.holds else {
             return;
@@ -260,7 +263,7 @@ impl Seen {
         (self.tenants, self.hides_tenants) = (None, false);
     }
 
-    /// Converts the selected objects of a live collection.
+    /// Makes a live end convert its selected objects to the other end's schema before they are compared.
     pub fn convert(&mut self, conversion: Arc<Conversion>) {
         if let Holds::Live(live) = &mut self.holds {
             live.conversion = Some(conversion);
@@ -289,8 +292,8 @@ impl Seen {
         }
     }
 
-    /// The ranges of keys in which this end and another are compared at the same time. Only an archive knows where to cut
-    /// them, and only a collection can start at any key.
+    /// Returns the ranges of keys in which this end and the `other` are compared in parallel. There are several only
+    /// between an archive, which knows where to cut them, and a collection, which can start at any key.
     pub fn ranges_with(&self, other: &Seen, tuning: &Tuning) -> Vec<Bounds> {
         let spans = match (&self.holds, &other.holds) {
             (Holds::Archived(archive), Holds::Live(live))
@@ -304,8 +307,9 @@ impl Seen {
         even_ranges(&spans.unwrap_or_default(), tuning)
     }
 
-    /// The objects of each range in the order of their keys. An archive known to be `unsorted` is sorted first, and has a
-    /// single range. `listed` is what earlier attempts have read of a live end.
+    /// Opens a feed for each range, which returns its objects in the order of their keys. An archive that is known to
+    /// be `unsorted` is sorted first, and has a single range. `listed` is what earlier attempts have read of a live
+    /// end.
     pub async fn feeds(
         &self,
         session: &Session,
@@ -386,7 +390,8 @@ impl Live {
             })
     }
 
-    /// A range of the comparison with the keys that the server knows.
+    /// Translates a range of the comparison into the keys that the server has, if the tenant is compared under another
+    /// name.
     fn stored_range(&self, range: &Bounds) -> Bounds {
         match &self.moved {
             Some(moved) => range.in_tenant(&moved.from),
@@ -445,7 +450,8 @@ impl Live {
         Ok(self.feeds_of(source, ranges, of_tenants, Feed::Activated))
     }
 
-    /// One feed for each range. A single range is read in the parts `of_tenants`, some at the same time.
+    /// Opens one feed of the collection's pages for each range. If there is only one range, its parts `of_tenants` are
+    /// read in parallel.
     fn feeds_of<S: Source>(
         &self,
         source: S,
@@ -475,8 +481,8 @@ impl Live {
         ranges.iter().zip(0..).map(of_range).collect()
     }
 
-    /// Counts the tenants. One request counts a hundred of them, and a known count saves a request when a tenant is
-    /// read.
+    /// Returns the number of objects in each of the `active` tenants. One request counts a hundred tenants, and a known
+    /// count saves a request when a tenant is read.
     async fn count(&self, policy: &Policy, active: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
         if let Some(presence) = &self.presence {
             return policy
