@@ -468,8 +468,14 @@ mod tests {
 
     #[test]
     fn a_definition_has_typed_properties_and_vector_settings() {
-        let text = r#"{"class":"A","vectorConfig":{"b":{"vectorizer":{"none":{}},"vectorIndexType":"hnsw"},"a":{"vectorizer":{"text2vec-x":{}}}},
-            "properties":[{"name":"t","dataType":["text"]},{"name":"r","dataType":["B"]},{"name":"o","dataType":["object"],"nestedProperties":[{"name":"n","dataType":["int"]}]}]}"#;
+        let text = concat!(
+            r#"{"class":"A","vectorConfig":{"b":{"vectorizer":{"none":{}},"#,
+            r#""vectorIndexType":"hnsw"},"a":{"vectorizer":{"text2vec-x":{}}}},"#,
+            "\n",
+            r#"            "properties":[{"name":"t","dataType":["text"]},{"name":"r","#,
+            r#""dataType":["B"]},{"name":"o","dataType":["object"],"#,
+            r#""nestedProperties":[{"name":"n","dataType":["int"]}]}]}"#,
+        );
         let definition = Definition::parse(text.to_owned()).unwrap();
         let properties = definition.properties().unwrap();
         assert!(properties[1].is_reference() && !properties[0].is_reference());

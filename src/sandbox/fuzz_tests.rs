@@ -9,15 +9,44 @@ use crate::sandbox::store::memory::Store;
 use crate::sandbox::value::json::Json;
 
 const REQUESTS: [&str; 9] = [
-    r#"POST /v1/schema {"class":"A","properties":[{"name":"t","dataType":["text"]},{"name":"o","dataType":["object"],"nestedProperties":[{"name":"b","dataType":["blob"]}]},{"name":"r","dataType":["A"]}],"replicationConfig":{"factor":1},"shardingConfig":{"desiredCount":1},"vectorIndexConfig":{"distance":"cosine","rq":{"enabled":true}},"invertedIndexConfig":{"indexTimestamps":true},"objectTtlConfig":{"enabled":true,"deleteOn":"_creationTimeUnix","defaultTtl":60}}"#,
-    r#"POST /v1/schema {"class":"B","multiTenancyConfig":{"enabled":true},"vectorConfig":{"a":{"vectorizer":{"none":{}},"vectorIndexType":"flat","vectorIndexConfig":{"bq":{"enabled":false}}}}}"#,
+    concat!(
+        r#"POST /v1/schema {"class":"A","properties":[{"name":"t","dataType":["text"]},"#,
+        r#"{"name":"o","dataType":["object"],"nestedProperties":[{"name":"b","#,
+        r#""dataType":["blob"]}]},{"name":"r","dataType":["A"]}],"#,
+        r#""replicationConfig":{"factor":1},"shardingConfig":{"desiredCount":1},"#,
+        r#""vectorIndexConfig":{"distance":"cosine","rq":{"enabled":true}},"#,
+        r#""invertedIndexConfig":{"indexTimestamps":true},"objectTtlConfig":{"enabled":true,"#,
+        r#""deleteOn":"_creationTimeUnix","defaultTtl":60}}"#,
+    ),
+    concat!(
+        r#"POST /v1/schema {"class":"B","multiTenancyConfig":{"enabled":true},"#,
+        r#""vectorConfig":{"a":{"vectorizer":{"none":{}},"vectorIndexType":"flat","#,
+        r#""vectorIndexConfig":{"bq":{"enabled":false}}}}}"#,
+    ),
     r#"PUT /v1/schema/A {"class":"A","replicationConfig":{"factor":2}}"#,
     r#"POST /v1/schema/B/tenants [{"name":"a","activityStatus":"HOT"}]"#,
-    r#"POST /v1/batch/objects {"objects":[{"class":"A","id":"00000000-0000-0000-0000-000000000001","properties":{"t":"x","o":{"b":"AA=="},"new":[1,2.5],"d":"2020-01-01T00:00:00Z","g":{"latitude":1,"longitude":2}},"vector":[1,2]}]}"#,
+    concat!(
+        r#"POST /v1/batch/objects {"objects":[{"class":"A","#,
+        r#""id":"00000000-0000-0000-0000-000000000001","properties":{"t":"x","#,
+        r#""o":{"b":"AA=="},"new":[1,2.5],"d":"2020-01-01T00:00:00Z","g":{"latitude":1,"#,
+        r#""longitude":2}},"vector":[1,2]}]}"#,
+    ),
     r#"POST /v1/objects {"class":"B","tenant":"a","id":"00000000-0000-0000-0000-000000000002","vectors":{"a":[1,2]}}"#,
-    r#"DELETE /v1/batch/objects {"match":{"class":"A","where":{"path":["id"],"operator":"ContainsAny","valueTextArray":["00000000-0000-0000-0000-000000000001"]}}}"#,
-    r#"POST /v1/graphql {"query":"{Aggregate{t0:A(where:{operator:And,operands:[{path:[\"id\"],operator:LessThanEqual,valueText:\"ffffffff-ffff-ffff-ffff-ffffffffffff\"}]}){meta{count}}}}"}"#,
-    r#"POST /v1/batch/references [{"from":"weaviate://localhost/A/00000000-0000-0000-0000-000000000001/r","to":"weaviate://localhost/A/00000000-0000-0000-0000-000000000001"}]"#,
+    concat!(
+        r#"DELETE /v1/batch/objects {"match":{"class":"A","where":{"path":["id"],"#,
+        r#""operator":"ContainsAny","valueTextArray":"#,
+        r#"["00000000-0000-0000-0000-000000000001"]}}}"#,
+    ),
+    concat!(
+        r#"POST /v1/graphql {"query":"{Aggregate{t0:A(where:{operator:And,"#,
+        r#"operands:[{path:[\"id\"],operator:LessThanEqual,"#,
+        r#"valueText:\"ffffffff-ffff-ffff-ffff-ffffffffffff\"}]}){meta{count}}}}"}"#,
+    ),
+    concat!(
+        r#"POST /v1/batch/references [{"from":"weaviate:"#,
+        r#"//localhost/A/00000000-0000-0000-0000-000000000001/r","#,
+        r#""to":"weaviate://localhost/A/00000000-0000-0000-0000-000000000001"}]"#,
+    ),
 ];
 
 fn requests() -> Vec<Vec<u8>> {

@@ -115,7 +115,15 @@ impl Site {
                 .map(|it| format!("encrypt_to = ['{}']\n", it.trim())),
         );
         let text = format!(
-            "[profile.default]\nurl = '{url}'\n{key}[profile.default.backup]\noutput = '{out}'\nverify = true\nresume = true\nskip_inactive = true\nkeep_last = 1\n{list}"
+            "[profile.default]\n\
+             url = '{url}'\n\
+             {key}[profile.default.backup]\n\
+             output = '{out}'\n\
+             verify = true\n\
+             resume = true\n\
+             skip_inactive = true\n\
+             keep_last = 1\n\
+             {list}"
         );
         std::fs::create_dir_all(self.world.at("config/elysiactl")).unwrap();
         std::fs::write(self.world.at("config/elysiactl/config.toml"), text).unwrap();

@@ -154,7 +154,8 @@ pub(crate) struct BackupsPruneArgs {
         "keep_last", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "keep_within", "keep_tags",
     ])]
     pub retire: bool,
-    /// Confirm that objects were deleted on purpose after this archive, so that later prunes may delete it; the id of a run confirms the same for its roles and users
+    /// Confirm that objects were deleted on purpose after this archive, so that later prunes may delete it; the id of a
+    /// run confirms the same for its roles and users
     #[arg(long, value_name = "ID", conflicts_with = "retire")]
     pub accept_loss: Vec<String>,
 }

@@ -81,7 +81,8 @@ fn variables(run: &Run, profile: &ProfileSettings) -> String {
     for (name, value) in PROXIES.split(' ').filter_map(of_shell) {
         if value.contains('@') {
             run.screen.event(&Event::Warning(&format!(
-                "`{name}` has credentials, so the line for cron leaves it out; if the backup needs this proxy, write the variable into a file and pass --env-file"
+                "`{name}` has credentials, so the line for cron leaves it out; if the backup \
+                 needs this proxy, write the variable into a file and pass --env-file"
             )));
         } else {
             all.push((name, value.to_owned()));

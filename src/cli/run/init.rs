@@ -137,7 +137,11 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     let (rules, file) = (rules.collect::<String>(), edit.path.display().to_string());
     let text = || {
         format!(
-            "\nWrote profile `{name}` to `{file}`{rules}.\nFor a check every morning and a backup every night, add these lines with `crontab -e`:\n{status}\n{backup}"
+            "\nWrote profile `{name}` to `{file}`{rules}.\n\
+             For a check every morning and a backup every night, add these lines with \
+             `crontab -e`:\n\
+             {status}\n\
+             {backup}"
         )
     };
     run.screen.data_of(

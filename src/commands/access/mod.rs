@@ -44,7 +44,8 @@ fn drop_nameless_permissions(session: &Session, rules: &mut AccessRules) -> bool
     let nameless = rules.take_nameless();
     for item in &nameless {
         session.warn(&format!(
-            "{item} cannot be restored or copied: the server does not list a name that begins with `/`, and an empty one means `*`; grant it by hand at the target"
+            "{item} cannot be restored or copied: the server does not list a name that begins \
+             with `/`, and an empty one means `*`; grant it by hand at the target"
         ));
     }
     !nameless.is_empty()

@@ -23,7 +23,8 @@ use crate::model::{Key, Times};
 /// The maximum number of differing objects that the report names.
 const NAMED: u64 = 10;
 
-const UNDECRYPTED: &str = "decryption was not tried: every stored byte was checked, and the collection was compared with the hashes that were made while writing";
+const UNDECRYPTED: &str = "decryption was not tried: every stored byte was checked, and the \
+                           collection was compared with the hashes that were made while writing";
 
 /// What the comparison of the hashes has found, in one step or in all of them.
 #[derive(Default, Serialize, Deserialize)]

@@ -71,7 +71,9 @@ pub(super) async fn plan_removal(
     session.warn(&format!("{error}; its objects could not be counted"));
     if !tenants.is_empty() {
         session.warn(&format!(
-            "the server may leave the damaged files of tenants behind; if a restore of `{name}` meets them, remove `{name}` once more, restart the server, and run the restore again with --restart"
+            "the server may leave the damaged files of tenants behind; if a restore of `{name}` \
+             meets them, remove `{name}` once more, restart the server, and run the restore \
+             again with --restart"
         ));
     }
     Ok(ClearPlan {

@@ -121,7 +121,11 @@ impl Chooser<'_> {
             .values()
             .filter_map(|at| origins.get(&self.holdings.entry_of_archive(*at).file));
         if self.stock.holdings.runs.is_empty() && origins.any(|it| it.is_of_run) {
-            self.session.warn(&format!("`{}` has no records of runs, so collections that were deleted come back, too; if it is a copy, also copy the hidden files and the folder `.runs`", self.stock.storage.path("").display()));
+            self.session.warn(&format!(
+                "`{}` has no records of runs, so collections that were deleted come back, too; \
+                 if it is a copy, also copy the hidden files and the folder `.runs`",
+                self.stock.storage.path("").display()
+            ));
         }
     }
 

@@ -173,8 +173,13 @@ impl<'a> GroupHistory<'a> {
         if let [earlier, .., later] = Vec::from_iter(ends)[..] {
             let (one, two) = (self.entry(earlier), self.entry(later));
             session.warn(&format!(
-                "`{}` and `{}` come from two clusters that are both named {}; the archives of both are kept; give each its own --cluster-label, or, if the first one is gone, run `{}`",
-                one.file, two.file, one.cluster, self.accept_command(earlier)
+                "`{}` and `{}` come from two clusters that are both named {}; the archives of \
+                 both are kept; give each its own --cluster-label, or, if the first one is gone, \
+                 run `{}`",
+                one.file,
+                two.file,
+                one.cluster,
+                self.accept_command(earlier)
             ));
         }
     }

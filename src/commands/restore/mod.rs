@@ -316,7 +316,10 @@ pub(super) async fn cancel(
     let identity = state.spec.identity;
     receiver::cancel_restore_or_copy(session, server, folder, remove_target).await?;
     if !remove_target && identity.setting("replace").is_some() {
-        session.warn("what the job has replaced stays, so the collection may differ from the archive and from its earlier state; to make it equal to the archive, repeat the restore");
+        session.warn(
+            "what the job has replaced stays, so the collection may differ from the archive and \
+             from its earlier state; to make it equal to the archive, repeat the restore",
+        );
     }
     let archives = archives.iter().chain(&holders).map(PathBuf::as_path);
     if let Err(error) = read_marks::release_archives(&identity, archives) {

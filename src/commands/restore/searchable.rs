@@ -51,7 +51,12 @@ impl CollectionRestore<'_> {
         let was_trained = tenants
             .iter()
             .any(|it| source.is_trained(it) != Some(false));
-        Ok(was_trained.then(|| "the vectors are not compressed as in the archive, because a restore trains only collections that it creates; to change that, delete the collection and restore it again".to_owned()))
+        Ok(was_trained.then(|| {
+            "the vectors are not compressed as in the archive, because a restore trains only \
+             collections that it creates; to change that, delete the collection and restore it \
+             again"
+                .to_owned()
+        }))
     }
 
     pub(super) fn first_pass(&self, job: &Job, facts: &MemberFacts) -> Result<impl Sink + use<>> {

@@ -207,13 +207,27 @@ impl RestoreOperation<'_> {
             let message = format!("collection `{name}` already exists and {holds}");
             return Err(Error::new(Kind::TargetRefused, message)
                 .with_kept(format!("`{name}` was not changed"))
-                .with_hint(format!("to add the archived objects and keep those that were written since the backup, run `{merge}`; to make it equal to the archive, pass --replace in the place of --merge and --on-conflict; afterwards, or to leave it as it is, run {without}")));
+                .with_hint(format!(
+                    "to add the archived objects and keep those that were written since the \
+                     backup, run `{merge}`; to make it equal to the archive, pass --replace in \
+                     the place of --merge and --on-conflict; afterwards, or to leave it as it \
+                     is, run {without}"
+                )));
         }
         match serious_difference(&planned.target.fitted.definition, found)? {
-            None => self.refuse_vectorization_cost(planned).await.map(|()| Triage::Fill),
-            Some(what) => Err(Error::new(Kind::Incompatible, format!("collection `{name}` exists and is empty, but {what}"))
-                .with_kept(format!("`{name}` was not changed"))
-                .with_hint(format!("to restore it as it was archived, delete it with `{removal}`, and run this command again; to leave it as it is, run {without}"))),
+            None => self
+                .refuse_vectorization_cost(planned)
+                .await
+                .map(|()| Triage::Fill),
+            Some(what) => Err(Error::new(
+                Kind::Incompatible,
+                format!("collection `{name}` exists and is empty, but {what}"),
+            )
+            .with_kept(format!("`{name}` was not changed"))
+            .with_hint(format!(
+                "to restore it as it was archived, delete it with `{removal}`, and run this \
+                 command again; to leave it as it is, run {without}"
+            ))),
         }
     }
 

@@ -144,9 +144,9 @@ impl Service {
             .filter(|token| !token.is_empty());
         match (&self.settings.api_key, token) {
             (None, None) => Ok(()),
-            (None, Some(_)) => Err(
-                "no authentication scheme is configured (API Key or OIDC), but an 'Authorization' header was provided. Please configure an auth scheme or remove the header for anonymous access",
-            ),
+            (None, Some(_)) => Err("no authentication scheme is configured (API Key or OIDC), \
+                                    but an 'Authorization' header was provided. Please configure \
+                                    an auth scheme or remove the header for anonymous access"),
             (Some(key), Some(token)) if key == token => Ok(()),
             (Some(_), _) => Err("unauthorized: invalid api key"),
         }

@@ -126,7 +126,10 @@ fn check_maximum(call: &Call<'_>, offset: usize, limit: usize) -> Result<(), Rep
     Err(Reply::error(
         422,
         format!(
-            "msg:offset or limit code:400 err:query maximum results exceeded: the total limit calculated from the provided offset '{offset}' and limit '{limit}' exceeds the configured value for QUERY_MAXIMUM_RESULTS '{maximum}'. If you've supplied a negative offset or limit, this may be an underflow error"
+            "msg:offset or limit code:400 err:query maximum results exceeded: the total limit \
+             calculated from the provided offset '{offset}' and limit '{limit}' exceeds the \
+             configured value for QUERY_MAXIMUM_RESULTS '{maximum}'. If you've supplied a \
+             negative offset or limit, this may be an underflow error"
         ),
     ))
 }

@@ -155,7 +155,12 @@ fn check_update(old: &Value, new: &Value) -> Result<(), Reply> {
         )))
     };
     if frozen_properties(old) != frozen_properties(new) {
-        return refuse("property fields other than description cannot be updated through updating the class. Use the add property feature (e.g. \"POST /v1/schema/{className}/properties\") to add additional properties".to_owned());
+        return refuse(
+            "property fields other than description cannot be updated through updating the \
+             class. Use the add property feature (e.g. \"POST \
+             /v1/schema/{className}/properties\") to add additional properties"
+                .to_owned(),
+        );
     }
     if let Some(text) = changed_index(old, new).or_else(|| changed_shards(old, new)) {
         return refuse(text);
@@ -327,7 +332,9 @@ pub(in crate::sandbox) fn update_shard(call: &Call<'_>, name: &str, shard: &str)
 
 pub(in crate::sandbox) fn drop_vector_index(call: &Call<'_>, name: &str, vector: &str) -> Answer {
     if !call.settings.drop_vector_index {
-        let text = "alter schema drop vector index endpoint is experimental and disabled by default, set the environment variable ENABLE_EXPERIMENTAL_ALTER_SCHEMA_DROP_VECTOR_INDEX_ENDPOINT=true to enable it";
+        let text = "alter schema drop vector index endpoint is experimental and disabled by \
+                    default, set the environment variable \
+                    ENABLE_EXPERIMENTAL_ALTER_SCHEMA_DROP_VECTOR_INDEX_ENDPOINT=true to enable it";
         return Err(Reply::error(500, text));
     }
     let mut data = call.store.write();

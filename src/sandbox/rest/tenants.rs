@@ -91,7 +91,9 @@ pub(in crate::sandbox) fn check_name(name: &str, at: usize) -> Result<(), String
     match name.len() <= 64 && name.bytes().all(is_letter) {
         true => Ok(()),
         false => Err(format!(
-            "tenant name at index {at}:  '{name}' is not a valid tenant name. should only contain alphanumeric characters (a-z, A-Z, 0-9), underscore (_), and hyphen (-), with a length between 1 and 64 characters"
+            "tenant name at index {at}:  '{name}' is not a valid tenant name. should only \
+             contain alphanumeric characters (a-z, A-Z, 0-9), underscore (_), and hyphen (-), \
+             with a length between 1 and 64 characters"
         )),
     }
 }

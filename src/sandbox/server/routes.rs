@@ -145,7 +145,9 @@ impl Service {
             (None, None) => Ok(()),
             (None, Some(_)) => Err(Reply::framework(
                 401,
-                "no authentication scheme is configured (API Key or OIDC), but an 'Authorization' header was provided. Please configure an auth scheme or remove the header for anonymous access",
+                "no authentication scheme is configured (API Key or OIDC), but an \
+                 'Authorization' header was provided. Please configure an auth scheme or remove \
+                 the header for anonymous access",
             )),
             (Some(_), None) if public => Ok(()),
             (Some(_), None) => {

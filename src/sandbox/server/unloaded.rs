@@ -39,7 +39,9 @@ impl Class {
         let shard = shards.find(|it| self.is_damaged(it))?;
         let id = format!("{}_{shard}", self.name.to_lowercase());
         let why = format!(
-            "get/init local shard \"{shard}\", no shutdown: LazyLoadShard::preventShutdown: Unable to load shard {shard}: init shard \"{id}\": init shard \"{id}\": create objects bucket: init disk segments"
+            "get/init local shard \"{shard}\", no shutdown: LazyLoadShard::preventShutdown: \
+             Unable to load shard {shard}: init shard \"{id}\": init shard \"{id}\": create \
+             objects bucket: init disk segments"
         );
         Some((shard, why))
     }

@@ -107,7 +107,12 @@ fn country(input: &str, digits: &str, home: &str) -> Result<&'static Country, St
     } else {
         COUNTRIES.iter().find(|country| country.name == home)
     };
-    found.ok_or_else(|| "invalid phone number: invalid or missing defaultCountry - this field is optional if the specified number is in the international format, but required if the number is in national format, use ISO 3166-1 alpha-2".to_owned())
+    found.ok_or_else(|| {
+        "invalid phone number: invalid or missing defaultCountry - this field is optional if the \
+         specified number is in the international format, but required if the number is in \
+         national format, use ISO 3166-1 alpha-2"
+            .to_owned()
+    })
 }
 
 fn national(input: &str, digits: &str, country: &Country) -> String {

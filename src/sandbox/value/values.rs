@@ -207,7 +207,9 @@ impl Writer<'_> {
             .ok_or_else(|| refuse(format!("not a {kind} array, but {}", go_type(value))))?;
         if let Some(at) = items.iter().position(|item| *item == Json::Null) {
             return Err(format!(
-                "property '{path}' on class '{}': element [{at}]: unrecognized data type of value '<nil>' - one of 'text', 'number', 'int', 'boolean', 'date', 'uuid', 'object', 'cref' expected",
+                "property '{path}' on class '{}': element [{at}]: unrecognized data type of \
+                 value '<nil>' - one of 'text', 'number', 'int', 'boolean', 'date', 'uuid', \
+                 'object', 'cref' expected",
                 self.class
             ));
         }

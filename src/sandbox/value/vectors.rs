@@ -148,7 +148,9 @@ fn check(
 fn check_dimension(length: usize, known: Option<usize>, place: &str) -> Result<(), String> {
     match known {
         Some(known) if known != length => Err(format!(
-            "Validate vector index{place}: new node has a vector with length {length}. Existing nodes have vectors with length {known}: vector dimensions do not match the index dimensions"
+            "Validate vector index{place}: new node has a vector with length {length}. Existing \
+             nodes have vectors with length {known}: vector dimensions do not match the index \
+             dimensions"
         )),
         _ => Ok(()),
     }

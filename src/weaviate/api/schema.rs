@@ -504,9 +504,11 @@ mod tests {
 
     #[test]
     fn for_a_multi_tenant_class_sharding_is_removed_and_automation_disabled() {
-        let read = definition(
-            r#"{"class":"A","shardingConfig":{"desiredCount":0},"multiTenancyConfig":{"enabled":true,"autoTenantCreation":true},"replicationConfig":{"factor":3,"asyncEnabled":true}}"#,
-        );
+        let read = definition(concat!(
+            r#"{"class":"A","shardingConfig":{"desiredCount":0},"#,
+            r#""multiTenancyConfig":{"enabled":true,"autoTenantCreation":true},"#,
+            r#""replicationConfig":{"factor":3,"asyncEnabled":true}}"#,
+        ));
         let made = creatable(&read).unwrap().create;
         assert!(made.get("shardingConfig").is_none());
         assert_eq!(made["multiTenancyConfig"]["autoTenantCreation"], false);
@@ -596,9 +598,13 @@ mod tests {
 
     #[test]
     fn vectors_whose_index_is_skipped_are_known() {
-        let read = definition(
-            r#"{"class":"A","vectorIndexConfig":{"skip":true},"vectorConfig":{"a":{"vectorIndexType":"hnsw","vectorIndexConfig":{"skip":true}},"b":{"vectorIndexType":"flat","vectorIndexConfig":{"skip":true}},"c":{"vectorIndexConfig":{"skip":false}}}}"#,
-        );
+        let read = definition(concat!(
+            r#"{"class":"A","vectorIndexConfig":{"skip":true},"#,
+            r#""vectorConfig":{"a":{"vectorIndexType":"hnsw","#,
+            r#""vectorIndexConfig":{"skip":true}},"b":{"vectorIndexType":"flat","#,
+            r#""vectorIndexConfig":{"skip":true}},"#,
+            r#""c":{"vectorIndexConfig":{"skip":false}}}}"#,
+        ));
         assert_eq!(unindexed_vectors(&read).unwrap(), ["a", ""]);
     }
 

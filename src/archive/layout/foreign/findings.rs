@@ -182,7 +182,12 @@ impl Findings {
     pub fn invented_ids(&self, mapping: &Mapping) -> Option<String> {
         let first = self.first_invented.as_ref()?;
         if !self.columns.has_ids(mapping) {
-            return Some("the file has no ids, so --derive-ids derives them from all values of a row, and a corrected row becomes a second object at the next merge; --id-column <NAME> derives them from one column".to_owned());
+            return Some(
+                "the file has no ids, so --derive-ids derives them from all values of a row, and \
+                 a corrected row becomes a second object at the next merge; --id-column <NAME> \
+                 derives them from one column"
+                    .to_owned(),
+            );
         }
         Some(format!(
             "the id is empty in {}, first in {first}; --derive-ids derives it from the other values",

@@ -59,8 +59,12 @@ impl Entries {
             return Ok(found);
         }
         if is_of_server {
-            return Err(refusal("this is the data folder of a Weaviate server, which only a server can read").with_hint(
-                "start a server of the same version on a copy of it (PERSISTENCE_DATA_PATH, with the same CLUSTER_HOSTNAME), then run `col backup` or `col copy`",
+            return Err(refusal(
+                "this is the data folder of a Weaviate server, which only a server can read",
+            )
+            .with_hint(
+                "start a server of the same version on a copy of it (PERSISTENCE_DATA_PATH, with \
+                 the same CLUSTER_HOSTNAME), then run `col backup` or `col copy`",
             ));
         }
         if found.others.iter().any(|name| is_server_backup(name)) {
@@ -72,7 +76,8 @@ impl Entries {
                 some_of(found.folders.iter())
             );
             return Err(refusal(&message).with_hint(
-                "export the table without partitions; or with the partition columns in its files, and restore one folder after another, from the second one on with --merge",
+                "export the table without partitions; or with the partition columns in its \
+                 files, and restore one folder after another, from the second one on with --merge",
             ));
         }
         Ok(found)

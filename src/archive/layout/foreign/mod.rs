@@ -246,7 +246,9 @@ impl Survey {
         foreign.notes.extend(findings.read_as_empty(&mapping));
         if !passed_over.is_empty() {
             doubts.push(format!(
-                "not restored: the rows of {}; a table in a folder is not hidden, and its name ends in .csv, .tsv, .jsonl or .parquet; rename such a file, or restore it by itself with --merge",
+                "not restored: the rows of {}; a table in a folder is not hidden, and its name \
+                 ends in .csv, .tsv, .jsonl or .parquet; rename such a file, or restore it by \
+                 itself with --merge",
                 some_of(passed_over.iter())
             ));
         }

@@ -35,7 +35,9 @@ impl OpenedArchives {
                 referred.extend(found.referred_collections()?);
                 if !target.rules.force_schema {
                     let hint = format!(
-                        "pass --force-schema to add missing properties and keep the other settings; or, to get the archived schema, delete the collection with `{}` and run this command again",
+                        "pass --force-schema to add missing properties and keep the other \
+                         settings; or, to get the archived schema, delete the collection with \
+                         `{}` and run this command again",
                         PrintedCommand::of(Verb::Remove, &target.name)
                     );
                     checked = checked.and(

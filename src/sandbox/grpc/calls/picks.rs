@@ -125,7 +125,8 @@ fn follow(asked: &RefPropertiesRequest, class: &Class, data: &Data) -> Result<Fo
         [first, ..] if !asked.target_collection.is_empty() => first.clone(),
         many => {
             return Err(format!(
-                "{PLACE}: multi target references from collection {} and property {} with need an explicitlinked collection. Available linked collections are [{}]",
+                "{PLACE}: multi target references from collection {} and property {} with need \
+                 an explicitlinked collection. Available linked collections are [{}]",
                 class.name,
                 property.name,
                 many.join(" ")

@@ -143,7 +143,10 @@ impl<'a> Page<'a> {
         let maximum = settings.query_maximum_results;
         if offset.saturating_add(limit) > maximum {
             return Err(format!(
-                "{place}: invalid pagination params: query maximum results exceeded: the total limit calculated from the provided offset '{offset}' and limit '{limit}' exceeds the configured value for QUERY_MAXIMUM_RESULTS '{maximum}'. If you've supplied a negative offset or limit, this may be an underflow error"
+                "{place}: invalid pagination params: query maximum results exceeded: the total \
+                 limit calculated from the provided offset '{offset}' and limit '{limit}' \
+                 exceeds the configured value for QUERY_MAXIMUM_RESULTS '{maximum}'. If you've \
+                 supplied a negative offset or limit, this may be an underflow error"
             ));
         }
         let index = self.class.name.to_ascii_lowercase();

@@ -40,7 +40,9 @@ const AT_ONCE: usize = 8;
 
 /// The first steps for the user. Nothing may be deleted before them.
 const SKIPPING: &str = "with --skip-inactive and without --activate-tenants, and with --restart if a job is unfinished";
-const FIRST_STEPS: &str = "let the server finish starting; if that does not help, a shard is damaged: copy the server's data folder, which may have writes that no archive holds";
+const FIRST_STEPS: &str = "let the server finish starting; if that does not help, a shard is \
+                           damaged: copy the server's data folder, which may have writes that no \
+                           archive holds";
 
 #[derive(Deserialize)]
 struct Nodes {
@@ -436,7 +438,8 @@ impl Client {
                 "{FIRST_STEPS}; after {command}, backups and copies take the other tenants {SKIPPING}; {way_back}"
             ),
             None if has_tenants => format!(
-                "{FIRST_STEPS}; if the server's log names tenants, deactivate these and restart it, so that backups and copies take the others {SKIPPING}; {way_back}"
+                "{FIRST_STEPS}; if the server's log names tenants, deactivate these and restart \
+                 it, so that backups and copies take the others {SKIPPING}; {way_back}"
             ),
             None => format!("{FIRST_STEPS}; then {way_back}"),
         }

@@ -78,7 +78,11 @@ mod tests {
                 Some(Sign::NoIndex),
             ),
             (
-                r#"shard west: get/init local shard "west", no shutdown: LazyLoadShard::preventShutdown: Unable to load shard west: init shard "crate_west": create objects bucket"#,
+                concat!(
+                    r#"shard west: get/init local shard "west", no shutdown: "#,
+                    r#"LazyLoadShard::preventShutdown: Unable to load shard west: init shard "#,
+                    r#""crate_west": create objects bucket"#,
+                ),
                 west(),
             ),
             (
